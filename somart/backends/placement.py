@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.job_outbox import OUTBOX
 from ..txn.sessions import REVOCATIONS, revokes_sessions
-from .history.entity_history import HISTORY
+from .history.history_rows import HISTORY
 
 if TYPE_CHECKING:
     from ..model.program_spec import ScaleSpec
@@ -60,6 +61,16 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
         return frozenset()
     strong_revocations = revokes_sessions(spec) and REVOCATIONS not in placements_of(spec)
     return frozenset({*found, ANSWERS, COMMITS, *([REVOCATIONS] if strong_revocations else [])})
+
+
+def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
+    """Return the tables that PostgreSQL holds: all that any consistency level replicates."""
+    found = {ANSWERS, REVOCATIONS, *counters_of(spec)}
+    for cell in spec.all_cells:
+        if cell.soma_scale is not None:
+            found.update(_placements_of(cell, replace(cell.soma_scale, consistency=STRONG)))
+            found.add(due_table(cell.soma_path))
+    return frozenset(found)
 
 
 def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:

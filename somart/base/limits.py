@@ -451,3 +451,52 @@ CHANGES_SHOWN = 40
 
 DATA_SHOWN = 4_000
 """Characters of a value shown with its entity."""
+
+# --- PostgreSQL -----------------------------------------------------------------------------------
+
+POSTGRES_KEY_BYTES = 1_024
+"""The longest key. A B-tree entry of about 2,700 bytes must hold it together with an index key."""
+
+POSTGRES_CONNECTIONS = 6
+POSTGRES_SNAPSHOTS = 2
+"""The connections of a node for reads, commits and background work, and those for snapshots."""
+
+POSTGRES_SECONDS = 5.0
+POSTGRES_SCAN_SECONDS = 60.0
+"""How long a node waits for the server's response, and for one to a read of ranges."""
+
+POSTGRES_ROWS_PER_SECOND = 2_000
+"""A large commit gets one more second for this many rows."""
+
+POSTGRES_RETRY_SECONDS = 0.2
+"""The pause between attempts to reach a server that is unavailable."""
+
+POSTGRES_BATCH_BYTES = 4 * 1024 * 1024
+"""The size from which further commits wait for the next batch."""
+
+POSTGRES_KEY_LOCKS = 512
+"""Keys that a batch locks one by one; beyond that it locks tables. The server has room for 64 locks
+per connection by default, shared by all.
+"""
+
+POSTGRES_TURN_SECONDS = 0.05
+POSTGRES_LONGEST_TURN_SECONDS = 1.5
+"""How long other nodes wait for a turn, at first and for a call that keeps running out of time."""
+
+POSTGRES_CONTENDED_SECONDS = 2.0
+"""How long a handler keeps taking turns or snapshots before it tries without them again."""
+
+POSTGRES_SNAPSHOT_ROWS = 1_000
+"""Rows from which validating a read-only handler costs more than giving it a snapshot."""
+
+POSTGRES_POLL_SECONDS = 0.05
+POSTGRES_REFRESH_SECONDS = 1.0
+"""Intervals at which a node reads the other nodes' events, and the tables' sizes and indexes."""
+
+POSTGRES_FEED_SECONDS = 60
+POSTGRES_FEED_ROWS = 10_000
+"""How long events stay in the database, and the commits that one poll catches up with."""
+
+POSTGRES_IDS = 4_096
+POSTGRES_ID_SECONDS = 0.1
+"""The largest block of ids, and the time within which a block must run out for the next to grow."""

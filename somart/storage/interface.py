@@ -198,6 +198,7 @@ class RunPlan:
 
     * `name`: identifies the handler, so that a store can learn which ones contend.
     * `atomic`: nothing else runs on this node between its start and its commit.
+    * `memory_only`: it awaits nothing but memory, so it passes nothing on before its commit.
     * `read_only`: it is declared to write nothing, or its last run wrote nothing.
     * `nested`: another transaction waits for it, so it must not queue behind any.
     * `exclusive`: no other transaction of this node begins until it has committed.
@@ -212,6 +213,7 @@ class RunPlan:
         "conflict",
         "conflicts",
         "exclusive",
+        "memory_only",
         "name",
         "nested",
         "read_only",
@@ -222,7 +224,7 @@ class RunPlan:
         self, name: Hashable, atomic: bool, read_only: bool = False, nested: bool = False
     ) -> None:
         self.name = name
-        self.atomic = atomic
+        self.atomic = self.memory_only = atomic
         self.read_only = read_only
         self.nested = nested
         self.exclusive = False

@@ -124,6 +124,11 @@ class EventHub:
         """The id of the newest event. Ids are only meaningful within this process."""
         return self.id_of(self._count)
 
+    @property
+    def has_subscribers(self) -> bool:
+        """Whether `show` has any use for events."""
+        return bool(self._subscribers) or self._recent is not None
+
     def id_of(self, number: int) -> str:
         """Return the id with which a client can resume after event `number`."""
         return f"{self._life}-{number}"
@@ -177,7 +182,7 @@ class EventHub:
 
     def show(self, events: Iterable[Event]) -> None:
         """Deliver events to subscribers but not to listeners, as for events from other nodes."""
-        if not self._subscribers and self._recent is None:
+        if not self.has_subscribers:
             return
         numbered = [replace(e, number=n) for n, e in enumerate(events, self._count + 1)]
         self._count += len(numbered)

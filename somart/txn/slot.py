@@ -190,8 +190,8 @@ class Slot:
         return {key: entry.value for key, entry in CURRENT.get().scan(self._table)}
 
     def backend(self) -> str:
-        """Return the name of the storage backend, `memory` or `sqlite`."""
-        return "sqlite" if self._table.durable else "memory"
+        """Return the name of the storage backend, `memory`, `sqlite` or `postgresql`."""
+        return getattr(self._table, "backend", "sqlite" if self._table.durable else "memory")
 
     # --- writing ---------------------------------------------------------------------------------
 

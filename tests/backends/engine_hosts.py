@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,8 @@ from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
 from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.postgres.store import PostgresStore
+from somart.backends.postgres.url import DatabaseUrl
 from somart.backends.sqlite.engine import StandaloneEngine, wall_clock
 from somart.cluster.node_assembly import NodeComponents, NodeSettings
 from somart.cluster.single_node import NodeAddresses
@@ -50,6 +52,22 @@ async def remote(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
     """Two stateless nodes on a simulated database server."""
     database, network = RemoteDatabase(wall_clock), Network(random.Random(1), latency=0.0002)
     yield [App(spec, RemoteStore(database, network)) for _ in range(2)]
+
+
+def on_postgres(url: str, count: int = 2) -> Host:
+    """Stateless nodes on a real database."""
+
+    @asynccontextmanager
+    async def host(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
+        async with AsyncExitStack() as stack:
+            apps = []
+            for _ in range(count):
+                store = PostgresStore(spec, DatabaseUrl(url))
+                apps.append(stack.enter_context(App(spec, store)))
+                await stack.enter_async_context(store.running(apps[-1].events))
+            yield apps
+
+    return host
 
 
 @asynccontextmanager

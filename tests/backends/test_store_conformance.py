@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 import trio
-from engine_hosts import embedded, of_three, on_disk, on_etcd, remote, standalone
+from engine_hosts import embedded, of_three, on_disk, on_etcd, on_postgres, remote, standalone
 from etcd_apps import until
 
 from somac.codegen import generate, load_in_memory
@@ -43,7 +43,9 @@ BACKENDS = {
     "sqlite": (on_disk, STRONG),
     "raft-1": (lambda _: embedded, STRONG),
     "raft-3": (of_three, STRONG),
-    "etcd": (None, STRONG),
+    "etcd": (on_etcd, STRONG),
+    "postgres": (on_postgres, STRONG),
+    "postgres-eventual": (on_postgres, "shard: rows, consistency: eventual"),
     "remote": (lambda _: remote, STRONG),
     "eventual": (of_three, "consistency: eventual"),
     "causal": (of_three, "consistency: causal"),
@@ -100,7 +102,7 @@ class Backend:
     """The running nodes of one backend."""
 
     def __init__(self, name, apps):
-        self.name, self.strong = name, BACKENDS[name][1] == STRONG
+        self.name, self.strong = name, BACKENDS[name][1] == STRONG or "postgres" in name
         self.nodes = [Node(app) for app in apps]
         self.first, self.last = self.nodes[0], self.nodes[-1]
 
@@ -317,13 +319,14 @@ LAWS = [
 
 
 @pytest.mark.parametrize("name", BACKENDS)
-def test_the_backend_obeys_every_law(name, request, tmp_path, monkeypatch):
+def test_the_backend_obeys_every_law(name, request, monkeypatch):
     """The laws share one start of the backend, which takes longer than all of them."""
     monkeypatch.setattr(limits, "VERSIONS_PER_SLOT", 3)
     monkeypatch.setattr(limits, "INDEXED_ROWS", 2)
     monkeypatch.setattr(limits, "INDEX_SHARE", 0.01)
     make, scale = BACKENDS[name]
-    host = make(tmp_path) if make else on_etcd(request.getfixturevalue("endpoints"))
+    needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
+    host = make(request.getfixturevalue(needs))
 
     async def check():
         async with host(compiled(scale)) as apps:

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.backends.history.entity_history import KEEP
+from somart.backends.history.history_rows import KEEP
 from somart.protocols.wire.messages import VersionWire, Write, _Message
 from somart.storage.entities import HistoryRecord
 

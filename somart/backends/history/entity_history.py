@@ -11,27 +11,15 @@ from collections.abc import Iterable, Mapping
 from itertools import pairwise
 from typing import Any, Protocol
 
-from ...base.limits import HISTORY_KEEP
 from ...context.call_context import BY_HAND
 from ...model.slot_properties import SlotRules
 from ...storage.entities import HistoryRecord, parse_history_row, parse_record
 from ...storage.overlay import Overlay
 from ...storage.rows import Move, TableEntry, TransitionEntry
 from ..tables.table import Table
-from .line_codec import encode_origin, join_lines, line_timestamp, time_of
+from .history_rows import HistoryRows
+from .line_codec import line_timestamp, time_of
 from .write_buffer import HistoryBuffer
-
-HISTORY = ".#history"
-"""The name suffix of tables with one history row per entity. They are used only where nothing but
-rows is replicated, that is, with etcd.
-"""
-
-KEEP, DAYS = 12, 90
-"""The defaults for `[history]` in soma.toml: the transitions retained per entity, and the days for
-which each is retained.
-"""
-
-_DAY_MS = 86_400_000
 
 
 class TableSource(Protocol):
@@ -49,13 +37,10 @@ class EntityHistory:
         self, engine: TableSource, states: Table, cell: str, settings: Mapping[str, Any]
     ) -> None:
         self._states = states
-        self._cell = cell
-        self._keep = min(int(settings.get("keep", KEEP)), HISTORY_KEEP)
-        self._life = int(settings.get("days", DAYS) * _DAY_MS)
-        # rows set their own expiry
-        rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)
-        self.table = engine.table(states.name + HISTORY, rules)
-        self._backlog = HistoryBuffer(states.name, cell, self._keep, self._life, engine.clock)
+        rows = self._rows = HistoryRows(engine.table, states, cell, settings)
+        self._keep = rows.keep
+        self.table: Table = rows.table
+        self._backlog = HistoryBuffer(states.name, cell, rows.keep, rows.life, engine.clock)
         if not states.rows_only:
             states.beside = self._backlog
 
@@ -65,27 +50,15 @@ class EntityHistory:
         The history record is either attached to the entry or written to the transaction here.
         """
         instance, state, now, _, _ = move
-        if self._keep < 1:
-            return TableEntry(state, now)
         states = self._states
-        if states.rows_only:
-            return self._append_to_row(transaction, move)
+        if states.rows_only or self._keep < 1:
+            return self._rows.append(transaction, move)
         if self._backlog.unread:
             self._backlog.ready()  # report any corruption to this call
         pending = transaction.writes.get(states)
         if pending is not None and isinstance(own := pending.data.get(instance), TransitionEntry):
             return TransitionEntry(state, now, (*own.news, move)[-self._keep :])
         return TransitionEntry(state, now, (move,))
-
-    def _append_to_row(self, transaction: Overlay, move: Move) -> TableEntry:
-        instance, state, now, cause, node = move
-        row = transaction.get(self.table, instance)
-        past = f"{'' if row is None else row.value}{now}\t{state}\t"
-        past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
-        kept = join_lines(past.split("\n")[-self._keep - 1 : -1])
-        end = (now // _DAY_MS + 1) * _DAY_MS + self._life  # shared by all rows of one day
-        transaction.write(self.table, instance, TableEntry(kept, now, end))
-        return TableEntry(state, now)
 
     def of(self, instance: str, now: int) -> list[HistoryRecord]:
         """Return an entity's known transitions, oldest first.
@@ -101,8 +74,7 @@ class EntityHistory:
             last = (state.written, state.value)
             if found and found[-1][:2] != last:
                 found.sort(key=lambda step: step[:2] == last)
-        kept = found[max(0, len(found) - self._keep) :]
-        return [step for step in kept if step.at > now - self._life]
+        return self._rows.retained(found, now)
 
     def is_manual(self, instance: str, at: int) -> bool:
         """Return whether an operator made the entity's transition at time `at`."""

@@ -1,4 +1,4 @@
-"""The URL of a database. It holds a password, so its printed form leaves out all but the address."""
+"""The URL of a database. It holds a password, so its printed form has only the address."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ from ..tables.sqlite_connection import connect
 from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import WAY_OUT, StorageHealth, damaged_error, storage_error
-from .encryption import Cipher, check_key, load_key
+from .encryption import SEALED, Cipher, check_key, load_key
 from .member_directory import reject_strong_member
 from .row_checksums import (
     ADDED_OR_MISSING,
@@ -56,7 +56,6 @@ DATABASE = "soma.db"
 RESTORING = "soma.restoring"
 """The subdirectory of a data directory in which a restore builds its database."""
 
-_SEALED = "sealed"
 _VERSION = "1"
 
 
@@ -356,12 +355,12 @@ class Database:
 
     def _value(self, table: Table, key: Key, tag: str, value: Any) -> Any:
         try:
-            if tag != _SEALED:
+            if tag != SEALED:
                 return decode(tag, value)
             return self._decrypt(table.name, key, value)
         except SomaError as error:
             damage = self.mark_damaged(table, str(error))
-            raise (error if tag == _SEALED else damage) from error
+            raise (error if tag == SEALED else damage) from error
 
     def select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
         """See `SqlFile.select`."""
@@ -472,7 +471,7 @@ class Database:
         value: str | bytes = stored
         if table.rules.encrypted:
             place = f"{table.name}\0{key}"
-            value, tag = self._unlock(create=True).seal(f"{tag}\n{stored}", place), _SEALED
+            value, tag = self._unlock(create=True).seal(f"{tag}\n{stored}", place), SEALED
         return (key, value, tag, entry.written, entry.expires)
 
     def _decrypt(self, name: str, key: Key, value: Any) -> Any:

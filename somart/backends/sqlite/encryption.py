@@ -12,6 +12,9 @@ from pathlib import Path
 from ...base.atomic_files import write_atomic
 from ...errors import SomaError, type_error
 
+SEALED = "sealed"
+"""The type tag of an encrypted record."""
+
 KEY_BYTES = 32
 _NONCE_BYTES = 12
 _LOST = "put the copy that you have kept in its place; nothing else opens the encrypted slots"

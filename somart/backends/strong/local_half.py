@@ -13,20 +13,19 @@ it was. A node has one intent at a time.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, NamedTuple
 
-from ...context.call_context import CallContext
 from ...errors import SomaError
 from ...protocols.raft.errors import ConsensusFailure
 from ...protocols.raft.proposal import Proposal, Row, TransactionId
 from ...protocols.raft.replicated_state import CommandOutcome
-from ...protocols.replica.key_versions import ABSENT, KeyState, decode_version, encode_version
 from ...storage.interface import DURABLE
-from ...storage.rows import IncrementEntry, Key, TableEntry, TransitionEntry
+from ...storage.rows import IncrementEntry, TableEntry, TransitionEntry
 from ...storage.table_writes import TableWrites
 from ..eventual.replicated_memory import ReplicatedStore
+from ..intents import Writes, decode_writes, encode_writes
 from ..sqlite.engine import LocalCommit, StandaloneEngine
 from ..tables.table import Table
 from .order_interface import Sequencer
@@ -37,8 +36,6 @@ from .tickets import Outcome, error_of
 INTENT = "#intent"
 """The local table whose row `_KEY` is the stored intent."""
 _KEY = "open"
-
-Writes = Mapping[Table, TableWrites]
 
 
 class _Intent(NamedTuple):
@@ -89,11 +86,7 @@ class LocalHalves:
     def begin(self, writes: Writes, then: Callable[[SomaError | None], None]) -> None:
         """Open an intent, and call `then` when it is durable or cannot be stored."""
         self._count += 1
-        rows = [
-            [table.name, key, _encode(entry)]
-            for table, pending in writes.items()
-            for key, entry in (pending.data.items() if table.durable else ())
-        ]
+        rows = encode_writes(writes)
         name = f"{self._shared.origin}.{self._shared.boot}.{self._count}"
         intent = self._intent = _Intent(self._shared.node_id, name, writes, bool(rows))
         # The marker must not change before the previous intent's deletion is durable.
@@ -154,10 +147,7 @@ class LocalHalves:
         if entry is None:
             return
         node, name, rows = entry.value
-        writes: dict[Table, TableWrites] = {}
-        for table_name, key, encoded in rows:
-            if (table := self._local.known(table_name)) is not None:
-                writes.setdefault(table, TableWrites()).put(key, _decode(key, encoded))
+        writes = decode_writes(rows, self._local.known)
         self._intent = _Intent(node, name, writes, stored=True)
         self.doubt()
 
@@ -228,34 +218,3 @@ def _combined(old: TableEntry | None, new: TableEntry | None) -> TableEntry | No
     if isinstance(new, TransitionEntry) and isinstance(old, TransitionEntry):
         return TransitionEntry(new.value, new.written, (*old.news, *new.news))
     return new
-
-
-def _encode(entry: TableEntry | None) -> dict[str, Any] | None:
-    if entry is None:
-        return None
-    found = {"value": entry.value, "written": entry.written, "expires": entry.expires}
-    if isinstance(entry, TransitionEntry):
-        found["moves"] = [
-            [state, at, cause.cell, cause.handler, cause.by, node]
-            for _, state, at, cause, node in entry.news
-        ]
-    elif isinstance(entry, IncrementEntry):
-        found["added"] = [entry.amount, entry.default]
-        if (base := entry.base) is not None:
-            value = [] if base.value is ABSENT else [base.value]
-            found["base"] = [encode_version(base.version), *value]
-    return found
-
-
-def _decode(key: Key, found: dict[str, Any] | None) -> TableEntry | None:
-    if found is None:
-        return None
-    if "moves" in found:
-        moves = [(key, s, at, CallContext(*cause), node) for s, at, *cause, node in found["moves"]]
-        return TransitionEntry(found["value"], found["written"], moves)
-    if "added" not in found:
-        return TableEntry(found["value"], found["written"], found["expires"])
-    version, *value = found.get("base", [None])
-    base = None if version is None else KeyState(decode_version(version), *value)
-    amount, default = found["added"]
-    return IncrementEntry(found["value"], amount, default, base)

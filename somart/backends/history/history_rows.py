@@ -1,0 +1,68 @@
+"""Entity histories as one row of lines per entity, for backends that store nothing but rows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from ...base.limits import HISTORY_KEEP
+from ...model.slot_properties import SlotRules
+from ...storage.entities import HistoryRecord, parse_history_row
+from ...storage.interface import Reader, TableHandle
+from ...storage.overlay import Overlay
+from ...storage.rows import Move, TableEntry
+from .line_codec import encode_origin, join_lines
+
+HISTORY = ".#history"
+"""The name suffix of such a table."""
+
+KEEP, DAYS = 12, 90
+"""The defaults for `[history]` in soma.toml: the transitions retained per entity, and the days for
+which each is retained.
+"""
+
+_DAY_MS = 86_400_000
+
+
+class HistoryRows:
+    """The history table of the machine whose states are in `states`, which `declare` creates.
+
+    The newest `keep` transitions of each entity are retained for `life` milliseconds.
+    """
+
+    def __init__(
+        self,
+        declare: Callable[[str, SlotRules], Any],
+        states: TableHandle,
+        cell: str,
+        settings: Mapping[str, Any],
+    ) -> None:
+        self._cell = cell
+        self.keep = min(int(settings.get("keep", KEEP)), HISTORY_KEEP)
+        self.life = int(settings.get("days", DAYS) * _DAY_MS)
+        # rows set their own expiry
+        rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)
+        self.table = declare(states.name + HISTORY, rules)
+
+    def append(self, transaction: Overlay, move: Move) -> TableEntry:
+        """Add a transition to its entity's row, and return the entry of the new state."""
+        instance, state, now, cause, node = move
+        if self.keep >= 1:
+            row = transaction.get(self.table, instance)
+            past = f"{'' if row is None else row.value}{now}\t{state}\t"
+            past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
+            kept = join_lines(past.split("\n")[-self.keep - 1 : -1])
+            end = (now // _DAY_MS + 1) * _DAY_MS + self.life  # shared by all rows of one day
+            transaction.write(self.table, instance, TableEntry(kept, now, end))
+        return TableEntry(state, now)
+
+    def read(self, reader: Reader, instance: str, now: int) -> list[HistoryRecord]:
+        """Return an entity's retained transitions, oldest first."""
+        row = reader.get(self.table, instance)
+        return self.retained([] if row is None else parse_history_row(row.value), now)
+
+    def retained(self, steps: list[HistoryRecord], now: int) -> list[HistoryRecord]:
+        """Return those of an entity's transitions that are still to be shown."""
+        return [
+            step for step in steps[max(0, len(steps) - self.keep) :] if step.at > now - self.life
+        ]

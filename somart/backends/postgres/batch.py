@@ -1,0 +1,218 @@
+"""Merges transactions into the arguments of one call of `soma.commit`. No I/O.
+
+Members take effect in their order. A read of an earlier member's write is checked here, and all
+other reads by the database, against its state before the batch.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import count
+from typing import Any
+from zlib import crc32
+
+from ...base import limits
+from ...storage.interface import Busy, Conflict
+from ...storage.rows import Key
+from .cache import RowId, version_of
+from .index_layout import array_literal
+from .member import Member, Write
+from .ranges import RangeRead
+from .table import PostgresTable
+
+CALL = (
+    "select soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, "
+    "$17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26)"
+)
+
+_TURN, _TABLE, _KEY = (0x534F << 48 | kind << 46 for kind in range(3))
+"""The ranges of advisory locks, which are taken in ascending order. A turn is taken before a
+handler runs, and only prevents conflicts. A table is locked exclusively to protect a range of it,
+and otherwise shared.
+"""
+
+
+def turn_lock(table: PostgresTable) -> int:
+    return _TURN | table.id
+
+
+def table_lock(table: PostgresTable) -> int:
+    return _TABLE | table.id
+
+
+class Reads:
+    """The reads of several transactions, in the form in which `soma.outdated` checks them."""
+
+    def __init__(self) -> None:
+        self.rows: dict[tuple[RowId, int], None] = {}
+        self.ranges: list[RangeRead] = []
+
+    def arguments(self) -> list[Any]:
+        return [
+            [row[0].id for row, _ in self.rows],
+            [row[0].encode_key(row[1]) for row, _ in self.rows],
+            [version for _, version in self.rows],
+            [read.sql for read in self.ranges],
+            [read.digest() for read in self.ranges],
+        ]
+
+    def outdated(self, items: Sequence[int]) -> Outdated:
+        """Interpret the result of `soma.outdated`."""
+        rows = list(self.rows)
+        return Outdated(
+            {rows[n - 1] for n in items if n > 0}, {self.ranges[-n - 1] for n in items if n < 0}
+        )
+
+
+class Outdated:
+    """The reads that the database has found to be outdated."""
+
+    def __init__(self, rows: set[tuple[RowId, int]], ranges: set[RangeRead]) -> None:
+        self.rows = rows
+        self._ranges = ranges
+
+    def conflict_of(self, member: Member) -> Conflict | None:
+        """Return the conflict if one of the reads is the member's."""
+        for read in member.reads.items():
+            if read in self.rows:
+                return Conflict(read[0][0].name)
+        lost = next((read for read in member.ranges if read in self._ranges), None)
+        return None if lost is None else Conflict(lost.tables[-1].name)
+
+
+class Batch:
+    """The `members` that can commit together, and the `losers` that conflict with earlier ones."""
+
+    def __init__(self, members: Iterable[Member]) -> None:
+        self.members: list[Member] = []
+        self.losers: list[tuple[Member, Busy]] = []
+        self.reads = Reads()
+        self.writes: dict[PostgresTable, dict[Key, Write]] = {}
+        for member in members:
+            if (conflict := self._conflict(member)) is None:
+                self._add(member)
+            else:
+                self.losers.append((member, conflict))
+
+    def _writes_to(self, table: PostgresTable) -> Iterator[Write]:
+        """Yield all writes, since an overwritten one may have inserted or deleted its key."""
+        return (w for member in self.members for w in member.writes if w.table is table)
+
+    def _conflict(self, member: Member) -> Busy | None:
+        for (table, key), version in member.reads.items():
+            earlier = self.writes[table].get(key) if table in self.writes else None
+            if earlier is not None and version_of(earlier.entry) != version:
+                return Busy(table.name, (table, key))
+        return member.range_conflict(self._writes_to) if self.writes else None
+
+    def _add(self, member: Member) -> None:
+        self.members.append(member)
+        for read in member.reads.items():
+            if read[0][1] not in self.writes.get(read[0][0], ()):
+                self.reads.rows[read] = None
+        self.reads.ranges += member.ranges
+        for write in member.writes:
+            self.writes.setdefault(write.table, {})[write.key] = write
+
+    @property
+    def has_effects(self) -> bool:
+        """Whether the database has anything to store."""
+        return bool(self.writes) or any(one.uses or one.events for one in self.members)
+
+    @property
+    def size(self) -> int:
+        """The number of rows that it reads and writes."""
+        ranges = sum(len(read.found) for read in self.reads.ranges)
+        return ranges + len(self.reads.rows) + sum(map(len, self.writes.values()))
+
+    def locks(self, has_turn: bool, key_locks: int) -> list[Any]:
+        """Return the locks in order, and which are exclusive. At most `key_locks` are of keys."""
+        rows = dict.fromkeys((row for row, _ in self.reads.rows), False)
+        rows.update((row, True) for member in self.members for row in member.uses)
+        rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
+        sizes = Counter(table for table, _ in rows)
+        whole = {table for read in self.reads.ranges for table in read.tables}
+        whole.update(table for table in self.writes if table.log)  # its records need numbers
+        for table, size in reversed(sizes.most_common()):
+            if table in whole or size > key_locks:
+                whole.add(table)
+            else:
+                key_locks -= size
+        locks = {} if has_turn else {turn_lock(table): False for table in self.writes}
+        locks.update((table_lock(table), table in whole) for table in (*sizes, *whole))
+        for (table, key), exclusive in rows.items():
+            if table not in whole:
+                lock = _KEY | crc32(table.encode_key(key), table.id)
+                locks[lock] = exclusive or locks.get(lock, False)
+        order = sorted(locks)
+        return [order, [locks[lock] for lock in order]]
+
+    def effects(self) -> list[Any]:
+        """Return the arguments from `layout_tables` to `ranks`."""
+        stored: list[tuple[Any, ...]] = []
+        deleted: list[tuple[int, bytes]] = []
+        logs = []
+        for table, writes in self.writes.items():
+            first, layout = len(stored), table.layout
+            for key, write in writes.items():
+                if (entry := write.entry) is None:
+                    deleted.append((table.id, table.encode_key(key)))
+                    continue
+                shape, places = write.index_row(layout)
+                row = entry.revision, write.kind, write.content, entry.written, entry.expires
+                stored.append((table.id, table.encode_key(key), *row, shape, array_literal(places)))
+            if table.log and len(stored) > first:
+                logs.append(_appended(table, first, len(stored) - first))
+        return [
+            [table.id for table in self.writes],
+            [table.layout.number for table in self.writes],
+            *_columns(stored, 9),
+            *_columns(deleted, 2),
+            json.dumps(logs),
+            self._ranks(),
+        ]
+
+    def _ranks(self) -> str | None:
+        """Return how rows move in their eviction orders: to the end, and by how many uses."""
+        moves: dict[RowId, dict[str, Any]] = {}
+        places = count()
+
+        def move(row: RowId, reset: bool, uses: int) -> None:
+            if reset or row not in moves:
+                key = f"\\x{row[0].encode_key(row[1]).hex()}"
+                moves[row] = {"t": row[0].id, "key": key, "place": next(places), "uses": 0}
+                moves[row]["reset"] = reset
+            moves[row]["uses"] += uses
+
+        for member in self.members:
+            for row in member.uses:
+                move(row, row[0].rules.evict == "lru", int(row[0].rules.evict == "lfu"))
+            for write in member.writes:
+                policy = write.table.rules.evict
+                if policy is not None and write.entry is not None and not write.table.log:
+                    move((write.table, write.key), policy == "lru" or write.existed is False, 0)
+        return json.dumps(list(moves.values())) if moves else None
+
+
+def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | None]:
+    """Describe the new records of a log, which follow `first` other rows in the arguments."""
+    return {"t": table.id, "first": first, "count": number, "keep": table.rules.keep_newest}
+
+
+def _columns(rows: Sequence[tuple[Any, ...]], width: int) -> list[list[Any]]:
+    return [list(column) for column in zip(*rows, strict=True)] or [[]] * width
+
+
+def take_batch(queue: list[Member]) -> list[Member]:
+    """Remove and return the first members, up to a size that keeps locks and messages small."""
+    size = 0
+    for number, member in enumerate(queue):
+        size += sum(len(write.content) + 512 for write in member.writes)
+        if number and size > limits.POSTGRES_BATCH_BYTES:
+            break
+    else:
+        number = len(queue)
+    taken, queue[:number] = queue[:number], []
+    return taken

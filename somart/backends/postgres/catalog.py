@@ -1,0 +1,133 @@
+"""Prepares a database for a program at a node's start. Any number of nodes may do so at once."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode, b64encode
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from ...errors import SomaError
+from ..sqlite.encryption import Cipher, check_key, load_key
+from .batch import table_lock
+from .connection import Blocking
+from .index_layout import GENERATION, IndexLayout
+from .schema import FORMAT, FUNCTIONS, MAX_INDEXES, TABLES
+from .table import PostgresTable
+
+OLDEST_SERVER = 15
+
+LAYOUTS = """select name, id, layout, indexes, complete,
+    (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = id) from soma.tables"""
+
+_SCHEMA_LOCK = 0x534E << 48
+
+
+def install_schema(connection: Blocking, program: str) -> None:
+    """Create the schema if it is missing. Raises SomaError if the program cannot use it."""
+    version = connection.info.server_version // 10_000
+    if version < OLDEST_SERVER:
+        raise SomaError(f"Soma needs PostgreSQL {OLDEST_SERVER} or later, and this is {version}")
+    with connection.transaction():
+        connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
+        exists = "select from pg_tables where schemaname = 'soma' and tablename = 'meta'"
+        if connection.execute(exists).fetchone() is None:
+            connection.execute((TABLES + FUNCTIONS).encode())
+            insert = "insert into soma.meta values ('format', %s), ('program', %s)"
+            connection.execute(insert, (str(FORMAT), program))
+    meta: dict[str, str] = dict(connection.execute("select name, value from soma.meta").fetchall())
+    if meta["format"] != str(FORMAT):
+        raise SomaError(
+            f"the database has format {meta['format']}, and this version of Soma reads {FORMAT}"
+        )
+    if meta["program"] != program:
+        raise SomaError(
+            f"the database belongs to the program '{meta['program']}', and this is '{program}': "
+            "give each program a database of its own or, if this one was renamed, set "
+            f"name = \"{meta['program']}\" under [package] in soma.toml"
+        )
+
+
+def load_cipher(connection: Blocking, key_file: Path | None, table: str) -> Cipher:
+    """Return the cipher of the encrypted `table`. Raises SomaError for a missing or wrong key."""
+    if key_file is None:
+        raise SomaError(
+            f"'{table}' is [encrypted], so all nodes need the same key: create it once with "
+            "`head -c 32 /dev/urandom > soma.key`, and start with --key-file soma.key"
+        )
+    cipher = Cipher(load_key(key_file, create=False))
+    proof = b64encode(cipher.seal("soma", "proof")).decode()
+    with connection.transaction():
+        insert = "insert into soma.meta values ('proof', %s) on conflict do nothing"
+        connection.execute(insert, (proof,))
+        ((stored,),) = connection.execute("select value from soma.meta where name = 'proof'")
+    check_key(cipher, b64decode(stored), key_file)
+    return cipher
+
+
+def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -> None:
+    """Give the tables their ids and layouts, and add the indexes that they lack."""
+    update_layouts(tables, connection.execute(LAYOUTS))
+    if missing := sorted(name for name, table in tables.items() if not table.id):
+        with connection.transaction():
+            connection.execute(
+                "insert into soma.tables (name, log) select * from unnest(%s::text[], %s::bool[]) "
+                "on conflict do nothing",
+                (missing, [tables[name].log for name in missing]),
+            )
+        update_layouts(tables, connection.execute(LAYOUTS))
+    for table in tables.values():
+        if not set(table.declared[:MAX_INDEXES]).issubset(table.layout.indexes):
+            _add_indexes(connection, table)
+        if table.rules.evict is not None and not table.log:
+            _rank_rows(connection, table)
+    update_layouts(tables, connection.execute(LAYOUTS))
+
+
+def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[Any]]) -> None:
+    """Take over the result of `LAYOUTS`."""
+    for name, table_id, number, indexes, complete, size in rows:
+        if (table := tables.get(name)) is not None:
+            table.estimate = size
+            if (table.id, table.layout.number, table.layout.complete) < (
+                table_id,
+                number,
+                complete,
+            ):
+                table.id, table.layout = table_id, IndexLayout(table_id, number, indexes, complete)
+
+
+def _lock(connection: Blocking, table: PostgresTable) -> None:
+    connection.execute("select soma.lock(array[%s], array[true])", (table_lock(table),))
+
+
+def _add_indexes(connection: Blocking, table: PostgresTable) -> None:
+    """Append indexes to a table's layout. If they do not fit, those of earlier programs go."""
+    with connection.transaction():
+        _lock(connection, table)
+        select = "select layout, indexes, complete from soma.tables where id = %s"
+        ((number, stored, complete),) = connection.execute(select, (table.id,))
+        wanted, generation = table.declared[:MAX_INDEXES], number // GENERATION
+        indexes = list(dict.fromkeys([*map(tuple, stored), *wanted]))
+        if len(indexes) == len(stored):  # another node has just added them
+            return
+        if len(indexes) > MAX_INDEXES:
+            indexes, generation, complete = wanted, generation + 1, 0
+        any_row = "select from soma.rows where table_id = %s order by key limit 1"
+        if connection.execute(any_row, (table.id,)).fetchone() is None:
+            complete = len(indexes)
+        connection.execute(
+            "update soma.tables set layout = %s, indexes = %s, complete = %s, built_to = null "
+            "where id = %s",
+            (generation * GENERATION + len(indexes), json.dumps(indexes), complete, table.id),
+        )
+
+
+def _rank_rows(connection: Blocking, table: PostgresTable) -> None:
+    """Put the rows from before the slot had `evict` first in its eviction order."""
+    unranked = f"table_id = {table.id} and rank is null"
+    if connection.execute(f"select from soma.rows where {unranked} limit 1").rowcount:
+        with connection.transaction():
+            _lock(connection, table)
+            connection.execute(f"update soma.rows set rank = 0, uses = 0 where {unranked}")

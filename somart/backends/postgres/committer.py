@@ -1,0 +1,252 @@
+"""Sends this node's commits to the database, one batch at a time, and finds out what became of it.
+
+Transactions that finish while a batch is under way form the next one.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+
+import trio
+
+from ...base import limits
+from ...errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
+from .batch import CALL, Batch, take_batch, turn_lock
+from .cache import Cache
+from .connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
+from .feed import encode_feed, notify_changes
+from .fetcher import Fetcher
+from .local_writes import LocalWrites
+from .member import Member
+from .turns import Turn
+
+_LOCK = "select soma.lock($1, $2)"
+FENCE = "select soma.fence($1, $2)"
+_OUT_OF_LOCKS = "53200"
+
+Reload = Callable[[], Awaitable[None]]
+
+
+class _InDoubt(Exception):
+    """The connection was lost after a batch had been sent."""
+
+
+class Committer:
+    """Commits members in the order in which they are added, while `run` runs.
+
+    `reload` reads the tables' layouts again, after another node has changed one.
+    """
+
+    def __init__(
+        self, pool: Pool, fetcher: Fetcher, cache: Cache, local: LocalWrites, reload: Reload
+    ) -> None:
+        self.id = secrets.randbits(63)
+        self._pool = pool
+        self._fetcher = fetcher
+        self._cache = cache
+        self._local = local
+        self._reload = reload
+        self._number = 0
+        self._queue: list[Member] = []
+        self._sending: Sequence[Member] = ()
+        self._turns: deque[Turn] = deque()
+        self._wake = trio.Event()
+
+    def add(self, member: Member, first: bool = False) -> None:
+        """Queue a member, whose writes are pending from now on."""
+        self._queue.insert(0 if first else len(self._queue), member)
+        for write in member.writes:
+            write.table.pending[write.key] = write
+        self._local.hold(member)
+        self._wake.set()
+
+    def next_turn(self, alone: bool) -> Turn:
+        """Return a turn that has not begun."""
+        shared = None if alone else next((one for one in self._turns if not one.alone), None)
+        if shared is None:
+            self._turns.append(shared := Turn(alone))
+            self._wake.set()
+        return shared
+
+    async def drain(self) -> None:
+        """Wait until the members that have been added so far are decided."""
+        for member in (*self._sending, *self._queue)[::-1]:
+            await member.outcome.wait()
+
+    async def run(self) -> None:
+        """Work until cancelled."""
+        try:
+            while True:
+                await self._wake.wait()
+                self._wake = trio.Event()
+                while self._queue or self._turns:
+                    await self._commit(take_batch(self._queue))
+                    if self._turns:
+                        await self._take_turn(self._turns[0])
+        finally:
+            self._fail(self._sending, SomaError("the node stopped during the commit", UNKNOWN))
+            self._fail_queue(SomaError("the node has stopped", UNAVAILABLE))
+
+    async def _take_turn(self, turn: Turn) -> None:
+        try:
+            async with self._pool.connection() as connection:
+                locks = sorted(map(turn_lock, turn.tables))
+                await connection.run(BEGIN, Statement(_LOCK, (locks, [True] * len(locks))))
+                self._turns.popleft()  # calls that came during the wait for the locks have joined
+                await turn.run(self._cache.tick())
+                turn.end()
+                await self._commit(take_batch(self._queue), connection)
+                if connection.in_transaction:
+                    await connection.run(COMMIT)
+        except SomaError:  # the calls run anyway, and report the failure themselves
+            while self._turns:
+                self._turns.popleft().end()
+
+    # --- one batch --------------------------------------------------------------------------------
+
+    async def _commit(self, members: list[Member], turn: Connection | None = None) -> None:
+        """Decide each member. `turn` is a connection in a transaction that holds a turn."""
+        self._sending = members
+        key_locks = limits.POSTGRES_KEY_LOCKS
+        deadline = trio.current_time() + limits.POSTGRES_SECONDS
+        while (batch := self._batch_of(members)).members:
+            members = batch.members
+            try:
+                outdated = await self._send(batch, turn, key_locks)
+            except _InDoubt:
+                if await self._settle(batch, applied=False, deadline=deadline):
+                    break
+                continue
+            except SomaError as error:
+                if isinstance(error, DatabaseError) and error.state == _OUT_OF_LOCKS and key_locks:
+                    key_locks = 0
+                    continue
+                await self._on_rejected(members, error)
+                break
+            if not outdated:
+                await self._settle(batch, applied=True, deadline=deadline)
+                break
+            members = await self._without_outdated(batch, outdated)
+        self._sending = ()
+
+    def _batch_of(self, members: Sequence[Member]) -> Batch:
+        batch = Batch(members)
+        for member, conflict in batch.losers:
+            self._finish(member, conflict)
+        return batch
+
+    async def _send(self, batch: Batch, turn: Connection | None, key_locks: int) -> list[int]:
+        """Return the result of `soma.commit`. Raises SomaError if nothing was written."""
+        self._number += 1
+        number = self._number if batch.has_effects else 0
+        await self._local.prepare(batch.members, self.id, number)
+        has_turn = turn is not None and turn.in_transaction
+        locks = batch.locks(has_turn, key_locks)
+        arguments = *locks, *batch.reads.arguments(), *batch.effects(), *encode_feed(batch)
+        call = Statement(CALL, (self.id, number, *arguments))
+        seconds = limits.POSTGRES_SECONDS + batch.size / limits.POSTGRES_ROWS_PER_SECOND
+        if turn is not None and has_turn:
+            return await _call(turn, call, seconds)
+        async with self._pool.connection() as connection:
+            return await _call(connection, call, seconds)
+
+    async def _without_outdated(self, batch: Batch, items: list[int]) -> list[Member]:
+        if items == [0]:
+            try:
+                await self._reload()
+            except SomaError as error:
+                self._fail(batch.members, error)
+                return []
+            return batch.members
+        outdated, left = self._fetcher.forget(batch.reads.outdated(items)), []
+        for member in batch.members:
+            if (conflict := outdated.conflict_of(member)) is None:
+                left.append(member)
+            else:
+                self._finish(member, conflict)
+        return left
+
+    async def _on_rejected(self, members: list[Member], error: SomaError) -> None:
+        if error.kind == STORAGE and len(members) > 1:  # one member's data must not fail the others
+            for member in members:
+                await self._commit([member])
+            return
+        self._fail(members, error)
+        if isinstance(error, DatabaseError) and not error.state:  # the server cannot be reached
+            self._fail_queue(error)
+
+    async def _settle(self, batch: Batch, applied: bool, deadline: float) -> bool:
+        """Finish a batch that was `applied`, or may have been. False means: send it again.
+
+        No other batch can be sent before this is done, however long it takes. Its members wait for
+        a limited time only.
+        """
+        give_up = trio.current_time() + limits.POSTGRES_SECONDS
+        while True:
+            try:
+                if not applied and batch.has_effects:
+                    ((applied,),) = await self._pool.execute(FENCE, self.id, self._number)
+                if applied:
+                    await self._local.finish(batch.members)
+                break
+            except SomaError as error:
+                self._fail_queue(error)
+                if trio.current_time() >= give_up:
+                    for member in batch.members:
+                        reason = f"the outcome of the commit is unknown: {error.message}"
+                        member.outcome.decide(SomaError(reason, UNKNOWN))
+            await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
+        if applied:
+            self._succeed(batch)
+        elif batch.members[0].outcome.done or trio.current_time() >= deadline:
+            self._fail(batch.members, DatabaseError(self._pool.url, "the connection was lost"))
+        else:
+            return False
+        return True
+
+    # --- outcomes ---------------------------------------------------------------------------------
+
+    def _succeed(self, batch: Batch) -> None:
+        tick = self._cache.tick()
+        for table, writes in batch.writes.items():
+            for key, write in writes.items():
+                if not write.is_new_record:
+                    self._cache.put((table, key), write.entry, tick, write.kind, write.content)
+        for member in batch.members:
+            self._finish(member, None)
+        notify_changes(batch)
+
+    def _finish(self, member: Member, failure: Exception | None) -> None:
+        for write in member.writes:
+            if write.table.pending.get(write.key) is write:
+                del write.table.pending[write.key]
+        self._local.release(member)
+        member.outcome.decide(failure)
+
+    def _fail(self, members: Sequence[Member], error: SomaError) -> None:
+        for member in members:
+            self._finish(member, SomaError(error.message, error.kind))
+
+    def _fail_queue(self, error: SomaError) -> None:
+        queued, self._queue = self._queue, []
+        self._fail(queued, SomaError(error.message, UNAVAILABLE))
+        while self._turns:
+            self._turns.popleft().end()
+
+
+async def _call(connection: Connection, call: Statement, seconds: float) -> list[int]:
+    """Run `soma.commit` and commit. A turn is kept if the batch has to be sent again."""
+    try:
+        if not connection.in_transaction:
+            ((outdated,),) = (await connection.run(BEGIN, call, COMMIT, seconds=seconds))[1]
+            return list(outdated)
+        (((outdated,),),) = await connection.run(call, seconds=seconds)
+        if not outdated:
+            await connection.run(COMMIT)
+    except DatabaseError as error:
+        if error.rejected:
+            raise
+        raise _InDoubt from None
+    return list(outdated)

@@ -1,0 +1,248 @@
+"""Connections to the server: blocking ones for startup and tools, and a pool for the event loop.
+
+psycopg's asynchronous API needs asyncio, so the pool drives its libpq layer with trio. All failures
+become a `DatabaseError`, whose message never contains the password.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any, NamedTuple
+
+import psycopg
+import trio
+from psycopg import pq
+from psycopg.adapt import PyFormat, Transformer
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.pq.abc import PGresult
+
+from ...base import limits
+from ...errors import STORAGE, UNAVAILABLE, SomaError
+from .url import EXAMPLE, DatabaseUrl
+
+Rows = list[tuple[Any, ...]]
+Blocking = psycopg.Connection[tuple[Any, ...]]
+
+_DEFAULTS = {
+    "application_name": "soma",
+    "client_encoding": "UTF8",
+    "connect_timeout": "2",
+    "target_session_attrs": "primary",
+    "keepalives_idle": "5",
+    "keepalives_interval": "1",
+    "tcp_user_timeout": "10000",
+}
+"""Connection parameters that apply unless the URL has its own."""
+
+_DATA_ERRORS = ("22", "23", "54", "XX")
+"""The SQLSTATE classes that a retry of the same statement would meet again."""
+_HINTS = {
+    "25006": "point the URL at the primary, and make the database writable",
+    "42501": "the role needs CREATE on the database, and must own the schema soma",
+    "53300": "raise max_connections, or put PgBouncer in front of the database",
+}
+
+
+class DatabaseError(SomaError):
+    """A statement failed. If the server `rejected` it, its transaction has certainly not committed.
+
+    `state` is the SQLSTATE, if there is one.
+    """
+
+    def __init__(self, url: DatabaseUrl, reason: str, state: str = "", rejected: bool = False):
+        reason = " ".join(reason.split()) + (f" ({_HINTS[state]})" if state in _HINTS else "")
+        if state.startswith(_DATA_ERRORS):
+            super().__init__(f"the database {url} rejected the data: {reason}", STORAGE)
+        else:
+            super().__init__(f"the database {url} is unavailable: {reason}", UNAVAILABLE)
+        self.state = state
+        self.rejected = rejected
+
+
+class Statement(NamedTuple):
+    """SQL with the parameters $1, $2 and so on."""
+
+    sql: str
+    params: Sequence[Any] = ()
+
+
+BEGIN = Statement("begin isolation level read committed")
+"""Each statement after a lock must see the latest data, whatever the server's default is."""
+BEGIN_SNAPSHOT = Statement("begin isolation level repeatable read read only")
+COMMIT = Statement("commit")
+
+
+def _open(url: DatabaseUrl) -> Blocking:
+    try:
+        given = conninfo_to_dict(url.secret)
+    except psycopg.Error:  # its message quotes the URL
+        raise SomaError(f"the database URL is not valid: it must look like {EXAMPLE}") from None
+    defaults: dict[str, Any] = {k: v for k, v in _DEFAULTS.items() if k not in given}
+    try:
+        return psycopg.connect(url.secret, autocommit=True, prepare_threshold=None, **defaults)
+    except psycopg.Error as error:
+        reason = str(error).removeprefix("connection failed: ").split("\n")[0]
+        state = "53300" if "too many" in reason or "connection slots" in reason else ""
+        raise DatabaseError(url, reason, state, rejected=True) from None
+
+
+@contextmanager
+def connect(url: DatabaseUrl) -> Iterator[Blocking]:
+    """Open a blocking connection in autocommit mode. Errors in the block become SomaError."""
+    connection = _open(url)
+    connection.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
+    try:
+        yield connection
+    except psycopg.Error as error:
+        reason = error.diag.message_primary or str(error)
+        raise DatabaseError(url, reason, error.sqlstate or "") from None
+    finally:
+        connection.close()
+
+
+class Connection:
+    """A connection for one task at a time. It closes itself after any failure or cancellation."""
+
+    def __init__(self, url: DatabaseUrl, opened: Blocking) -> None:
+        self._url = url
+        self._opened = opened
+        self._pg = opened.pgconn
+        self._pg.enter_pipeline_mode()
+        self._adapter = Transformer(opened)
+
+    @property
+    def in_transaction(self) -> bool:
+        return self._pg.transaction_status == pq.TransactionStatus.INTRANS
+
+    def is_alive(self) -> bool:
+        """Return whether an idle connection is still open, as far as that shows without I/O."""
+        try:
+            self._pg.consume_input()  # a server that shuts down sends a message first
+            self._pg.consume_input()
+        except psycopg.Error:
+            return False
+        return True
+
+    def close(self) -> None:
+        self._opened.close()
+
+    async def run(
+        self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
+    ) -> list[Rows]:
+        """Run statements in one round trip, and return their rows. Raises DatabaseError."""
+        try:
+            with trio.fail_after(seconds):
+                await self._send(statements)
+                return [self._rows(result) for result in await self._receive()]
+        except BaseException as error:
+            self.close()
+            if isinstance(error, trio.TooSlowError):
+                raise DatabaseError(self._url, f"no response within {seconds:.0f} s") from None
+            if isinstance(error, psycopg.Error | OSError):
+                raise DatabaseError(self._url, "the connection was lost") from None
+            raise
+
+    async def _send(self, statements: Sequence[Statement]) -> None:
+        pg, adapter = self._pg, self._adapter
+        for sql, params in statements:
+            values = adapter.dump_sequence(params, [PyFormat.BINARY] * len(params))
+            types, formats = adapter.types, adapter.formats
+            pg.send_query_params(sql.encode(), values, types, formats, pq.Format.BINARY)
+        pg.pipeline_sync()
+        while pg.flush():
+            await trio.lowlevel.wait_writable(pg.socket)
+
+    async def _receive(self) -> list[PGresult]:
+        pg = self._pg
+        results: list[PGresult] = []
+        while True:
+            while pg.is_busy():
+                await trio.lowlevel.wait_readable(pg.socket)
+                pg.consume_input()
+            result = pg.get_result()
+            if result is None:  # the end of a statement
+                if pg.status == pq.ConnStatus.BAD:
+                    raise psycopg.OperationalError
+            elif result.status == pq.ExecStatus.PIPELINE_SYNC:
+                return results
+            elif result.status == pq.ExecStatus.FATAL_ERROR:
+                raise self._error(result)
+            else:
+                results.append(result)
+
+    def _error(self, result: PGresult) -> DatabaseError:
+        def field(name: pq.DiagnosticField) -> str:
+            return (result.error_field(name) or b"").decode(errors="replace")
+
+        reason = field(pq.DiagnosticField.MESSAGE_PRIMARY) or "the connection was lost"
+        state = field(pq.DiagnosticField.SQLSTATE)
+        # A pooler reports the loss of its own connection as an error of class 08.
+        rejected = field(pq.DiagnosticField.SEVERITY_NONLOCALIZED) == "ERROR" and state[:2] != "08"
+        return DatabaseError(self._url, reason, state, rejected)
+
+    def _rows(self, result: PGresult) -> Rows:
+        if not result.ntuples:
+            return []
+        self._adapter.set_pgresult(result, format=pq.Format.BINARY)
+        return self._adapter.load_rows(0, result.ntuples, tuple)
+
+
+class Pool:
+    """Up to `size` connections, which are opened when they are needed."""
+
+    def __init__(self, url: DatabaseUrl, size: int) -> None:
+        self.url = url
+        self._free = trio.Semaphore(size)
+        self._idle: list[Connection] = []
+
+    @asynccontextmanager
+    async def connection(self) -> AsyncIterator[Connection]:
+        """Borrow a connection. A transaction that the block leaves open is rolled back."""
+        try:
+            self._free.acquire_nowait()
+        except trio.WouldBlock:
+            await self._free.acquire()
+        try:
+            connection = self._reuse() or await self._connect()
+            try:
+                yield connection
+            finally:
+                if connection.in_transaction:
+                    connection.close()
+                else:
+                    self._idle.append(connection)
+        finally:
+            self._free.release()
+
+    def _reuse(self) -> Connection | None:
+        while self._idle:
+            if (connection := self._idle.pop()).is_alive():
+                return connection
+            connection.close()
+        return None
+
+    async def _connect(self) -> Connection:
+        opened = await trio.to_thread.run_sync(_open, self.url)  # name resolution blocks
+        return Connection(self.url, opened)
+
+    async def run(
+        self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
+    ) -> list[Rows]:
+        """See `Connection.run`."""
+        async with self.connection() as connection:
+            try:
+                return await connection.run(*statements, seconds=seconds)
+            except DatabaseError as error:
+                if not error.rejected:  # the idle ones lead to the same server
+                    self.close()
+                raise
+
+    async def execute(self, sql: str, *params: Any) -> Rows:
+        """Run one statement as a transaction, and return its rows. Raises DatabaseError."""
+        return (await self.run(BEGIN, Statement(sql, params), COMMIT))[1]
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        while self._idle:
+            self._idle.pop().close()

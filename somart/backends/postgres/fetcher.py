@@ -1,0 +1,176 @@
+"""Batches the reads and validations of concurrent handlers into single round trips."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Generic, TypeVar
+
+import trio
+
+from ...base import limits
+from ...errors import SomaError
+from ...storage.rows import TableEntry
+from .batch import Outdated, Reads
+from .cache import Cache, RowId, observe, version_of
+from .connection import DatabaseError, Rows, Statement
+from .member import Member, Outcome
+from .ranges import RangeRead
+
+T = TypeVar("T")
+Run = Callable[..., Awaitable[list[Rows]]]
+"""`Pool.run` or `Connection.run`."""
+
+_READ = "select * from soma.read($1, $2, $3)"
+_VALIDATE = "select soma.outdated($1, $2, $3, $4, $5)"
+
+
+class Batcher(Generic[T]):
+    """Passes everything that has been added since the last call to `process`, in `run`."""
+
+    def __init__(self, process: Callable[[list[T]], Awaitable[None]]) -> None:
+        self._process = process
+        self._waiting: list[T] = []
+        self._workers = trio.lowlevel.ParkingLot()
+
+    def add(self, item: T) -> None:
+        self._waiting.append(item)
+        if len(self._waiting) == 1:
+            self._workers.unpark()
+
+    async def run(self) -> None:
+        """Work until cancelled. Several tasks may do so."""
+        while True:
+            while not self._waiting:
+                await self._workers.park()
+            taken, self._waiting = self._waiting, []
+            await self._process(taken)
+
+
+class Fetch:
+    """A request for rows and ranges, which are read from one snapshot."""
+
+    __slots__ = ("done", "entries", "failure", "ranges", "rows")
+
+    def __init__(self, rows: Sequence[RowId], ranges: Sequence[RangeRead]) -> None:
+        self.rows = rows
+        self.ranges = ranges
+        self.entries: dict[RowId, TableEntry | None] = {}
+        self.failure: SomaError | None = None
+        self.done = trio.Event()
+
+
+class Fetcher:
+    """Reads through `run`, and fills `cache` if there is one.
+
+    Ranges may take long, so with a `cache` they have workers of their own. Without one, this reads
+    a snapshot on a single connection.
+    """
+
+    def __init__(self, run: Run, cache: Cache | None) -> None:
+        self._run = run
+        self._cache = cache
+        self._points = Batcher(self._read)
+        self._ranges = self._points if cache is None else Batcher(self._read)
+        self._validations = Batcher(self._validate)
+
+    def start(self, nursery: trio.Nursery) -> None:
+        nursery.start_soon(self._points.run)
+        if self._cache is not None:
+            for batcher in (self._ranges, self._ranges, self._validations):
+                nursery.start_soon(batcher.run)
+
+    async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> Fetch:
+        """Read rows, and fill in ranges. Raises SomaError."""
+        request = Fetch(rows, ranges)
+        (self._ranges if ranges else self._points).add(request)
+        await request.done.wait()
+        if request.failure is not None:
+            raise SomaError(request.failure.message, request.failure.kind)
+        return request
+
+    async def _call(self, sql: str, params: Sequence[Any], has_ranges: bool) -> Rows:
+        seconds = limits.POSTGRES_SCAN_SECONDS if has_ranges else limits.POSTGRES_SECONDS
+        began = trio.current_time()
+        try:
+            return (await self._run(Statement(sql, params), seconds=seconds))[0]
+        except DatabaseError as error:
+            is_quick = trio.current_time() - began < limits.POSTGRES_SECONDS / 2
+            if error.rejected or self._cache is None or not is_quick:
+                raise
+        return (await self._run(Statement(sql, params), seconds=seconds))[0]  # on a new connection
+
+    async def _read(self, requests: list[Fetch]) -> None:
+        rows = list({row: None for request in requests for row in request.rows})
+        ranges = [read for request in requests for read in request.ranges]
+        keys = [table.encode_key(key) for table, key in rows]
+        params = [table.id for table, _ in rows], keys, [read.sql for read in ranges]
+        tick = 0 if self._cache is None else self._cache.tick()
+        try:
+            found = await self._call(_READ, params, bool(ranges))
+        except SomaError as error:
+            for request in requests:
+                request.failure = error
+                request.done.set()
+            return
+        stored: dict[RowId, tuple[Any, ...]] = {}
+        results: dict[RangeRead, Rows] = {read: [] for read in ranges}
+        for one in found:
+            if one[0] > 0:
+                stored[rows[one[0] - 1]] = one
+            else:
+                results[ranges[-one[0] - 1]].append(one)
+        for request in requests:
+            try:
+                for row in request.rows:
+                    request.entries[row] = self._entry(row, stored.get(row), tick)
+                for read in request.ranges:
+                    read.receive(results[read])
+            except SomaError as error:
+                request.failure = error
+            request.done.set()
+
+    def _entry(self, row: RowId, stored: tuple[Any, ...] | None, tick: int) -> TableEntry | None:
+        """Decode a row, unless the cache has this version of it."""
+        cache = self._cache
+        known = None if cache is None else cache.rows.get(row)
+        if stored is None:
+            entry, stored = None, (0, None, 0, "", b"")
+        elif known is not None and version_of(known.entry) == stored[2]:
+            entry = known.entry
+        else:
+            entry = row[0].decode(row[1], *stored[2:])
+        if known is not None and known.tick < tick:
+            observe(row[0], known.entry is not entry)
+        if cache is not None:
+            cache.put(row, entry, tick, stored[3], stored[4])
+        return entry
+
+    def validate(self, member: Member) -> Outcome:
+        """Check that the reads of a transaction without effects are all still current."""
+        self._validations.add(member)
+        return member.outcome
+
+    async def _validate(self, members: list[Member]) -> None:
+        reads = Reads()
+        for member in members:
+            reads.rows.update(dict.fromkeys(member.reads.items()))
+            reads.ranges += member.ranges
+        try:
+            ((items,),) = await self._call(_VALIDATE, reads.arguments(), bool(reads.ranges))
+        except SomaError as error:
+            for member in members:
+                member.outcome.decide(SomaError(error.message, error.kind))
+            return
+        outdated = self.forget(reads.outdated(items))
+        for member in members:
+            member.outcome.decide(outdated.conflict_of(member) if items else None)
+
+    def forget(self, outdated: Outdated) -> Outdated:
+        """Remove outdated rows from the cache."""
+        assert self._cache is not None
+        for row, version in outdated.rows:
+            known = self._cache.rows.get(row)
+            if known is not None and version_of(known.entry) == version:
+                self._cache.forget(row)
+                observe(row[0], True)
+        return outdated

@@ -1,0 +1,115 @@
+"""A finished transaction on its way to the database, as a member of a batch. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from ...storage.interface import DURABLE, Busy
+from ...storage.rows import Key, TableEntry
+from ...storage.table_writes import TableWrites
+from .cache import RowId
+from .index_layout import IndexLayout
+from .ranges import RangeRead
+from .table import PostgresTable
+
+if TYPE_CHECKING:
+    from ..tables.read_set import ReadSet
+    from ..tables.table import Table
+
+NEW_RECORDS = 1 << 62
+"""Record keys from here on are provisional: the database numbers records at their commit."""
+
+
+class Write:
+    """A row in its stored form, or a deletion. `existed` is None if the key was not read before.
+
+    Raises SomaError if the row cannot be stored.
+    """
+
+    __slots__ = ("_indexed", "content", "entry", "existed", "key", "kind", "table")
+
+    def __init__(
+        self, table: PostgresTable, key: Key, entry: TableEntry | None, existed: bool | None
+    ) -> None:
+        self.table = table
+        self.key = key
+        self.entry = entry
+        self.existed = existed
+        self.kind, self.content = ("", b"") if entry is None else table.encode(key, entry)
+        self._indexed: tuple[IndexLayout, tuple[bytes | None, list[bytes]]] | None = None
+
+    @property
+    def is_new_record(self) -> bool:
+        return self.table.log and self.key >= NEW_RECORDS
+
+    def index_row(self, layout: IndexLayout) -> tuple[bytes | None, list[bytes]]:
+        """Return the row's shape and index keys in a layout."""
+        if self.entry is None or not layout.indexes:
+            return None, []
+        if self._indexed is None or self._indexed[0] is not layout:
+            self._indexed = layout, layout.index_row(self.key, self.entry)
+        return self._indexed[1]
+
+
+class Outcome:
+    """The result of a commit or validation, which is `done` once it is known."""
+
+    __slots__ = ("_callbacks", "done", "failure", "local_ticket")
+
+    def __init__(self, local_ticket: int = DURABLE) -> None:
+        self.done = False
+        self.failure: Exception | None = None
+        self.local_ticket = local_ticket
+        """The commit of the node's own tables that must be durable too."""
+        self._callbacks: list[Callable[[], None]] = []
+
+    def decide(self, failure: Exception | None = None) -> None:
+        if not self.done:
+            self.done, self.failure = True, failure
+            while self._callbacks:
+                self._callbacks.pop(0)()
+
+    def when_done(self, callback: Callable[[], None]) -> None:
+        self._callbacks.append(callback)
+
+    async def wait(self) -> None:
+        """Wait until it is done."""
+        if not self.done:
+            import trio
+
+            event = trio.Event()
+            self.when_done(event.set)
+            await event.wait()
+
+
+@dataclass(eq=False, slots=True)
+class Member:
+    """A transaction's reads, by version, and its effects.
+
+    `uses` are the rows that move in their eviction order. The `local_` fields concern the tables
+    that stay on the node (`local_writes.py`).
+    """
+
+    reads: dict[RowId, int]
+    ranges: Sequence[RangeRead]
+    outcome: Outcome
+    writes: list[Write] = field(default_factory=list)
+    uses: Sequence[RowId] = ()
+    events: Sequence[str] = ()
+    local_reads: ReadSet | None = None
+    local_writes: Mapping[Table, TableWrites] = field(default_factory=dict)
+
+    def range_conflict(self, writes: Callable[[PostgresTable], Iterator[Write]]) -> Busy | None:
+        """Return the conflict if one of the `writes` to a table changes a range read."""
+        for read in self.ranges:
+            for table in read.tables:
+                for write in writes(table):
+                    if read.is_changed_by(write):
+                        return RangeBusy(table.name, (table, write.key))
+        return None
+
+
+class RangeBusy(Busy):
+    """A pending write is within a range that was read. The rerun must wait until it is stored."""

@@ -1,0 +1,300 @@
+"""The `Reader` of a node on PostgreSQL. It passes reads of the node's own tables on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import count, islice
+from random import randrange
+from typing import Any, TypeVar, cast
+
+from ...model.query import EQUAL, Columns, best_declared_index, index_columns_for, is_state
+from ...storage.index_keys import comparable, may_match, sortable
+from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan
+from ...storage.rows import Item, Key, TableEntry
+from ...storage.table_writes import TableWrites
+from ..tables.reader import TableReader
+from .cache import TRUSTED, Cache, RowId, observe
+from .fetcher import Fetcher
+from .member import NEW_RECORDS
+from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
+from .table import PostgresTable
+
+R = TypeVar("R", bound=RangeRead)
+Ranges = dict[Hashable, RangeRead]
+
+_MISSING: Any = object()
+_NEXT_PAGES = 8
+"""The factor by which a page grows when it has too few acceptable rows."""
+
+
+class PostgresReader:
+    """Reads through `fetcher`, and records each row in `reads` and each range in `ranges`.
+
+    With a `cache`, it uses the rows that were cached after the tick `since` and, if it is
+    `trusting`, older ones of tables whose cached rows are rarely outdated. If it `speculates`, it
+    reads the writes that this node is still committing.
+
+    `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an earlier
+    run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start.
+    """
+
+    PENDING = "pending"
+
+    def __init__(self, fetcher: Fetcher, local: TableReader) -> None:
+        self.fetcher = fetcher
+        self.local = local
+        self.cache: Cache | None = None
+        self.since = 0
+        self.trusting = self.speculates = False
+        self.plan: RunPlan | None = None
+        self.local_commits = 0
+        self.reads: dict[RowId, TableEntry | None] = {}
+        self.ranges: Ranges = {}
+        self.fetched_ranges: Ranges = {}
+        self.sources: set[object] = set()
+        self.uses: list[RowId] = []
+        self.ids: dict[PostgresTable, list[int]] = {}
+        self._fetched: dict[RowId, TableEntry | None] = {}
+        self._now = 0
+
+    @property
+    def has_reads(self) -> bool:
+        return bool(self.reads or self.ranges) or self.local.has_reads
+
+    async def _fetch(self, rows: Sequence[RowId], ranges: Ranges | None = None) -> None:
+        found = await self.fetcher.fetch(rows, list(ranges.values()) if ranges else ())
+        self.sources.add(found)
+        self._fetched.update(found.entries)
+        self.fetched_ranges.update(ranges or ())
+
+    # --- single rows ------------------------------------------------------------------------------
+
+    def get(self, table: Any, key: Key) -> TableEntry | None:
+        if not table.remote:
+            return self.local.get(table, key)
+        row = table, key
+        entry: TableEntry | None = self.reads.get(row, _MISSING)
+        if entry is _MISSING:
+            if table.ids is not None:
+                return None
+            entry = self.reads[row] = self._find(row)
+        if entry is not None and entry.expires and entry.expires <= self.local.clock():
+            return None
+        return entry
+
+    def _find(self, row: RowId) -> TableEntry | None:
+        table, cache = row[0], self.cache
+        if self.speculates and (write := table.pending.get(row[1])) is not None:
+            self.sources.add(self.PENDING)
+            return write.entry
+        fetched: TableEntry | None = self._fetched.get(row, _MISSING)
+        if cache is not None and (known := cache.rows.get(row)) is not None:
+            if known.entry is fetched:
+                return fetched
+            if known.tick > self.since or (self.trusting and table.staleness < TRUSTED):
+                self.sources.add(cache)
+                cache.rows.move_to_end(row)
+                if known.tick < self.since:
+                    observe(table, False)  # the validation corrects this if it is wrong
+                return known.entry
+        if fetched is _MISSING:
+            raise NotFetched(partial(self._fetch, [row]))
+        return fetched
+
+    # --- ranges -----------------------------------------------------------------------------------
+
+    def _time(self) -> int:
+        """Return the one time by which all ranges hide expired rows, so that they agree."""
+        self._now = self._now or self.local.clock()
+        return self._now
+
+    def _range(self, name: Hashable, make: Callable[[], R], shapes: Any = None) -> R:
+        """Return a fetched range. `shapes` is a table whose shapes are to be fetched with it."""
+        found = self.fetched_ranges.get(name)
+        if found is None:
+            wanted: Ranges = {name: make()}
+            if shapes is not None:
+                wanted["shapes", name] = ShapeRead(shapes)
+            raise NotFetched(partial(self._fetch, (), wanted))
+        return cast("R", found)
+
+    def _recorded(self, name: Hashable, make: Callable[[], R]) -> R:
+        found = self.ranges[name] = self._range(name, make)
+        return found
+
+    def _keys(self, table: PostgresTable, wanted: KeyRange, values: bool) -> KeyRead:
+        make = partial(KeyRead, table, wanted, values, self._time())
+        return self._recorded((table, wanted, values), make)
+
+    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+        if not table.remote:
+            return self.local.keys(table, wanted)
+        return list(self._keys(table, wanted, values=False).keys)
+
+    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+        if not table.remote:
+            return self.local.scan(table, wanted)
+        return list(self._keys(table, wanted, values=True).rows)
+
+    def stream(self, table: Any) -> Iterable[Item]:
+        return self.scan(table) if table.remote else self.local.stream(table)
+
+    def count(self, table: Any, local: bool = False) -> int:
+        if not table.remote:
+            return self.local.count(table)
+        return self._recorded((table, "count"), partial(CountRead, table, self._time())).count
+
+    def has(self, table: Any, key: Key, local: bool = False) -> bool:
+        if not table.remote:
+            return self.local.has(table, key)
+        if table.log and key >= NEW_RECORDS:
+            return False
+        self.get(table, key)
+        entry = self.reads[table, key]
+        return entry is not None and not 0 < entry.expires <= self._time()
+
+    def key_version(self, table: Any, local: bool = False) -> Hashable:
+        return None if table.remote else self.local.key_version(table)
+
+    def estimate(self, table: Any) -> int:
+        return int(table.estimate) if table.remote else self.local.estimate(table)
+
+    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
+        return None if table.remote else self.local.tally(table, column)
+
+    # --- queries ----------------------------------------------------------------------------------
+
+    def query(self, table: Any, query: Query) -> QueryResult | None:
+        has_states = any(is_state(condition.column) for condition in query.conditions)
+        if has_states and (query.machine is None or query.machine.remote != table.remote):
+            return None
+        if not table.remote:
+            return self.local.query(table, query)
+        columns = _index_for(table, query)
+        if columns is None:
+            return None
+        limit = query.limit
+        if limit is not None:  # bounds are inclusive, so the first row often fails a comparison
+            limit += any(op != EQUAL for _, op, _ in query.conditions)
+        while True:
+            name = table, repr(query.conditions), query.order, query.descending, limit
+            make = partial(IndexRead, table, query, columns, limit, self._time())
+            read = self._range(name, make, shapes=table)
+            shapes = cast("ShapeRead", self.fetched_ranges["shapes", name])
+            if (sorts := _order_flags(shapes, query)) is None:
+                return None
+            rows = list(islice(self._accepted(read, query), query.limit))
+            if read.is_exhausted or len(rows) == query.limit:
+                self.ranges[name] = read
+                self.ranges.setdefault(("shapes", tuple(shapes.found)), shapes)
+                return QueryResult(rows, sorts)
+            limit = _NEXT_PAGES * len(read.rows)
+
+    def _accepted(self, read: IndexRead, query: Query) -> Iterator[Item]:
+        if len(read.tables) > 1:  # the caller is going to test the states again, one by one
+            states = [(read.tables[1], key) for key, _ in read.rows]
+            if missing := [row for row in states if row not in self._fetched]:
+                raise NotFetched(partial(self._fetch, missing))
+        fields = [one for one in query.conditions if not is_state(one.column)]
+        for key, entry in read.rows:
+            if may_match(fields, key, entry.value, str) and (
+                query.accept is None or query.accept(key, entry)
+            ):
+                yield key, entry
+
+    # --- eviction ---------------------------------------------------------------------------------
+
+    def touch(self, table: Any, key: Key) -> None:
+        if not table.remote:
+            self.local.touch(table, key)
+        elif table.rules.evict in ("lru", "lfu"):
+            self.uses.append((table, key))
+
+    def victims(self, table: Any) -> Iterator[Key]:
+        if not table.remote:
+            return self.local.victims(table)
+        return self._random_victims(table) if table.rules.evict == "random" else self._ranked(table)
+
+    def _page(self, table: PostgresTable, skip: int, size: int) -> list[tuple[Key, int]]:
+        """Return keys in the stored eviction order, with their numbers of uses."""
+        read = self._range((table, "victims", skip, size), partial(VictimRead, table, skip, size))
+        return [(table.decode_key(key), uses) for key, uses in read.found]
+
+    def _random_victims(self, table: PostgresTable) -> Iterator[Key]:
+        name = table, "random victim"
+        read = self._range(name, lambda: VictimRead(table, randrange(self.count(table) or 1), 1))
+        yield from (table.decode_key(key) for key, _ in read.found)
+        yield from self._ranked(table)
+
+    def _ranked(self, table: PostgresTable) -> Iterator[Key]:
+        """Yield keys in the eviction order, as changed by this transaction's uses so far."""
+        taken: set[Key] = set()
+        for size in (_NEXT_PAGES**n for n in count(1)):
+            page = self._page(table, 0, size)
+            while left := [(n, *row) for n, row in enumerate(page) if row[0] not in taken]:
+                used = [key for of, key in self.uses if of is table]
+                if table.rules.evict == "lfu":
+                    rank, key = min(((uses + used.count(key), n), key) for n, key, uses in left)
+                else:
+                    moved = {key: size + n for n, key in enumerate(used)}
+                    rank, key = min(((0, moved.get(key, n)), key) for n, key, _ in left)
+                if len(page) == size and rank > (page[-1][1], size - 1):
+                    break  # a row of the next page may come first
+                taken.add(key)
+                yield key
+            if len(page) < size:
+                return
+
+    # --- the end of a transaction -----------------------------------------------------------------
+
+    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+        """See `Reader.tolerate`. The commit has given each entry its version when this is done."""
+        refresh = self.local.tolerate({t: one for t, one in writes.items() if not t.remote})
+        rows = [(t, key) for t, one in writes.items() if t.remote for key in one.data]
+
+        def refresh_all() -> None:
+            refresh()
+            for table, key in rows:
+                if (table, key) in self.reads and key in table.pending:
+                    self.reads[table, key] = table.pending[key].entry
+
+        return refresh_all
+
+    def abort(self) -> None:
+        self.uses = []
+        self.put_back_ids()
+        self.local.abort()
+
+    def put_back_ids(self) -> None:
+        """Return the ids that it has drawn, which no commit uses."""
+        for table, drawn in self.ids.items():
+            assert table.ids is not None
+            table.ids.put_back(drawn)
+
+
+def _index_for(table: PostgresTable, query: Query) -> Columns | None:
+    """Return the columns of the complete index that serves a query, if there is one."""
+    if is_state(query.order) or not all(comparable(0, *one[1:]) for one in query.conditions):
+        return None
+    if any(is_state(column) and op != EQUAL for column, op, _ in query.conditions):
+        return None
+    asked = [(column, op) for column, op, _ in query.conditions]
+    if query.order:
+        columns = index_columns_for(asked, query.order)
+    else:
+        columns = best_declared_index(asked, table.declared)
+    return None if table.layout.position(columns) is None else columns
+
+
+def _order_flags(read: ShapeRead, query: Query) -> int | None:
+    """Return the type flags of a query's order column, or None if an index would be wrong."""
+    shapes, layout = read.shapes, read.layout
+    if shapes is None:
+        return None
+    known = layout.complete_columns
+    for column, op, value in query.conditions:
+        if column in known and not comparable(layout.sorts(shapes, column), op, value):
+            return None
+    sorts = layout.sorts(shapes, query.order) if query.order else 0
+    return sorts if sortable(sorts) else None

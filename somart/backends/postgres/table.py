@@ -1,0 +1,97 @@
+"""The handle of a table in the database, and the stored form of its rows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from sys import maxsize
+from typing import TYPE_CHECKING
+
+from ...base import limits
+from ...errors import type_error
+from ...model.query import Columns
+from ...model.slot_properties import SlotRules
+from ...storage.rows import Key, TableEntry
+from ...storage.value_codec import check_key, decode, encode
+from ..sqlite.encryption import SEALED, Cipher
+from .index_layout import IndexLayout
+
+if TYPE_CHECKING:
+    from .ids import IdBlocks
+    from .member import Write
+
+
+class PostgresTable:
+    """A `TableHandle`. `id`, `layout` and `cipher` are set when the store is opened.
+
+    * `declared`: the indexes that this program needs.
+    * `pending`: the latest write of each key among this node's unfinished commits.
+    * `staleness`: the moving share of its cached rows that have turned out to be outdated.
+    * `estimate`: its number of rows a short while ago.
+    * `ids`: set for a counter of `next_id`, which has no rows.
+    """
+
+    strong = remote = durable = True
+    merges_increments = False
+    backend = "postgresql"
+
+    def __init__(self, name: str, rules: SlotRules, log: bool, ids: IdBlocks | None = None) -> None:
+        self.name = name
+        self.rules = rules
+        self.log = log
+        self.many = maxsize
+        self.on_many: Callable[[int], None] = lambda _count: None
+        self.ids = ids
+        self.id = 0
+        self.declared: list[Columns] = []
+        self.layout = IndexLayout(0, 0, (), 0)
+        self.cipher: Cipher | None = None
+        self.pending: dict[Key, Write] = {}
+        self.staleness = 0.0
+        self.estimate = 0
+        self.listeners: list[Callable[[PostgresTable, Key | None], None]] = []
+
+    def encode_key(self, key: Key) -> bytes:
+        """Return a key's stored form, which sorts as the key does."""
+        found: bytes = key.to_bytes(8) if self.log else key.encode("utf-8", "surrogatepass")
+        return found
+
+    def decode_key(self, stored: bytes) -> Key:
+        return int.from_bytes(stored) if self.log else stored.decode()
+
+    def encode(self, key: Key, entry: TableEntry) -> tuple[str, bytes]:
+        """Return a row's kind and content. Raises SomaError if it cannot be stored."""
+        if not self.log:
+            self._check_key(key)
+        tag, stored = encode(entry.value)
+        if self.cipher is None or not self.rules.encrypted:
+            return tag, stored.encode()
+        return SEALED, self.cipher.seal(f"{tag}\n{stored}", self.sealed_place(key))
+
+    def _check_key(self, key: str) -> None:
+        check_key(key)
+        if 4 * len(key) > limits.POSTGRES_KEY_BYTES < (size := len(key.encode())):
+            raise type_error(
+                f"a key of '{self.name}' has {size} bytes, and on PostgreSQL it can have at most "
+                f"{limits.POSTGRES_KEY_BYTES}: use a digest of it, such as sha256(key)"
+            )
+
+    def sealed_place(self, key: Key) -> str:
+        """Return the associated data of an encrypted row. A record is numbered after sealing."""
+        return f"{self.name}\0{'' if self.log else key}"
+
+    def decode(
+        self, key: Key, version: int, kind: str, content: bytes, written: int, expires: int
+    ) -> TableEntry:
+        """Return the entry of a stored row. Raises SomaError if it is damaged."""
+        if kind != SEALED:
+            stored = content.decode()
+        elif self.cipher is None:
+            raise type_error(f"'{self.name}' has encrypted rows: start the node with --key-file")
+        else:
+            kind, _, stored = self.cipher.open(content, self.sealed_place(key)).partition("\n")
+        return TableEntry(decode(kind, stored), written, expires, version)
+
+    def notify(self, key: Key | None) -> None:
+        """Tell the listeners that a key has changed, or with None that any may have."""
+        for listener in self.listeners:
+            listener(self, key)
