@@ -140,8 +140,12 @@ class EffectAnalysis:
     def _uses_replicated_jobs(self, routine: Routine, node: n.Later) -> bool:
         """Return whether `node` touches a replicated job queue. `cancel` searches every cell's."""
         if isinstance(node, n.Cancel):
-            return any(sections(cell, n.Scale) for cell in self.routines.program.all_cells)
+            return self.has_scale()
         return bool(sections(routine.cell, n.Scale))
+
+    def has_scale(self) -> bool:
+        """Return whether any cell of the program has a `scale` section."""
+        return any(sections(cell, n.Scale) for cell in self.routines.program.all_cells)
 
     def _slot(self, routine: Routine, node: n.Field | n.Method) -> Effect:
         found = self.routines.slot(routine, node.target)
@@ -200,6 +204,8 @@ class EffectAnalysis:
             shared = owner is not None and bool(sections(owner, n.Scale))
             moves = name == "transition"
             return Effect(shared or reached.waits, moves, reached.outside, changes=moves)
+        if name == "next_id":  # a database server may have to reserve ids
+            return Effect(self.has_scale(), True, changes=True)
         return reached._replace(writes=True, changes=reached.changes or name != "delegate")
 
     def emit(self, routine: Routine, signal: str) -> Effect:

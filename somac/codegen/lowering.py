@@ -668,8 +668,10 @@ class RoutineLowering:
         moments = [o.word for o in node.options if o.word in _WHEN]
         for word, value in zip(moments, values[len(node.args) :], strict=True):
             args.append(f"{_WHEN[word]}={value.text}")
-        method = "soma_cancel" if isinstance(node, n.Cancel) else "soma_later"
-        self.out.add(f"self.{method}({', '.join(args)})")
+        cancels = isinstance(node, n.Cancel)
+        waits = cancels and self.effects.has_scale()
+        method = ("soma_cancel" if cancels else "soma_later") + ("_async" if waits else "")
+        self.out.add(self.awaited(f"self.{method}({', '.join(args)})", waits).text)
         return False
 
     # --- operators ---

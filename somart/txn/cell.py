@@ -289,7 +289,7 @@ class Cell:
 
         `policy` holds the `RetryPolicy` fields that differ from the defaults.
         """
-        now, how = self.app.engine.clock(), RetryPolicy(**policy)
+        now, how, outbox = self.app.engine.clock(), RetryPolicy(**policy), self.app.outboxes[self]
         call = Job(
             cell,
             handler,
@@ -298,16 +298,19 @@ class Cell:
             due=due_at(now, after, at),
             policy=how,
             by=f"{cell}.{handler}" if by is None else text(by),
-            node="" if how.counted else self.app.node,
+            node="" if how.counted or outbox.remote else self.app.node,
             trace=trace_context.outgoing_traceparent() or "",
         )
-        enqueue_job(CURRENT.get(), self.app.outboxes[self], self.app.new_key(), call)
+        enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
 
     def soma_cancel(self, cell: str, handler: str, *args: Value) -> None:
         """Cancel the jobs with this handler and these arguments, whichever cell enqueued them."""
         call = (cell, handler, [storable(arg) for arg in args])
         for table in self.app.outboxes.values():
             cancel(CURRENT.get(), table, call, self.app.calls_running)
+
+    async def soma_cancel_async(self, cell: str, handler: str, *args: Value) -> None:
+        await fetched(self.soma_cancel, cell, handler, *args)  # cancelling twice is harmless
 
     # --- state machines ---------------------------------------------------------------------------
 

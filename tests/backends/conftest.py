@@ -10,7 +10,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "etcd"))
 
-from engine_hosts import Host, embedded, of_three, on_etcd, remote, standalone
+from engine_hosts import Host, embedded, of_three, on_etcd, on_postgres, remote, standalone
 from etcd_apps import program
 from etcd_members import ETCD, Members
 
@@ -32,11 +32,15 @@ def spec() -> ProgramSpec:
     return program(Path(__file__).with_name("shop.cell"))
 
 
-@pytest.fixture(params=["standalone", "embedded", "embedded in three", "etcd", "remote"])
+@pytest.fixture(
+    params=["standalone", "embedded", "embedded in three", "etcd", "remote", "postgres"]
+)
 def host(request: pytest.FixtureRequest, tmp_path: Path) -> Host:
     """Each engine in its turn."""
     if request.param == "etcd":
         return on_etcd(request.getfixturevalue("endpoints"))
+    if request.param == "postgres":
+        return on_postgres(request.getfixturevalue("database_url"))
     if request.param == "embedded in three":
         return of_three(tmp_path)
     return {"standalone": standalone, "embedded": embedded, "remote": remote}[request.param]

@@ -63,7 +63,7 @@ class Chat(Cell):
         """on post(room: String, user: String, text: String) — app.cell:27"""
         if room is None or user is None:
             raise require_failed("a message needs a room and a user: constraint violated")
-        id_ = f"{ops.text(room)}-{self.next_id()}"
+        id_ = f"{ops.text(room)}-{await self.next_id_async()}"
         ms = std.now_ms()
         self.online.set(user, ms)
         await self.rooms.set(room, {"name": room, "last": id_})

@@ -62,7 +62,9 @@ class JobQueue(Cell):
     async def submit(self, data: dict[str, Value]) -> Value:
         """on submit(data: Map) — app.cell:30"""
         id_ = ops.text(
-            _value if (_value := ops.entry(data, "id")) is not None else f"J{self.next_id()}"
+            _value
+            if (_value := ops.entry(data, "id")) is not None
+            else f"J{await self.next_id_async()}"
         )
         if await self.jobs.has(id_):
             return std.response(409, {"error": f"job {id_} exists already"})
