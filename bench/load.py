@@ -2,8 +2,8 @@
 
 `load.py PORT CLIENTS SECONDS KIND` prints one JSON object: requests, errors, seconds, p50 and p99
 in milliseconds. KIND is `add`, `put` (durable writes of unique values), or `spread` (puts spread
-over 100,000 keys). `add` and `put` send browser-like headers; `spread` isolates the cost of storage
-with minimal ones.
+over 100,000 keys) or `transfer:N` (between two of N accounts). `add` and `put` send browser-like
+headers; the others isolate the cost of storage with minimal ones.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ class Client:
         self.socket = socket.create_connection(("127.0.0.1", port))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.number = number
-        self.kind = kind
+        self.kind, _, accounts = kind.partition(":")
+        self.accounts = range(int(accounts or 0))
         self.count = 0
         self.sent = 0.0
         self.buffer = b""
@@ -55,12 +56,16 @@ class Client:
             body = b'{"k": "c%d-%d", "v": %d}' % (self.number, self.count % 50, self.count)
         elif self.kind == "spread":
             body = b'{"k": "e%d", "v": 1}' % random.randrange(SPREAD)
+        elif self.kind == "transfer":
+            body = b'{"source": %d, "target": %d, "amount": 1}' % (
+                *random.sample(self.accounts, 2),
+            )
         else:
             body = b'{"a": %d, "b": 2}' % self.count
-        path = b"add" if self.kind == "add" else b"put"
+        path = b"put" if self.kind == "spread" else self.kind.encode()
         headers = (
             b"Host: 127.0.0.1\r\n"
-            if self.kind == "spread"
+            if self.kind in ("spread", "transfer")
             else browser_headers(self.number, self.count)
         )
         self.sent = now

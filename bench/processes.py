@@ -42,6 +42,7 @@ class Server:
         user: str | None = None,
     ) -> None:
         self.name = name
+        self.command = command
         self.port = port
         self.log = log
         with log.open("wb") as sink:

@@ -55,6 +55,49 @@ class Target:
         log = self.folder / f"{name}.log"
         self.servers.append(Server(name, [*map(str, command)], port, log, LIFETIME_SECONDS, user))
 
+    def start_database(self):
+        """Start PostgreSQL, with the same settings for Soma and its opponent."""
+        self.bin, data, user = _postgres_programs(), self.folder / "pg", None
+        data.mkdir()
+        if os.geteuid() == 0:  # PostgreSQL does not run as root
+            user = "nobody"
+            shutil.chown(data, user)
+            self.folder.chmod(0o755)
+        initdb = [self.bin / "initdb", "-D", data, "-U", "bench", "-A", "trust", "--no-sync"]
+        initdb += ["--locale=C", "-E", "UTF8"]
+        subprocess.run(initdb, check=True, stdout=subprocess.DEVNULL, cwd=self.folder, user=user)
+        port = self.free_port()
+        settings = {
+            "listen_addresses": "127.0.0.1",
+            "port": port,
+            "unix_socket_directories": "",
+            "jit": "off",
+            "shared_buffers": self.options.cache.replace("iB", "B"),
+            "random_page_cost": 1.1,
+            "enable_seqscan": "off",
+            "max_pred_locks_per_transaction": 1024,
+            "log_min_error_statement": "fatal",
+            "log_min_messages": "fatal",
+        }
+        flags = [f"--{name}={value}" for name, value in settings.items()]
+        self.spawn("postgres", [self.bin / "postgres", "-D", data, *flags], port, user)
+        self.dsn = f"postgresql://bench@127.0.0.1:{port}/postgres"
+        self.data.append(data / "base")
+        probe = [self.bin / "pg_isready", "-q", "-d", self.dsn]
+        wait_for(lambda: subprocess.run(probe).returncode == 0, "PostgreSQL", START_SECONDS)
+
+    def start_opponent(self, folder):
+        """Start PostgreSQL and the FastAPI service in a folder's `opponent.py`."""
+        self.start_database()
+        port = self.free_port()
+        self.ports.append(port)
+        command = ["env", f"DSN={self.dsn}", f"POOL={self.options.pool}"]
+        command += [os.environ.get("PYTHON", sys.executable), "-B", "-m", "uvicorn", "opponent:app"]
+        command += ["--app-dir", folder, "--host", "127.0.0.1", "--port", port, "--no-access-log"]
+        command += ["--timeout-keep-alive", 300, "--workers", self.options.workers]
+        self.spawn("api", command, port)
+        wait_for(lambda: request(port, "/openapi.json", None, 5), "FastAPI")
+
     def cpu(self):
         """Return the CPU seconds that each server has used so far."""
         return [cpu_seconds(server.pid) for server in self.servers]
@@ -70,26 +113,30 @@ class Target:
 
 
 class Soma(Target):
-    """`soma-plain` (no `scale`), `soma-N` (N strong nodes) or `soma-N-shard`."""
+    """`soma-plain` (no `scale`), `soma-N` (N strong nodes), `soma-N-shard` or `soma-N-pg`."""
 
     def start(self):
         size = self.name.split("-")[1]
         nodes = 1 if size == "plain" else int(size)
-        program = self.folder / "tpcc.cell"
+        program = self.folder / Path(self.options.program).name
         program.write_text(self._source(None if size == "plain" else nodes))
         soma = shlex.split(os.environ.get("SOMA", "")) or [sys.executable, "-m", "somac"]
+        if on_postgres := self.name.endswith("-pg"):
+            self.start_database()
         for number in range(1, nodes + 1):
             name, port = f"n{number}", self.free_port()
             command = ["env", "PYTHONUNBUFFERED=1", *soma, "serve", program, "-p", port, "--quiet"]
-            command += ["--data", self.folder / name, "--node-id", name]
-            command += ["--cache", self.options.cache]
-            if self.ports:
-                command += ["--join", f"127.0.0.1:{self.ports[0]}"]
+            command += ["--node-id", name, "--cache", self.options.cache]
+            if on_postgres:
+                command += ["--database", self.dsn]
+            else:
+                command += ["--data", self.folder / name]
+                command += ["--join", f"127.0.0.1:{self.ports[0]}"] if self.ports else []
+                self.data.append(self.folder / name)
             self.spawn(name, command, port)
             self.ports.append(port)
-            self.data.append(self.folder / name)
             wait_for(lambda: request(self.ports[-1], "/__soma/ready", None, 5), name, START_SECONDS)
-        if nodes > 1:
+        if nodes > 1 and not on_postgres:
             wait_for(lambda: complete(self.servers[0], nodes), "all voters", START_SECONDS)
 
     def _source(self, nodes):
@@ -123,45 +170,7 @@ class Postgres(Target):
     """The service in `opponent.py` and its database."""
 
     def start(self):
-        self._start_database()
-        port = self.free_port()
-        self.ports.append(port)
-        command = ["env", f"DSN={self.dsn}", f"POOL={self.options.pool}"]
-        command += [os.environ.get("PYTHON", sys.executable), "-B", "-m", "uvicorn", "opponent:app"]
-        command += ["--app-dir", HERE, "--host", "127.0.0.1", "--port", port, "--no-access-log"]
-        command += ["--timeout-keep-alive", 300, "--workers", self.options.workers]
-        self.spawn("api", command, port)
-        wait_for(lambda: request(port, "/openapi.json", None, 5), "FastAPI")
-
-    def _start_database(self):
-        self.bin, data, user = _postgres_programs(), self.folder / "pg", None
-        data.mkdir()
-        if os.geteuid() == 0:  # PostgreSQL does not run as root
-            user = "nobody"
-            shutil.chown(data, user)
-            self.folder.chmod(0o755)
-        initdb = [self.bin / "initdb", "-D", data, "-U", "bench", "-A", "trust", "--no-sync"]
-        initdb += ["--locale=C", "-E", "UTF8"]
-        subprocess.run(initdb, check=True, stdout=subprocess.DEVNULL, cwd=self.folder, user=user)
-        port = self.free_port()
-        settings = {
-            "listen_addresses": "127.0.0.1",
-            "port": port,
-            "unix_socket_directories": "",
-            "jit": "off",
-            "shared_buffers": self.options.cache.replace("iB", "B"),
-            "random_page_cost": 1.1,
-            "enable_seqscan": "off",
-            "max_pred_locks_per_transaction": 1024,
-            "log_min_error_statement": "fatal",
-            "log_min_messages": "fatal",
-        }
-        flags = [f"--{name}={value}" for name, value in settings.items()]
-        self.spawn("postgres", [self.bin / "postgres", "-D", data, *flags], port, user)
-        self.dsn = f"postgresql://bench@127.0.0.1:{port}/postgres"
-        self.data.append(data / "base")
-        probe = [self.bin / "pg_isready", "-q", "-d", self.dsn]
-        wait_for(lambda: subprocess.run(probe).returncode == 0, "PostgreSQL", START_SECONDS)
+        self.start_opponent(HERE)
 
     def encode(self, rows):
         tables, indexes = (HERE / "schema.sql").read_text().split("-- after loading")
