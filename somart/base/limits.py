@@ -457,7 +457,7 @@ DATA_SHOWN = 4_000
 POSTGRES_KEY_BYTES = 1_024
 """The longest key. A B-tree entry of about 2,700 bytes must hold it together with an index key."""
 
-POSTGRES_CONNECTIONS = 6
+POSTGRES_CONNECTIONS = 8
 POSTGRES_SNAPSHOTS = 2
 """The connections of a node for reads, commits and background work, and those for snapshots."""
 

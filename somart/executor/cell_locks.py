@@ -60,9 +60,13 @@ class CellLocks:
         try:
             yield
         finally:
-            with trio.CancelScope(shield=True):  # the enclosing contexts will release them
-                await turn.acquire()
-                await self.enter(alone=False)
+            if turn.locked() or self._exclusive:
+                with trio.CancelScope(shield=True):  # the enclosing contexts will release them
+                    await turn.acquire()
+                    await self.enter(alone=False)
+            else:  # a checkpoint with the lock held would make all that resume now queue for it
+                turn.acquire_nowait()
+                self._running += 1
 
     def _held(self) -> trio.Lock | None:
         task = _current_task()

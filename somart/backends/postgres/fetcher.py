@@ -71,12 +71,12 @@ class Fetcher:
         self._cache = cache
         self._points = Batcher(self._read)
         self._ranges = self._points if cache is None else Batcher(self._read)
-        self._validations = Batcher(self._validate)
+        self._point_checks, self._range_checks = Batcher(self._validate), Batcher(self._validate)
 
     def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._points.run)
         if self._cache is not None:
-            for batcher in (self._ranges, self._ranges, self._validations):
+            for batcher in (self._ranges, self._ranges, self._point_checks, self._range_checks):
                 nursery.start_soon(batcher.run)
 
     async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> Fetch:
@@ -147,7 +147,7 @@ class Fetcher:
 
     def validate(self, member: Member) -> Outcome:
         """Check that the reads of a transaction without effects are all still current."""
-        self._validations.add(member)
+        (self._range_checks if member.ranges else self._point_checks).add(member)
         return member.outcome
 
     async def _validate(self, members: list[Member]) -> None:

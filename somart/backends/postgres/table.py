@@ -84,7 +84,7 @@ class PostgresTable:
     ) -> TableEntry:
         """Return the entry of a stored row. Raises SomaError if it is damaged."""
         if kind != SEALED:
-            stored = content.decode()
+            stored = _text(content)
         elif self.cipher is None:
             raise type_error(f"'{self.name}' has encrypted rows: start the node with --key-file")
         else:
@@ -95,3 +95,10 @@ class PostgresTable:
         """Tell the listeners that a key has changed, or with None that any may have."""
         for listener in self.listeners:
             listener(self, key)
+
+
+def _text(content: bytes) -> str:
+    try:
+        return content.decode()
+    except UnicodeDecodeError:
+        raise type_error(f"damaged record in the database: {content[:40]!r}") from None

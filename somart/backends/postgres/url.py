@@ -9,7 +9,7 @@ VARIABLE = "SOMA_DATABASE_URL"
 EXAMPLE = "postgresql://user:password@host:5432/database"
 
 _SCHEMES = ("postgresql://", "postgres://")
-_ADDRESS = re.compile(r"[\w.%,:\[\]-]*(/[^/?]*)?")
+_ADDRESS = re.compile(r"(?:(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
 
 
 @dataclass(frozen=True, slots=True, repr=False)

@@ -1,0 +1,490 @@
+"""What the PostgreSQL store does beyond the laws of every store: indexes, contention and bounds."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from functools import cache
+from random import Random
+
+import psycopg
+import pytest
+import trio
+from hypothesis import given
+from hypothesis import strategies as st
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest, PackageSection
+from somart import App, SomaError
+from somart.backends.postgres import maintenance
+from somart.backends.postgres.connection import Connection
+from somart.backends.postgres.index_layout import END, encode_place
+from somart.backends.postgres.reader import PostgresReader
+from somart.backends.postgres.store import PostgresStore
+from somart.backends.postgres.url import DatabaseUrl
+from somart.base import limits
+from somart.storage.index_keys import index_key
+
+SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
+
+
+@cache
+def compiled(body, name="shop"):
+    loaded = load_text(f"cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell")
+    assert loaded.program is not None, loaded.diagnostics
+    manifest = Manifest(package=PackageSection(name=name))
+    return load_in_memory(generate(loaded.program, manifest, runtime="somart"))
+
+
+class Node:
+    def __init__(self, app):
+        self.app, self.store = app, app.engine
+
+    async def __call__(self, handler, *args):
+        return await self.app.invoke("Shop", handler, list(args))
+
+
+@asynccontextmanager
+async def node(url, body, **options):
+    spec = compiled(body)
+    with App(spec, PostgresStore(spec, DatabaseUrl(url), **options)) as app:
+        async with app.engine.running(app.events):
+            yield Node(app)
+
+
+def run(test):
+    async def bounded():
+        with trio.fail_after(120):
+            await test()
+
+    trio.run(bounded)
+
+
+async def until(condition):
+    while not condition():  # noqa: ASYNC110
+        await trio.sleep(0.01)
+
+
+async def together(calls):
+    async with trio.open_nursery() as nursery:
+        for call in calls:
+            nursery.start_soon(*call)
+
+
+def sql(url, text):
+    with psycopg.connect(url) as connection:
+        return connection.execute(text).fetchall()
+
+
+def counted(monkeypatch, owner, name):
+    """Return a list that gets the result of each call of a method."""
+    calls, method = [], getattr(owner, name)
+
+    def counting(*args, **named):
+        calls.append(result := method(*args, **named))
+        return result
+
+    monkeypatch.setattr(owner, name, counting)
+    return calls
+
+
+# --- indexes --------------------------------------------------------------------------------------
+
+scalars = st.one_of(
+    st.none(),
+    st.integers(),
+    st.integers(2**53 - 4, 2**53 + 4),
+    st.integers(2**63 - 2000, 2**63 + 2),
+    st.floats(),
+    st.sampled_from([2.0**53, 2.0**63, -0.0, 0]),
+    st.text("a\0\x01é\U0010ffff", max_size=3),
+)
+
+
+@given(st.lists(scalars, min_size=4, max_size=4))
+def test_index_keys_sort_as_their_places_do(values):
+    places = [index_key(value)[0] for value in values]
+    left, right = ([(isinstance(p, str), p) for p in pair] for pair in (places[:2], places[2:]))
+    one, other = (b"".join(map(encode_place, pair)) for pair in (places[:2], places[2:]))
+    assert (one < other, one == other) == (left < right, left == right)
+    assert one < encode_place(places[0]) + END
+
+
+ROWS = """
+memory { rows: Map<String, Map> [persistent] }
+state flow { initial: fresh  fresh -> paid  paid -> sent }
+on put(key: String, row: Map) { rows.set(key, row) }
+on fill(n: Int) { for i in range(0, n) { rows.set("k{i}", map("id", "k{i}", "g", i % 3, "n", i)) } }
+on drop(key: String) { rows.delete(key) }
+on move(key: String, to: String) { transition(key, to) }
+on of(g: Any) { rows.values |> filter(r => r.g == g) }
+"""
+QUERIES = """
+on above(n: Any) { rows.values |> filter(r => r.n > n) }
+on some(n: Any) { rows.values |> filter(r => r.n >= n && r.n < 7) |> take(2) }
+on top(g: Any) { rows.values |> filter(r => r.g == g) |> sort_by("n", "desc") |> take(3) }
+on low(n: Any) { rows.values |> filter(r => r.n > n) |> sort_by("n") |> take(2) }
+on having(s: Any) { rows.values |> filter(r => get_status(r.id) == s) }
+on both(s: Any) { rows.values |> filter(r => r.g == 1 && get_status(r.id) == s) }
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "values",
+    [
+        [0, 1, 2, 3, 5, 8],
+        [0, -0.0, 1, 1.0, 2.5, 2**53 + 1, 2.0**53, 1 << 80],
+        ["", "a", "a\0", "b", "é", "10", "9", "x" * 101, "x" * 100 + "y"],
+        [1] * 20 + [2] * 20 + [None, "a", True, [1]],
+    ],
+    ids=["ints", "numbers", "strings", "mixed"],
+)
+def test_queries_give_the_results_of_the_embedded_engine(database_url, monkeypatch, values):
+    async def outcome(call, *args):
+        try:
+            return repr(await call(*args))
+        except SomaError as error:
+            return str(error)
+
+    async def test():
+        rng, reference = Random(len(values)), Node(App(compiled(ROWS + QUERIES)))
+        async with node(database_url, ROWS + QUERIES) as one:
+            for _ in range(150):
+                key, state = f"k{rng.randrange(12)}", rng.choice(["fresh", "paid", "sent"])
+                row = {"id": key, "g": rng.choice(values[:3]), "n": rng.choice(values)}
+                change = rng.choice([("put", key, row)] * 4 + [("drop", key), ("move", key, state)])
+                query = rng.choice(["of", "above", "some", "top", "low", "having", "both"])
+                operand = state if query in ("having", "both") else rng.choice(values)
+                for call in (change, (query, operand)):
+                    assert await outcome(one, *call) == await outcome(reference, *call), call
+
+    results = counted(monkeypatch, PostgresReader, "query")
+    run(test)
+    assert sum(result is not None for result in results) > 40
+
+
+@pytest.mark.slow
+def test_a_query_reads_only_its_rows(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, ROWS + QUERIES) as one:
+            await one("fill", 3000)
+            await one("move", "k7", "paid")
+            queries = counted(monkeypatch, PostgresReader, "_range")
+            for call in [("top", 1), ("low", 100), ("above", 2995), ("having", "paid")]:
+                assert await one(*call)
+            assert [rows_visited(read.sql) < 50 for read in queries] == [True] * len(queries)
+            assert len(queries) >= 4
+
+    def rows_visited(query):
+        def visited(plan):
+            own = plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)
+            return max([own * plan["Actual Loops"], *map(visited, plan.get("Plans", ()))])
+
+        with psycopg.connect(database_url) as connection:
+            connection.execute("set enable_seqscan = off; set enable_bitmapscan = off")
+            (((plan,),),) = connection.execute(f"explain (analyze, format json) {query}")
+        return visited(plan["Plan"])
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_a_new_index_is_complete_although_an_older_node_keeps_writing(database_url, monkeypatch):
+    monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 0.02)
+
+    async def test():
+        async with node(database_url, ROWS) as old:
+            await old("fill", 2 * maintenance._PAGE + 10)
+            async with node(database_url, ROWS + QUERIES) as new, trio.open_nursery() as nursery:
+                table, written = new.store.tables["Shop.rows"], []
+                assert table.layout.complete < len(table.layout.indexes)
+                assert len(await new("above", 2000)) == 9  # by a scan
+                for one in (old, new):
+                    nursery.start_soon(one.store.maintain)
+                while len(written) < 5 or table.layout.complete < len(table.layout.indexes):
+                    written.append(f"{'ak'[len(written) % 2]}{len(written)}")
+                    await old("put", written[-1], {"id": written[-1], "g": 0, "n": 9999})
+                results = counted(monkeypatch, PostgresReader, "query")
+                assert [row["id"] for row in await new("above", 5000)] == sorted(written)
+                assert len(await new("above", -1)) == sql(database_url, COUNT)[0][0]
+                assert None not in results
+                nursery.cancel_scope.cancel()
+
+    run(test)
+
+
+COUNT = "select count(*) from soma.rows join soma.tables on id = table_id where name = 'Shop.rows'"
+
+# --- contention -----------------------------------------------------------------------------------
+
+BANK = """
+memory {
+    accounts: Map<String, Int> [persistent]
+    seen: Map<String, Int> [local]
+}
+on add(key: String) { accounts.set(key, (accounts.get(key) ?? 0) + 1) }
+on get(key: String) { accounts.get(key) }
+on add_slowly(key: String) {
+    let before = accounts.get(key) ?? 0
+    sleep(30)
+    accounts.set(key, before + 1)
+}
+on add_both(key: String) {
+    seen.set(key, (seen.get(key) ?? 0) + 1)
+    accounts.set(key, (accounts.get(key) ?? 0) + 1)
+}
+on both(key: String) { [accounts.get(key) ?? 0, seen.get(key) ?? 0] }
+on store_size() { accounts.set("size", accounts.len) }
+on move(a: String, b: String) {
+    accounts.set(a, (accounts.get(a) ?? 0) - 1)
+    accounts.set(b, (accounts.get(b) ?? 0) + 1)
+}
+on audit(n: Int) {
+    let total = 0
+    for i in range(0, n) {
+        total += accounts.get("{i}") ?? 0
+        sleep(2)
+    }
+    total
+}
+on draw(ok: Bool) {
+    let id = next_id()
+    require ok else 400 "no"
+    id
+}
+"""
+
+
+@pytest.mark.slow
+def test_concurrent_handlers_share_round_trips(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BANK) as one:
+            monkeypatch.setattr(limits, "POSTGRES_POLL_SECONDS", 60)
+            trips, runs = counted(monkeypatch, Connection, "run"), counted(
+                monkeypatch, one.store, "begin"
+            )
+            await together((one, "add", key) for key in [*map(str, range(100)), *["hot"] * 100])
+            assert (len(trips) < 20, len(runs)) == (True, 200)
+            assert await one("get", "hot") == 100
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_nodes_take_turns_at_a_hot_row(database_url, monkeypatch):
+    async def client(one):
+        for _ in range(40):
+            await one("add", "hot")
+
+    async def test():
+        async with node(database_url, BANK) as a, node(database_url, BANK) as b:
+            runs = [counted(monkeypatch, one.store, "begin") for one in (a, b)]
+            await together((client, one) for one in (a, b) * 8)
+            assert sum(map(len, runs)) < 1.5 * 640
+            assert await a("get", "hot") == await b("get", "hot") == 640
+
+    run(test)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("call", "rival"),
+    [
+        (("add_slowly", "hot"), lambda n: ("add", "hot")),
+        (("store_size",), lambda n: ("add", f"new {n}")),
+        (("audit", 20), lambda n: ("move", str(n % 20), str(n * 7 % 19))),
+    ],
+    ids=["slow writer", "count", "report"],
+)
+def test_a_stream_of_commits_on_all_nodes_starves_nobody(database_url, call, rival):
+    async def stream(one, first):
+        for n in range(first, 10**9, 10):
+            await one(*rival(n))
+
+    async def test():
+        async with node(database_url, BANK) as a, node(database_url, BANK) as b:
+            async with trio.open_nursery() as nursery:
+                for first, one in enumerate((a, b) * 3):
+                    nursery.start_soon(stream, one, first)
+                results = [await a(*call) for _ in range(3)]
+                nursery.cancel_scope.cancel()
+            assert results == [0 if call[0] == "audit" else None] * 3
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_local_rows_change_together_with_those_in_the_database(database_url):
+    async def look(one):
+        for _ in range(30):
+            stored, local = await one("both", "k")
+            assert stored == local
+
+    async def test():
+        async with node(database_url, BANK) as one:
+            await together([(look, one), *[(one, "add_both", "k")] * 30])
+            assert await one("both", "k") == [30, 30]
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_a_cached_row_is_never_returned_after_another_node_has_changed_it(database_url):
+    async def test():
+        async with node(database_url, BANK) as a, node(database_url, BANK) as b:
+            for number in range(1, 80):
+                await a("add", "k")
+                assert await b("get", "k") == number
+
+    run(test)
+
+
+# --- ids, bounds and slot properties --------------------------------------------------------------
+
+
+@pytest.mark.slow
+def test_ids_have_no_gaps_on_one_node_and_are_unique_on_several(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BANK) as a, node(database_url, BANK) as b:
+            restarts = counted(monkeypatch, a.app.call_metrics, "count_rerun")
+            assert await a("draw", True) == 1
+            with pytest.raises(SomaError):
+                await a("draw", False)
+            ids = [await a("draw", True) for _ in range(3)]
+            assert (ids, restarts) == ([2, 3, 4], [])
+            ids += [await one("draw", True) for one in (a, b) * 100]
+            assert len(set(ids)) == len(ids)
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_the_cache_stays_within_its_bound(database_url):
+    async def test():
+        async with node(database_url, ROWS, cache=100_000) as one:
+            await one("fill", 2000)
+            assert 10 < len(one.store._committer._cache.rows) < 200
+            assert len(await one("of", 1)) == 667
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_a_key_that_is_too_long_fails_only_its_own_call(database_url):
+    async def too_long(one):
+        with pytest.raises(SomaError, match=r"'Shop\.accounts' has 1026 bytes.*at most 1024"):
+            await one("add", "é" * 513)
+
+    async def test():
+        async with node(database_url, BANK) as one:
+            await together([(too_long, one), (one, "add", "é" * 512), (one, "add", "a\0b")])
+            assert [await one("get", key) for key in ("é" * 512, "a\0b", "é" * 513)] == [1, 1, None]
+
+    run(test)
+
+
+FULL = """
+memory { rows: Map<String, Int> [persistent, capacity(12), evict(POLICY)] }
+on put(keys: List) { for key in keys { rows.set(key, 1) } }
+on use(keys: List) { for key in keys { rows.get(key) } }
+on mix(keys: List) { for key in keys { if rows.get(key) == () { rows.set(key, 1) } } }
+on note() { rows.append(1) }
+on all() { [rows.keys, rows.len] }
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", ["lru", "lfu", "fifo", "random"])
+def test_eviction_follows_the_embedded_engine(database_url, policy):
+    body = FULL.replace("POLICY", policy)
+
+    async def test():
+        rng, reference = Random(policy), Node(App(compiled(body)))
+        async with node(database_url, body) as a, node(database_url, body) as b:
+            for _ in range(80):
+                keys = [f"k{n}" for n in rng.sample(range(20), rng.randrange(1, 4))]
+                call = rng.choice([("put", keys), ("use", keys), ("mix", keys)] * 3 + [("note",)])
+                await rng.choice([a, b])(*call)
+                await reference(*call)
+                found, expected = await a("all"), await reference("all")
+                assert found[policy == "random" :] == expected[policy == "random" :], call
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_expired_rows_are_deleted_and_counted_correctly(database_url, monkeypatch):
+    monkeypatch.setattr(limits, "SWEEP_SECONDS", 0.02)
+    body = """memory { rows: Map<String, Int> [persistent, ttl(1ms)] }
+    on fill() { for i in range(0, 1500) { rows.set("{i}", 1) } rows.set("__own", 1) }
+    on size() { rows.len }"""
+
+    async def test():
+        async with node(database_url, body) as one, trio.open_nursery() as nursery:
+            await one("fill")
+            nursery.start_soon(one.store.maintain)
+            await until(lambda: sql(database_url, COUNT) == [(0,)])
+            assert await one("size") == 0
+            nursery.cancel_scope.cancel()
+
+    run(test)
+
+
+SECRETS = """memory { rows: Map<String, Map> [persistent, encrypted] }
+on put(key: String) { rows.set(key, map("g", "hunter2"))  rows.append("hunter2") }
+on of() { [rows.values |> filter(r => r.g == "hunter2"), rows.list] }"""
+
+
+@pytest.mark.slow
+def test_encrypted_slots_need_the_same_key_and_reveal_nothing(database_url, tmp_path):
+    (key := tmp_path / "key").write_bytes(b"k" * 32)
+    (other := tmp_path / "other").write_bytes(b"o" * 32)
+
+    async def test():
+        async with node(database_url, SECRETS, key_file=key) as one:
+            await one("put", "a")
+        async with node(database_url, SECRETS, key_file=key) as one:
+            assert await one("of") == [[{"g": "hunter2"}], ["hunter2"]]
+
+    run(test)
+    assert "hunter2" not in repr(sql(database_url, "select * from soma.rows"))
+    for key_file, message in [(None, "--key-file"), (other, "wrong encryption key")]:
+        with pytest.raises(SomaError, match=message):
+            App(
+                spec := compiled(SECRETS),
+                PostgresStore(spec, DatabaseUrl(database_url), None, key_file),
+            )
+
+
+@pytest.mark.slow
+def test_a_database_serves_one_program(database_url):
+    first, second = compiled(BANK), compiled(BANK, "other")
+    App(first, PostgresStore(first, DatabaseUrl(database_url))).close()
+    with pytest.raises(SomaError, match="belongs to the program 'shop', and this is 'other'"):
+        App(second, PostgresStore(second, DatabaseUrl(database_url)))
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "postgresql://me:s3cret@db:5432/shop",
+        "postgres://me:s3%40cret@a:1,[::1]:2/shop?sslmode=require",
+        "postgresql://db/shop?password=s3cret",
+        "postgresql://db/shop?password=a@s3cret",
+        "postgresql://me:a@s3cret@db/shop",
+        "postgresql://me:s3/cret@db/shop",
+        "postgresql://me:s3?cret@db/shop",
+        "postgresql://me:s3cret?a=b@db/shop",
+        "postgresql://me:s3cret/shop",
+        "host=db password=s3cret",
+    ],
+)
+def test_a_url_never_shows_its_password(url):
+    try:
+        shown = f"{DatabaseUrl(url)} {DatabaseUrl(url)!r}"
+    except ValueError as error:
+        shown = str(error)
+    assert "postgresql://" in shown
+    assert "s3" not in shown
+    assert "cret" not in shown
