@@ -17,7 +17,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App, SomaError
 from somart.backends.postgres import maintenance
-from somart.backends.postgres.connection import Connection
+from somart.backends.postgres.connection import Connection, DatabaseError
 from somart.backends.postgres.index_layout import END, encode_place
 from somart.backends.postgres.reader import PostgresReader
 from somart.backends.postgres.store import PostgresStore
@@ -248,6 +248,10 @@ on audit(n: Int) {
     }
     total
 }
+on guess(key: String) {
+    let found = try { accounts.get(key) }
+    seen.set(key, 1)
+}
 on draw(ok: Bool) {
     let id = next_id()
     require ok else 400 "no"
@@ -336,6 +340,22 @@ def test_a_cached_row_is_never_returned_after_another_node_has_changed_it(databa
             for number in range(1, 80):
                 await a("add", "k")
                 assert await b("get", "k") == number
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_a_program_cannot_catch_an_outage_and_commit(database_url, monkeypatch):
+    async def unavailable(*_args, **_named):
+        raise DatabaseError(DatabaseUrl(database_url), "it is down")
+
+    async def test():
+        async with node(database_url, BANK) as one:
+            with monkeypatch.context() as patch:
+                patch.setattr(Connection, "run", unavailable)
+                with pytest.raises(SomaError, match="it is down"):
+                    await one("guess", "k")
+            assert await one("both", "k") == [0, 0]
 
     run(test)
 

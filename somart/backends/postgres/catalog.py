@@ -125,9 +125,13 @@ def _add_indexes(connection: Blocking, table: PostgresTable) -> None:
 
 
 def _rank_rows(connection: Blocking, table: PostgresTable) -> None:
-    """Put the rows from before the slot had `evict` first in its eviction order."""
+    """Put rows that were restored, or written without `evict`, first in the eviction order."""
     unranked = f"table_id = {table.id} and rank is null"
     if connection.execute(f"select from soma.rows where {unranked} limit 1").rowcount:
         with connection.transaction():
             _lock(connection, table)
-            connection.execute(f"update soma.rows set rank = 0, uses = 0 where {unranked}")
+            connection.execute(
+                "update soma.rows r set rank = -w.age, uses = 0 from ("
+                "select key, row_number() over (order by ctid desc) as age from soma.rows "
+                f"where {unranked}) w where r.table_id = {table.id} and r.key = w.key"
+            )

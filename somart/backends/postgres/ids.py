@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...base import limits
-from ...storage.interface import NotFetched
 
 if TYPE_CHECKING:
     from .connection import Pool
@@ -32,14 +31,14 @@ class IdBlocks:
         self._reserved_at = float("-inf")
         self._lock = trio.Lock()
 
-    def after(self, drawn: list[int], last: int) -> int:
-        """Return the id after `last` for a run that has `drawn` ids, some perhaps rolled back."""
+    def after(self, drawn: list[int], last: int) -> int | None:
+        """Return the id after `last` for a run that has `drawn` ids, or None if none is left."""
         position = bisect_right(drawn, last)
         if position == len(drawn):
             while self._free and self._free[0] < last:  # another run has put it back meanwhile
                 self._free.popleft()
             if not self._free:
-                raise NotFetched(self._reserve)
+                return None
             drawn.append(self._free.popleft())
         return drawn[position]
 
@@ -48,7 +47,8 @@ class IdBlocks:
         self._free.extendleft(reversed(drawn[bisect_right(drawn, last) :]))
         drawn.clear()
 
-    async def _reserve(self) -> None:
+    async def reserve(self) -> None:
+        """Get another block, unless a concurrent call does. Raises SomaError."""
         before = self._reserved_at
         async with self._lock:
             if self._reserved_at != before:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import count, islice
 from random import randrange
 from typing import Any, TypeVar, cast
 
+from ...errors import UNAVAILABLE, SomaError
 from ...model.query import EQUAL, Columns, best_declared_index, index_columns_for, is_state
 from ...storage.index_keys import comparable, may_match, sortable
 from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan
@@ -20,6 +21,7 @@ from .member import NEW_RECORDS
 from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
 from .table import PostgresTable
 
+T = TypeVar("T")
 R = TypeVar("R", bound=RangeRead)
 Ranges = dict[Hashable, RangeRead]
 
@@ -36,7 +38,8 @@ class PostgresReader:
     reads the writes that this node is still committing.
 
     `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an earlier
-    run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start.
+    run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
+    an `outage` the transaction fails, even if the program has caught the error.
     """
 
     PENDING = "pending"
@@ -49,6 +52,7 @@ class PostgresReader:
         self.trusting = self.speculates = False
         self.plan: RunPlan | None = None
         self.local_commits = 0
+        self.outage: SomaError | None = None
         self.reads: dict[RowId, TableEntry | None] = {}
         self.ranges: Ranges = {}
         self.fetched_ranges: Ranges = {}
@@ -62,8 +66,25 @@ class PostgresReader:
     def has_reads(self) -> bool:
         return bool(self.reads or self.ranges) or self.local.has_reads
 
+    async def _wait(self, response: Awaitable[T]) -> T:
+        try:
+            return await response
+        except SomaError as error:
+            if error.kind == UNAVAILABLE:
+                self.outage = SomaError(error.message, UNAVAILABLE)
+            raise
+
+    def id_after(self, table: PostgresTable, last: int) -> int:
+        """See `Store.id_after`."""
+        ids = table.ids
+        assert ids is not None
+        found = ids.after(self.ids.setdefault(table, []), last)
+        if found is None:
+            raise NotFetched(lambda: self._wait(ids.reserve()))
+        return found
+
     async def _fetch(self, rows: Sequence[RowId], ranges: Ranges | None = None) -> None:
-        found = await self.fetcher.fetch(rows, list(ranges.values()) if ranges else ())
+        found = await self._wait(self.fetcher.fetch(rows, list(ranges.values()) if ranges else ()))
         self.sources.add(found)
         self._fetched.update(found.entries)
         self.fetched_ranges.update(ranges or ())

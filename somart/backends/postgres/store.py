@@ -136,7 +136,7 @@ class PostgresStore:
         if not table.remote:
             return self.local.id_after(table, last)
         reader: Any = CURRENT.get().base
-        return int(table.ids.after(reader.ids.setdefault(table, []), last))
+        return int(reader.id_after(table, last))
 
     def record_key(self, table: Any) -> Key:
         """See `Store.record_key`."""

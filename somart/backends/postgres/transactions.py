@@ -64,6 +64,8 @@ class Transactions:
     def commit(self, transaction: Commit, /) -> int:
         """See `Store.commit`."""
         reader: PostgresReader = transaction.base
+        if reader.outage is not None:
+            raise reader.outage
         version = self._versions.getrandbits(63) or 1
         writes: list[Write] = []
         local_writes = {}
@@ -141,6 +143,9 @@ class Transactions:
 
     def confirm(self, reader: PostgresReader) -> int:
         """See `Store.confirm`. Hints are not confirmed by the database."""
+        if reader.outage is not None:
+            (failed := Outcome()).decide(reader.outage)
+            return self._ticket(failed)
         plan = reader.plan
         local_ticket = self._check_local(reader, {})
         if plan is None or not (reader.reads or reader.ranges):
