@@ -138,10 +138,11 @@ class Admission:
             reader.fetched_ranges = grant.ranges
             if grant.ranges:
                 reader.sources.add(grant)
-        if plan.memory_only:  # other handlers could pass an outdated or pending value on
+        # Other handlers could pass an outdated value on, and a reader must not lose again.
+        if plan.memory_only and not (plan.read_only and plan.conflicts):
             reader.cache = self._cache
             reader.since = self._cache.tick() if grant is None else grant.since
-            reader.trusting = plan.conflicts < (1 if plan.read_only else _LOSSES_BEFORE_TURNS)
+            reader.trusting = plan.conflicts < _LOSSES_BEFORE_TURNS
             reader.speculates = not (plan.read_only or (grant is not None and grant.is_alone))
 
     def leave(self, plan: RunPlan) -> None:
