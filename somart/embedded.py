@@ -11,7 +11,6 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from .base import limits
 from .errors import as_soma_error, no_handler
 from .values import Value
 from .values.from_python import to_python
@@ -149,14 +148,20 @@ def _meant(name: str, names: Iterable[str]) -> str:
     return f" (did you mean '{close[0]}'?)" if close else ""
 
 
-def open_app(spec: ProgramSpec, data: str | Path | None, *, timers: bool = False) -> EmbeddedApp:
+def open_app(
+    spec: ProgramSpec,
+    data: str | Path | None,
+    *,
+    timers: bool = False,
+    database: str | None = None,
+    key_file: str | Path | None = None,
+) -> EmbeddedApp:
     """Open a data directory (None for memory only) and start the program as a node does.
 
-    `on init` runs first. With `timers`, `every` and `after` blocks run too. Raises SomaError if
-    another process is using the data.
+    `on init` runs first. With `timers`, `every` and `after` blocks run too. `database` is a
+    PostgreSQL URL; unless `data` is None, it defaults to SOMA_DATABASE_URL. Raises SomaError
+    if the data cannot be used.
     """
-    from .backends.sqlite.engine import StandaloneEngine
-    from .node.lifespan import app_lifespan
+    from .node.lifespan import app_lifespan, storage_of
 
-    engine = StandaloneEngine(data, cache=spec.manifest.cache or limits.CACHE_BYTES)
-    return EmbeddedApp(spec, app_lifespan(spec, engine, timers))
+    return EmbeddedApp(spec, app_lifespan(spec, storage_of(spec, data, database, key_file), timers))

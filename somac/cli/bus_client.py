@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from somart.errors import SomaError
 
 from .process_setup import INTERRUPTED, broken_pipe_exit_code
 from .terminal import print_error
@@ -30,10 +32,20 @@ class NodeEndpoint:
     address: str
     secret_file: str | None = None
     tls: Tls = (None, None, None)
+    database: str | None = field(default=None, repr=False)
+    """The URL of the node's PostgreSQL database, with which commands over HTTP are signed."""
 
 
-def with_bus(endpoint: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[None]]) -> int:
-    """Connect to a node and run `use` until it returns or Ctrl-C. Return the exit code."""
+def with_bus(
+    endpoint: NodeEndpoint,
+    role: Role,
+    use: Callable[[Channel], Awaitable[None]],
+    over_http: Callable[[], None] | None = None,
+) -> int:
+    """Connect to a node and run `use` until it returns or Ctrl-C. Return the exit code.
+
+    If the node has no bus, call `over_http` instead, which may raise SomaError.
+    """
     import trio
 
     from somart.cluster.bus.channel import LinkError
@@ -56,7 +68,13 @@ def with_bus(endpoint: NodeEndpoint, role: Role, use: Callable[[Channel], Awaita
         return MISUSE
 
     async def body() -> None:
-        await use(await _dial(endpoint.address, role, _protection(secret, endpoint.tls)))
+        channel = await _dial(endpoint.address, role, _protection(secret, endpoint.tls))
+        if channel is not None:
+            await use(channel)
+        elif over_http is not None:
+            over_http()
+        else:
+            raise SomaError("the node stores its data in PostgreSQL, and has no bus")
 
     code = 0
     try:
@@ -65,7 +83,7 @@ def with_bus(endpoint: NodeEndpoint, role: Role, use: Callable[[Channel], Awaita
         code = INTERRUPTED
     except* BrokenPipeError:  # from stdout; socket errors are raised as LinkError
         code = broken_pipe_exit_code()
-    except* (LinkError, BusSecurityError, OSError) as group:
+    except* (LinkError, BusSecurityError, OSError, SomaError) as group:
         print_error(f"cannot {_ACTIONS[role]} {endpoint.address}: {group.exceptions[0]}")
         code = 1
     return code
@@ -84,12 +102,17 @@ def _protection(secret: bytes | None, tls: Tls) -> BusSecurity:
     return BusSecurity(secret, MutualTls(TlsFiles(*files)) if files else None)
 
 
-async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel:
-    """Connect to `address`, or to its bus port if it is an HTTP address. Raises LinkError."""
+async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel | None:
+    """Connect to `address`, or to its bus port if it is an HTTP address. Raises LinkError.
+
+    Return None if the node has no bus; the port above it may then belong to another node.
+    """
     from somart.cluster.bus.channel import LinkError, dial
     from somart.protocols.wire.cluster_config import ClusterConfig
     from somart.protocols.wire.cluster_options import bus_address_for
     from somart.protocols.wire.handshake import Hello
+
+    from .http_commands import takes_http_commands
 
     me, config = Hello(role, f"somac {role}"), ClusterConfig()
     try:
@@ -98,4 +121,6 @@ async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel:
         above = bus_address_for(address)
         if not error.speaks_http or above is None:
             raise
+    if takes_http_commands(address):
+        return None
     return await dial(above, me, protection, config, lambda _peer: None)

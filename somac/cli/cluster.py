@@ -1,4 +1,4 @@
-"""The `soma cluster` commands, which talk to a running node over the bus."""
+"""The `soma cluster` commands, which talk to a running node over the bus or HTTP."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .terminal import print_error, print_stdout
 
 if TYPE_CHECKING:
     from somart.cluster.bus.channel import Channel
-    from somart.protocols.wire.messages import Message
+    from somart.protocols.wire.messages import Command, Message
 
 ANSWER_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
@@ -24,6 +24,7 @@ STRONG_NOT_SHARDED = (
     "causal slots"
 )
 _HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
+_DATABASE_HEAD = ("node", "status", "http", "started")
 
 
 def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
@@ -31,11 +32,7 @@ def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
     from somart.protocols.wire.messages import Status
 
     answers: list[Status] = []
-
-    async def use(channel: Channel) -> None:
-        await send_request(channel, None, Status, answers)
-
-    code = with_bus(endpoint, "status", use)
+    code = ask_node(endpoint, None, Status, answers)
     if code or not answers:
         return report_no_response(endpoint, code)
     if as_json:
@@ -51,11 +48,7 @@ def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> in
 
     answers: list[Done] = []
     seconds = LEAVE_SECONDS if name in ("leave", "recover") else ANSWER_SECONDS
-
-    async def use(channel: Channel) -> None:
-        await send_request(channel, Command(name, member), Done, answers, seconds)
-
-    code = with_bus(endpoint, "admin", use)
+    code = ask_node(endpoint, Command(name, member), Done, answers, seconds)
     if code or not answers:
         return report_no_response(endpoint, code)
     done = answers[0]
@@ -64,6 +57,41 @@ def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> in
         return 1
     print_stdout(done.text)
     return 0
+
+
+def ask_node(
+    endpoint: NodeEndpoint,
+    command: Command | None,
+    kind: type[Any],
+    answers: list[Any],
+    seconds: float = ANSWER_SECONDS,
+) -> int:
+    """Send a command, or None for the status, on the node's bus or else over HTTP.
+
+    Append the response of type `kind` to `answers`, and return the exit code.
+    """
+
+    async def use(channel: Channel) -> None:
+        await send_request(channel, command, kind, answers, seconds)
+
+    def over_http() -> None:
+        from somart.errors import SomaError
+        from somart.http.dashboard.routes import STATUS
+        from somart.node.options import database_of
+        from somart.protocols.wire.messages import Command, Done
+
+        from .http_commands import send_command
+
+        try:
+            database = database_of(endpoint.database)
+        except ValueError as error:
+            raise SomaError(str(error)) from None
+        response = send_command(endpoint.address, command or Command(STATUS), database)
+        if isinstance(response, Done) and kind is not Done:
+            raise SomaError(response.text)
+        answers.append(response)
+
+    return with_bus(endpoint, "status" if command is None else "admin", use, over_http)
 
 
 async def send_request(
@@ -105,6 +133,8 @@ def health_summary(status: Mapping[str, Any]) -> str:
     if halted := status.get("halted"):
         return str(halted)
     members = status["members"]
+    if database := status.get("database"):
+        return f"{len(members)} {'node' if len(members) == 1 else 'nodes'} on {database}"
     alive = sum(member["status"] == "alive" for member in members)
     consensus = status.get("consensus")
     if consensus:
@@ -137,11 +167,17 @@ def _print_status(status: Mapping[str, Any]) -> None:
     if consensus or status.get("etcd"):
         print_stdout(STRONG_NOT_SHARDED)
     print_stdout("")
-    rows = [_HEAD, *(_row(member) for member in status["members"])]
-    widths = [max(len(row[column]) for row in rows) for column in range(len(_HEAD))]
+    head, row_of = (_DATABASE_HEAD, _database_row) if status.get("database") else (_HEAD, _row)
+    rows = [head, *map(row_of, status["members"])]
+    widths = [max(len(row[column]) for row in rows) for column in range(len(head))]
     for row in rows:
         shown = "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))
         print_stdout(shown.rstrip())
+
+
+def _database_row(member: Mapping[str, Any]) -> tuple[str, ...]:
+    started = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(member["started"] / 1000))
+    return member["id"], member["status"], member["http"], started
 
 
 def _row(member: Mapping[str, Any]) -> tuple[str, ...]:

@@ -5,16 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.base.log_escaping import printable
 
-from .bus_client import MISUSE, NodeEndpoint, with_bus
-from .cluster import report_no_response, run_admin_command, send_request
+from .bus_client import MISUSE, NodeEndpoint
+from .cluster import ask_node, report_no_response, run_admin_command
 from .terminal import print_error, print_stdout
-
-if TYPE_CHECKING:
-    from somart.cluster.bus.channel import Channel
 
 
 def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
@@ -23,11 +20,7 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     from somart.protocols.wire.messages import Command, Status
 
     answers: list[Status] = []
-
-    async def use(channel: Channel) -> None:
-        await send_request(channel, Command(LIST), Status, answers)
-
-    code = with_bus(endpoint, "admin", use)
+    code = ask_node(endpoint, Command(LIST), Status, answers)
     if code or not answers:
         return report_no_response(endpoint, code)
     if as_json:

@@ -22,6 +22,10 @@ TlsKey = Annotated[str | None, typer.Option(metavar="FILE", help="The certificat
 TlsCa = Annotated[
     str | None, typer.Option(metavar="FILE", help="The cluster's certificate authority.")
 ]
+Database = Annotated[
+    str | None,
+    typer.Option(metavar="URL", help="The node's PostgreSQL database (or SOMA_DATABASE_URL)."),
+]
 
 
 def _endpoint(
@@ -30,8 +34,9 @@ def _endpoint(
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
+    database: Database = None,
 ) -> NodeEndpoint:
-    return NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
+    return NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca), database)
 
 
 def connects_to_node(command: Callable[..., None]) -> Callable[..., None]:

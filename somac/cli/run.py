@@ -6,6 +6,7 @@ Programs are compiled in memory and run in a thread with a deep stack.
 from __future__ import annotations
 
 import io
+import os
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stderr
@@ -175,9 +176,12 @@ def _report_foreign_syntax(program: Program, place: Location | None) -> None:
 
 
 def _open_app(spec: ProgramSpec) -> App:
+    from somart.backends.postgres.url import VARIABLE
     from somart.backends.sqlite.engine import StandaloneEngine
     from somart.executor.app import App
 
+    if os.environ.get(VARIABLE):
+        sys.stderr.write(f"warning: `soma run` ignores {VARIABLE}, and uses {DATA_DIR}\n")
     return (spec.app_class or App)(spec, StandaloneEngine(DATA_DIR))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 from argparse import ArgumentParser
 from collections.abc import Sequence
 from pathlib import Path
@@ -23,6 +24,17 @@ def serve_parser() -> ArgumentParser:
     return parser
 
 
+def _child_words(words: Sequence[str], database: str | None) -> list[str]:
+    """Return the arguments of a watched server. The database URL moves to its environment."""
+    from somart.backends.postgres.url import VARIABLE
+
+    dropped = {"-w", "--watch"}
+    if database:  # any user of the machine can read a process's arguments
+        os.environ[VARIABLE] = database
+        dropped |= {"--database", database, f"--database={database}"}
+    return [word for word in words if word not in dropped]
+
+
 def serve(words: Sequence[str]) -> int:
     """Run `soma serve FILE [options]` until a signal stops it. Usage errors exit with 2."""
     gc.disable()  # imported objects are never freed, so collecting during imports wastes time
@@ -39,7 +51,7 @@ def serve(words: Sequence[str]) -> int:
     if found.watch:
         from .serve_reload import serve_watching
 
-        return serve_watching(path, [word for word in words if word not in ("-w", "--watch")])
+        return serve_watching(path, _child_words(words, found.database))
     program = load_compiled(path)
     if program is None:
         return 1

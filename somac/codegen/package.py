@@ -79,12 +79,13 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
     }
     inner[CERTIFICATE] = _certificate(options, inner)
     requirements: tuple[str, ...] = (f"soma-lang>={__version__}",)
+    has_postgres = True
     if not options.shared_runtime:
         vendored = vendor_runtime(modules.values())
         inner.update(vendored.files)
-        requirements = vendored.requirements
+        requirements, has_postgres = vendored.requirements, vendored.has_postgres
     files = {f"{options.name}/{path}": content for path, content in inner.items()}
-    files["pyproject.toml"] = _pyproject(options, files, requirements)
+    files["pyproject.toml"] = _pyproject(options, files, requirements, has_postgres)
     files["README.md"] = _template("README.md", options, runtime)
     return files
 
@@ -115,7 +116,10 @@ def _template(name: str, options: PackageOptions, runtime: str) -> str:
 
 
 def _pyproject(
-    options: PackageOptions, files: Mapping[str, str | bytes], requirements: tuple[str, ...]
+    options: PackageOptions,
+    files: Mapping[str, str | bytes],
+    requirements: tuple[str, ...],
+    has_postgres: bool,
 ) -> str:
     folders = {PurePosixPath(path).parent.as_posix() for path in files if path.endswith(".py")}
     return render(
@@ -129,6 +133,7 @@ def _pyproject(
         source=options.source,
         dependencies=(*requirements, *options.requires),
         shared=options.shared_runtime,
+        has_postgres=has_postgres,
         own_python=any(path.startswith(f"{options.name}/{PYTHON_FOLDER}/") for path in files),
         packages=sorted(folder.replace("/", ".") for folder in folders),
     )

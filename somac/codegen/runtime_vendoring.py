@@ -82,6 +82,17 @@ FEATURES = (
         ),
     ),
     Feature(
+        markers=("ScaleSpec",),
+        boundary={
+            "node.database_backend": ("DatabaseBackend",),
+            "node.database_node": ("DatabaseNode", "DatabaseSettings"),
+        },
+        error=(
+            "this package cannot use PostgreSQL, which stores the memory of cells with `scale`: "
+            "add `scale { replicas: 1 }` to the cells with persistent memory, and rebuild it"
+        ),
+    ),
+    Feature(
         markers=("EtcdSpec",),
         boundary={"backends.etcd.engine": ("EtcdBackend",)},
         error='this package has no etcd support: set `[cluster] engine = "etcd"` and rebuild it',
@@ -126,6 +137,7 @@ FEATURES = (
         boundary={
             "jobs.state_timeouts": ("StateTimeout",),
             "backends.history.entity_records": ("EntityRecords",),
+            "backends.postgres.entities": ("PostgresEntities",),
             "backends.history.write_buffer": ("HistoryBuffer",),
         },
         error="this package cannot run state machines because its program declares none",
@@ -153,6 +165,7 @@ class VendoredRuntime:
 
     files: dict[str, str]
     requirements: tuple[str, ...]
+    has_postgres: bool
 
 
 def runtime_folder() -> Path:
@@ -173,7 +186,7 @@ def vendor_runtime(modules: Iterable[str]) -> VendoredRuntime:
         walk.include(module)
     files = {f"{VENDORED_NAME}/{path}": text for path, text in sorted(walk.files())}
     needed = tuple(line for module, line in REQUIREMENTS.items() if module in walk.libraries)
-    return VendoredRuntime(files, needed)
+    return VendoredRuntime(files, needed, "psycopg" in walk.libraries)
 
 
 def _identifiers(source: str) -> Iterator[str]:

@@ -6,10 +6,9 @@ import os
 import threading
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..base import limits
+from ..backends.postgres.url import VARIABLE
 from ..errors import SomaError
 
 if TYPE_CHECKING:
@@ -26,8 +25,8 @@ class AsgiApp:
     """A complete service under ASGI: handlers, static files, events, WebSocket and timers.
 
     Environment variables replace a node's command-line options. `SOMA_DATA` names the data
-    directory (default `.soma_data`), and `SOMA_DASHBOARD_EVERYWHERE=1` exposes the dashboard to
-    other machines.
+    directory (default `.soma_data`), `SOMA_DATABASE_URL` a PostgreSQL database, and
+    `SOMA_DASHBOARD_EVERYWHERE=1` exposes the dashboard to other machines.
     """
 
     def __init__(self, spec: ProgramSpec) -> None:
@@ -103,7 +102,8 @@ class AsgiApp:
     def _open(self, environment: Mapping[str, str]) -> EmbeddedApp:
         from ..embedded import EmbeddedApp
 
-        if self._spec.manifest.seeds or environment.get("SOMA_SEEDS"):
+        seeds = self._spec.manifest.seeds and not environment.get(VARIABLE)
+        if seeds or environment.get("SOMA_SEEDS"):
             raise SomaError("a member of a cluster listens for the others: start it as a node")
         try:
             return EmbeddedApp(self._spec, self._serving(environment))
@@ -115,15 +115,12 @@ class AsgiApp:
     @asynccontextmanager
     async def _serving(self, environment: Mapping[str, str]) -> AsyncIterator[App]:
         """Open the program and its site. Runs in the program's event loop."""
-        from ..backends.sqlite.engine import StandaloneEngine
-        from ..http.idempotency import IdempotencyStore
-        from ..node.lifespan import app_lifespan
-        from .site_setup import site_of
+        from ..node.lifespan import app_lifespan, storage_of
+        from .site_setup import SiteBuilder
 
-        folder = Path(environment.get("SOMA_DATA") or ".soma_data")
-        engine = StandaloneEngine(folder, cache=self._spec.manifest.cache or limits.CACHE_BYTES)
-        answers = IdempotencyStore(self._spec, engine)
-        async with app_lifespan(self._spec, engine, timers=True) as app:
-            self._site = site_of(app, engine, answers, environment)
+        storage = storage_of(self._spec, environment.get("SOMA_DATA") or ".soma_data")
+        builder = SiteBuilder(self._spec, storage, environment)
+        async with app_lifespan(self._spec, storage, timers=True) as app:
+            self._site = await builder.open(app)
             yield app
             self._site.stop()

@@ -5,20 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from ..backends.sqlite.engine import StandaloneEngine
 from ..cluster.single_node import NodeAddresses, StandaloneStatus
 from ..errors import SomaError
 from ..http.access_log import ServerLog
-from ..http.application import Site, SiteOptions
+from ..http.application import NodeStatusSource, Site, SiteOptions
 from ..http.auth.credentials import Credentials, credentials_of
 from ..http.auth.secrets import MissingSecret
+from ..http.idempotency import IdempotencyStore
 from ..node.lifespan import LOG
 from ..node.options import limits_of
 from ..txn.program import served_cell
 
 if TYPE_CHECKING:
-    from ..backends.sqlite.engine import StandaloneEngine
     from ..executor.app import App
-    from ..http.idempotency import IdempotencyStore
+    from ..node.database_node import DatabaseNode
     from ..txn.program import ProgramSpec
 
 
@@ -29,30 +30,50 @@ class _HostLog(ServerLog):
         LOG.error("%s", text)
 
 
-def _credentials_of(spec: ProgramSpec, engine: StandaloneEngine) -> Credentials:
-    try:
-        return credentials_of(spec, engine.data_dir, log=_HostLog().line)
-    except MissingSecret as error:
-        raise SomaError(str(error)) from error
+class SiteBuilder:
+    """Create it before the app, so that the store has the table of idempotent responses."""
 
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        storage: StandaloneEngine | DatabaseNode,
+        environment: Mapping[str, str],
+    ) -> None:
+        cell = served_cell(spec)
+        if cell is None:
+            raise SomaError("no cell found: there is nothing to serve")
+        self._cell = cell
+        self._spec = spec
+        self._storage = storage
+        self._environment = environment
+        self._status: NodeStatusSource
+        if isinstance(storage, StandaloneEngine):
+            name = environment.get("SOMA_NODE_ID") or spec.manifest.node_id or spec.name
+            self._status = StandaloneStatus(name, NodeAddresses("", ""), storage.health_problem)
+            self._answers = IdempotencyStore(spec, storage)
+        else:
+            self._status, self._answers = storage, storage.answers
 
-def site_of(
-    app: App, engine: StandaloneEngine, answers: IdempotencyStore, environment: Mapping[str, str]
-) -> Site:
-    """Create and open the site. Raises SomaError if the program has no cell to serve."""
-    spec = app.spec
-    cell = served_cell(spec)
-    if cell is None:
-        raise SomaError("no cell found: there is nothing to serve")
-    options = SiteOptions(
-        static_root=spec.folder and spec.folder / "static",
-        cors=spec.manifest.cors,
-        page_everywhere=environment.get("SOMA_DASHBOARD_EVERYWHERE") == "1",
-        limits=limits_of(spec.manifest.serve),
-        credentials=_credentials_of(spec, engine),
-    )
-    name = environment.get("SOMA_NODE_ID") or spec.manifest.node_id or spec.name
-    standing = StandaloneStatus(name, NodeAddresses("", ""), engine.health_problem)
-    site = Site(app, cell, options, _HostLog(requests=False), standing, answers)
-    site.open()
-    return site
+    async def open(self, app: App) -> Site:
+        """Create and open the site. Raises SomaError if a secret is missing."""
+        spec = self._spec
+        options = SiteOptions(
+            static_root=spec.folder and spec.folder / "static",
+            cors=spec.manifest.cors,
+            page_everywhere=self._environment.get("SOMA_DASHBOARD_EVERYWHERE") == "1",
+            limits=limits_of(spec.manifest.serve),
+            credentials=await self._credentials(),
+        )
+        site = Site(app, self._cell, options, _HostLog(requests=False), self._status, self._answers)
+        if not isinstance(self._storage, StandaloneEngine):
+            self._storage.attach(site)
+        site.open()
+        return site
+
+    async def _credentials(self) -> Credentials:
+        try:
+            if isinstance(self._storage, StandaloneEngine):
+                return credentials_of(self._spec, self._storage.data_dir, log=_HostLog().line)
+            return await self._storage.credentials()
+        except MissingSecret as error:
+            raise SomaError(str(error)) from error

@@ -42,7 +42,7 @@ class AsgiSocketSession:
         if not (allowed and self._site.has_socket):
             await self._close(GOING_AWAY)  # not accepted yet, so the server responds with 403
             return
-        if not await self._portal.acall(self._is_authorized):
+        if not await self._portal.acall(self._talk.goes_on):
             await self._close(POLICY_VIOLATION)
             return
         relay = StreamRelay()
@@ -63,7 +63,7 @@ class AsgiSocketSession:
         with self._site.app.events.subscribe(None) as feed:
             await relay.send(b"subscribed")
             async for event in feed:
-                if not self._talk.goes_on():
+                if not await self._talk.goes_on(event):
                     self._ending = POLICY_VIOLATION
                     break
                 await relay.send(broadcast(event).encode("utf-8", "replace"))
@@ -88,9 +88,6 @@ class AsgiSocketSession:
             if answer is not None:
                 await self._send({"type": "websocket.send", "text": answer})
         scope.cancel()
-
-    async def _is_authorized(self) -> bool:
-        return self._talk.goes_on()
 
     async def _close(self, code: int) -> None:
         await self._send({"type": "websocket.close", "code": code})

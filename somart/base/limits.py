@@ -357,6 +357,19 @@ TAKE_OVER_MS = 3_000
 has noticed the change and abandoned its running jobs.
 """
 
+STATES_COUNTED = 50_000
+"""The entities of one state that are counted in PostgreSQL, where that takes an index scan."""
+
+OVERVIEW_SECONDS = 2.0
+"""How long metrics and the dashboard wait for a remote store before they leave out its data."""
+
+HEARTBEAT_MS = 1_000
+LEASE_MS = 5_000
+LEASE_MARGIN_MS = 1_000
+"""On PostgreSQL: how often a node reports that it is alive, and for how long that and the leader's
+lease then hold. A leader stops the margin early, which is more than `DUTY_SECONDS`.
+"""
+
 INDEXED_ROWS = 256
 """Row count from which a slot maintains indexes for its queries; fewer rows scan just as fast."""
 

@@ -50,6 +50,10 @@ class ClusterJobOwnership:
                 self._leads_since.pop(strong, None)
         return leads, self._core.membership.live(), self._is_caught_up(), self._engine.halted
 
+    def may_own(self, owner: Cell) -> bool:
+        """Return True, because a member has the rows of all jobs at hand anyway."""
+        return True
+
     def owns_job(self, owner: Cell, stored_by: str) -> bool:
         """Return whether this node should run a job of cell `owner` enqueued by `stored_by`."""
         if self._engine.halted:

@@ -2,9 +2,7 @@
 
 For strong cells it is the Raft leader. Each tick (one run of a block) checks and records its due
 time in its own transaction (`jobs/served_ticks.py`). So each due time takes effect once despite
-partitions, and an `after` runs once even if several nodes attempt it. Due times are multiples of
-the interval since the Unix epoch, so all leaders agree on them. A new leader catches up on ticks
-missed in the last `CATCH_UP_MS`, and always on the latest one.
+partitions, and an `after` runs once even if several nodes attempt it.
 
 For other cells with `scale` it is the live node with the lowest id in each node's view, so each
 side of a partition has one. Cells without `scale` run their blocks on every node, since each node
@@ -16,27 +14,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ..backends.strong.order_interface import Sequencer
-from ..base import limits
+from ..jobs.leader_schedule import decide_every, recheck_delay
 from ..jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 from ..protocols.wire.clocks import Clock
 from .replication.core import ClusterCore
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ScaleSpec, TimerInfo
+    from ..model.program_spec import ScaleSpec
     from ..storage.interface import Reader
     from ..txn.cell import Cell
     from .job_ownership import ClusterJobOwnership
-
-CATCH_UP_MS = 60_000
-"""How far back a new leader catches up on missed ticks. The latest one is always run."""
-
-
-def next_due(last: int, now: int, timer: TimerInfo) -> int:
-    """Return the next due time to run after `last`, as a Unix time in ms."""
-    due = timer.due_after(last)
-    if due <= now - CATCH_UP_MS:
-        due = min(timer.latest_due(now), timer.due_after(now - CATCH_UP_MS))
-    return due
 
 
 class TimerLeadership:
@@ -50,6 +37,9 @@ class TimerLeadership:
         self._order = order
         self._clock = clock
         self._started = clock.wall()
+
+    async def wait_for_turn(self, cell: Cell) -> None:
+        """Return at once, because every member follows the timers of the others."""
 
     def judge(self, timer: Timer, hints: Reader) -> TimerDecision:
         """Decide whether to run, skip or postpone a timer that is due."""
@@ -122,17 +112,9 @@ class TimerLeadership:
             if not fence.leads:
                 return LATER
             return TimerDecision(run=True, tick=tick_at(max(now, last + 1)))
-        soon = min(limits.TIMER_RETRY_MS, timer.info.milliseconds or limits.TIMER_RETRY_MS)
         if not fence.leads:
-            return TimerDecision(run=False, then=soon)
-        if not last:  # anchor a new schedule, so that any leader runs all later due times
-            return TimerDecision(run=False, tick=tick_at(now), then=soon)
-        due = next_due(last, now, timer.info)
-        if due > now:
-            return TimerDecision(run=False, then=min(due - now, limits.CLOCK_LOOK_MS))
-        tick = tick_at(due)
-        following = timer.info.due_after(due) - now
-        return TimerDecision(run=True, tick=tick, then=min(max(0, following), limits.CLOCK_LOOK_MS))
+            return TimerDecision(run=False, then=recheck_delay(timer.info))
+        return decide_every(timer.info, last, now, tick_at)
 
     def finished(self, timer: Timer, hints: Reader) -> None:
         """Record that a block has run. For an `after`, tell the peers not to run it."""

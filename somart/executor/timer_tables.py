@@ -23,7 +23,8 @@ def create_timer_tables(app: App) -> None:
 def timer_tables(app: App, cell: Cell) -> dict[str, SlotRules]:
     """Return the names and rules of the tables that a cell's timers need."""
     scale = type(cell).soma_scale
-    strong = scale is not None and scale.consistency == "strong" and app.engine.fences
+    # The store decides whether a cell's tables are strong: on PostgreSQL they all are.
+    strong = scale is not None and app.engine.fences and app.operator_actions.tables[cell].strong
     # A run holds values of the cell's slots. etcd rejects encrypted tables, but allows local slots.
     slots = (slot for slot in cell.soma_slots.values() if slot.shared or not strong)
     encrypted = any(rules_of(slot.props).encrypted for slot in slots)

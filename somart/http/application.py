@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from inspect import isawaitable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -21,7 +21,7 @@ from ..model.program_spec import HandlerInfo
 from ..txn.cell import handler_info
 from ..txn.program import served_cell as served_cell
 from ..txn.sessions import CURRENT_SESSION, Session
-from ..txn.transaction import CURRENT, Transaction
+from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
 from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value, text
@@ -32,6 +32,7 @@ from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Authenticator, Caller
 from .cors import CorsPolicy, is_forwarded
 from .dashboard.routes import Dashboard
+from .dashboard.signed_commands import NO_BUS_HEADER
 from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
@@ -78,6 +79,8 @@ _CALL_HEADER = reentrant_calls.HEADER.lower().encode()
 _TRACE_HEADER = trace_context.HEADER.encode()
 TOKEN_HEADER = "Soma-Token"
 _TOKEN = TOKEN_HEADER.lower().encode()
+
+AccessCheck = Callable[[int | None], Awaitable[bool]]
 
 
 class NodeStatusSource(Protocol):
@@ -161,6 +164,7 @@ class Site:
             app.spec.name, credentials, self.origins, proxies, self._is_revoked
         )
         self._secret = credentials.secret
+        self._has_remote_revocations = app.sessions.table is not None and app.sessions.table.remote
         self._static = StaticFolder(options.static_root)
         self.dashboard = Dashboard(
             app,
@@ -218,9 +222,11 @@ class Site:
             else:
                 near = local and not is_forwarded(request)
                 if isinstance(route, SystemPage) and route.name not in _PLAIN:
+                    with suppress(SomaError):  # local clients need no session
+                        await self._fetch_session(request, sender)
                     response = await self.dashboard.respond(route.name, request, local, sender)
                 else:
-                    response = self._serve_page(route, request, near)
+                    response = await self._serve_page(route, request, near)
         except RequestRejected as refusal:
             response = rejection_reply(
                 refusal.status, refusal.reason, refusal.closes, refusal.headers
@@ -278,14 +284,22 @@ class Site:
         if token is None:
             return
 
-        def lookup() -> bool:
-            return self.app.sessions.is_revoked(CURRENT.get(), token.session)
+        @memory_only
+        async def lookup() -> bool:
+            return await fetched(self.app.sessions.is_revoked, CURRENT.get(), token.session)
 
         await self._wait_until_open()
-        await self.app.run(self.app.top_level[0], False, lookup)
+        request.revoked = await self.app.run(self.app.top_level[0], True, lookup)
 
-    def _is_revoked(self, session: Session) -> bool:
+    async def _fetch_session(self, request: Request, sender: str) -> None:
+        """Confirm a session if this node has no copy of the revocations. Raises SomaError."""
+        if self._has_remote_revocations:
+            await self._confirm_session(request, sender)
+
+    def _is_revoked(self, request: Request, session: Session) -> bool:
         """Return whether this node knows of a revocation of the session."""
+        if self._has_remote_revocations:
+            return request.revoked
         return self.app.sessions.is_revoked(Transaction(self.app), session)
 
     async def _call_guarded(self, route: GuardedRoute, request: Request, sender: str) -> Response:
@@ -300,16 +314,34 @@ class Site:
             call.args = with_request(info, call.args, whole)
         response = await self._call(call, request, sender, caller)
         if response.stream is not None and info.access is not None:
-            response.lasts = partial(self._is_authorized, info, request, sender)
+            response.lasts = self._access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
 
-    def _is_authorized(self, info: HandlerInfo, request: Request, sender: str) -> bool:
-        """Return whether the caller is still authorized. Sessions expire and keys are revoked."""
-        try:
-            self.gate.admit(info, request, sender)
-        except RequestRejected:
-            return False
-        return True
+    def socket_check(self, handler: str, request: Request, sender: str) -> AccessCheck:
+        """Return the check of a WebSocket client, by its connection's opening request."""
+        return self._access_check(self._handlers.get((self.cell, handler)), request, sender)
+
+    def _access_check(self, info: HandlerInfo | None, request: Request, sender: str) -> AccessCheck:
+        """Return a check that a listener is still authorized to receive the event with a number.
+
+        Sessions expire and keys are revoked. One read of the revocations covers all earlier events.
+        """
+        covered = 0
+
+        async def check(number: int | None) -> bool:
+            nonlocal covered
+            if info is None or info.access is None:
+                return True
+            try:
+                if number is None or number > covered:
+                    covered = self.app.events.last_number
+                    await self._fetch_session(request, sender)
+                self.gate.admit(info, request, sender)
+            except (RequestRejected, SomaError):
+                return False
+            return True
+
+        return check
 
     async def _call(
         self, call: HandlerCall, request: Request, sender: str, caller: Caller | None = None
@@ -332,6 +364,8 @@ class Site:
         if request.method == "HEAD":
             is_async, body = True, _with_rollback(body)
         elif self._answers is not None and HEADER in request.headers:
+            if caller is None:
+                await self._fetch_session(request, sender)
             identity = self._identify_request(info, request, sender, caller)
             is_async, body = True, self._answers.idempotent(body, identity)
         if info.memory_only or not info.is_async:
@@ -459,7 +493,7 @@ class Site:
         self.allow_origin(request, response)
         return response
 
-    def _serve_page(
+    async def _serve_page(
         self, route: Response | StaticFile | SystemPage, request: Request, local: bool
     ) -> Response:
         if isinstance(route, Response):
@@ -468,7 +502,7 @@ class Site:
             return self._static.respond(route.name, request)
         if route.name in (DOCUMENT, DOCS):
             return self._documentation(route.name, request)
-        return self._system_page(route, request, local)
+        return await self._system_page(route, request, local)
 
     def _documentation(self, name: str, request: Request) -> Response:
         """Serve the OpenAPI document or the docs page, unless `[serve] docs` is off."""
@@ -485,14 +519,19 @@ class Site:
         top = request.path == f"/{DOCS}"
         return docs_reply(self._document, "./" if top else "../", DOCUMENT)
 
-    def admit(self, handler: str, request: Request, sender: str) -> Caller:
+    async def admit(self, handler: str, request: Request, sender: str) -> Caller:
         """Authenticate a WebSocket message by its connection's opening request.
 
         Raises RequestRejected.
         """
         info = self._handlers[self.cell, handler]
-        asks = info.requests or info.access is not None
-        return self.gate.admit(info, request, sender) if asks else NOBODY
+        if not info.requests and info.access is None:
+            return NOBODY
+        try:
+            await self._fetch_session(request, sender)
+        except SomaError as error:
+            raise RequestRejected(503, str(error)) from error
+        return self.gate.admit(info, request, sender)
 
     def arguments(
         self, handler: str, message: str, caller: Caller, request: Request, sender: str
@@ -553,9 +592,10 @@ class Site:
             return None
         return f"{place.file}:{place.line}:{place.column}: {place.text.strip()}"
 
-    def _system_page(self, route: SystemPage, request: Request, local: bool) -> Response:
+    async def _system_page(self, route: SystemPage, request: Request, local: bool) -> Response:
         if route.name == "health":
-            return Response(200, b'{"status": "ok"}')
+            headers = () if self.dashboard.commands is None else ((NO_BUS_HEADER, "http"),)
+            return Response(200, b'{"status": "ok"}', headers=headers)
         if route.name == "ready":
             reason = self._unready_reason()
             return Response(200, b'{"status": "ready"}') if reason is None else not_ready(reason)
@@ -565,13 +605,13 @@ class Site:
         if route.name == "cluster":
             return Response(200, to_json(status or {}).encode())
         return metrics_response(
-            self.metrics(), request.headers.get(b"accept", b"").decode("latin-1")
+            await self.metrics(), request.headers.get(b"accept", b"").decode("latin-1")
         )
 
-    def metrics(self) -> Iterator[MetricFamily]:
+    async def metrics(self) -> list[MetricFamily]:
         """Return the node's metrics."""
         status = {} if self._node is None else self._node.status()
-        return metrics(self.app, self.ready and not self._unready_reason(), status)
+        return await metrics(self.app, self.ready and not self._unready_reason(), status)
 
     def _unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""

@@ -62,7 +62,7 @@ class Authenticator:
         credentials: Credentials,
         origins: CorsPolicy,
         proxies: TrustedProxies,
-        is_revoked: Callable[[Session], bool],
+        is_revoked: Callable[[Request, Session], bool],
     ) -> None:
         self._program = re.sub(r"[^A-Za-z0-9_-]", "_", program)
         self._cookie_name = f"{self._program}_session"
@@ -121,7 +121,7 @@ class Authenticator:
             if found is not None:
                 return Caller(found.user, found.roles, frozenset({name}))
         token = self.session_token(request, sender)
-        if token is None or self._is_revoked(token.session):
+        if token is None or self._is_revoked(request, token.session):
             return NOBODY
         reason = self._csrf_reason(info, request)
         if reason:
@@ -194,7 +194,7 @@ class Authenticator:
             token
             and token.stale
             and "set-cookie" not in given
-            and not self._is_revoked(token.session)
+            and not self._is_revoked(request, token.session)
         ):
             response.headers += self._cookie(request, sender, token.session)
         if "cache-control" not in given:

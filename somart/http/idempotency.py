@@ -5,7 +5,7 @@ gets its response (draft-ietf-httpapi-idempotency-key-header). A failed handler 
 
 `#answers` is strong memory in programs that have any, so of two requests with one key only one
 runs, on whichever nodes they arrive. Handlers that write no strong memory use the node's own
-`#answers.near`.
+`#answers.near`, except on PostgreSQL, where any node may get the retry.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from ..model.slot_properties import SlotRules, rules_of
 from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..txn.sessions import Session
-from ..txn.transaction import CURRENT, SESSION, Transaction
+from ..txn.transaction import CURRENT, SESSION, Transaction, fetched
 from ..values import Value
 from ..values.json_codec import to_json
 from .authenticator import Caller
@@ -115,18 +115,24 @@ class IdempotencyStore:
     """The stored responses of a program. Create it before the engine opens its data."""
 
     def __init__(
-        self, spec: ProgramSpec, engine: Store, upgrading: Callable[[], bool] | None = None
+        self,
+        spec: ProgramSpec,
+        engine: Store,
+        upgrading: Callable[[], bool] | None = None,
+        shared: bool = False,
     ) -> None:
-        """`upgrading` returns whether the cluster still has members of version 0.1.0."""
+        """`upgrading` returns whether the cluster still has members of version 0.1.0. With
+        `shared`, all responses are stored in `#answers`.
+        """
         self._upgrading = upgrading
         slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
         persistent = any(rules_of(slot.props).persistent for slot in slots)
         rules = SlotRules(persistent=persistent, ttl=KEPT_MS)
         self._engine = engine
         self._strong_names = strong_tables_of(spec)
-        self._near = engine.table(NEAR, rules)
+        self._near = engine.table(ANSWERS if shared else NEAR, rules)
         self._strong: TableHandle | None = None
-        if ANSWERS in self._strong_names:
+        if ANSWERS in self._strong_names and not shared:
             self._strong = engine.table(ANSWERS, rules)
 
     def idempotent(self, body: Callable[..., Any], identity: RequestIdentity) -> Callable[..., Any]:
@@ -134,10 +140,10 @@ class IdempotencyStore:
 
         async def run(*args: Value) -> Response:
             transaction = CURRENT.get()
-            found = self._find(transaction, identity.row)
+            found = await fetched(self._find, transaction, identity.row)
             if found is not None:
                 return _replay(transaction, found, identity.fingerprint)
-            found = self._find(transaction, identity.legacy_row)
+            found = await fetched(self._find, transaction, identity.legacy_row)
             if found is not None:
                 return _replay(transaction, found, identity.legacy_fingerprint)
             value = body(*args)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from email.utils import formatdate
 from functools import lru_cache
@@ -35,6 +35,7 @@ class Request:
     * `secure`: whether it is known to have arrived over HTTPS.
     * `trace` and `span`: its trace context, and its span if spans are recorded.
     * `entity`: the entity whose state its handler read or changed.
+    * `revoked`: on a remote store, False once its session has been found not to be revoked.
     * `fast_path`: shared by the connection's requests that have the same head.
     """
 
@@ -50,6 +51,7 @@ class Request:
         "method",
         "path",
         "query",
+        "revoked",
         "route",
         "span",
         "target",
@@ -76,6 +78,7 @@ class Request:
         self.trace: TraceContext | None = None
         self.span: TraceSpan | None = None
         self.entity: str | None = None
+        self.revoked = True
         self.fast_path = FastPath()
 
     def again(self, body: bytes) -> Request:
@@ -90,6 +93,7 @@ class Request:
         new.keep_alive = self.keep_alive
         new.http10 = self.http10
         new.route = new.trace = new.span = new.entity = None
+        new.revoked = True
         new.fast_path = self.fast_path
         return new
 
@@ -100,6 +104,7 @@ class Response:
 
     * `stream`: the event names of an event stream that is sent instead of a body.
     * `lasts`: ends the stream by returning False once the client is no longer authorized.
+      It takes the number of the next event, if there is one.
     * `application`: an ASGI application that produces the response, plus `headers`.
     * `error` and `place`: the message and location of a failure, for the log.
     * `close`: whether to close the connection afterwards.
@@ -110,7 +115,7 @@ class Response:
     content_type: str = JSON_TYPE
     headers: Headers = ()
     stream: tuple[str, ...] | None = None
-    lasts: Callable[[], bool] | None = None
+    lasts: Callable[[int | None], Awaitable[bool]] | None = None
     application: Application | None = None
     error: str | None = None
     place: str | None = None

@@ -12,12 +12,18 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..executor.admin.node_overview import count_dead_letters, count_jobs, machine_summaries
+from ..executor.admin.node_overview import (
+    count_dead_letters,
+    count_jobs,
+    machine_summaries,
+    read_briefly,
+)
 from ..txn.call_metrics import BOUNDS
 from .message import Response
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..storage.interface import Reader
 
 TEXT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 OPEN_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -43,18 +49,19 @@ class MetricFamily(NamedTuple):
     samples: Iterable[MetricSample]
 
 
-def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> Iterator[MetricFamily]:
-    """Yield all metrics of a node. `status` is the data of `/__soma/cluster`."""
-    yield MetricFamily(
-        "soma_ready", GAUGE, "Whether requests may come here.", [MetricSample(ready)]
-    )
-    yield from _calls(app)
-    yield from _contention(app)
+async def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> list[MetricFamily]:
+    """Return all metrics of a node. `status` is the data of `/__soma/cluster`."""
+    stored = None
     if ready:  # otherwise the tables may not be loaded yet
-        yield from _entities(app)
-        yield from _job_metrics(app)
-    yield from _cluster(status)
-    yield from _process()
+        stored = await read_briefly(app, lambda hints: [*_entities(app), *_jobs(app, hints)])
+    return [
+        MetricFamily("soma_ready", GAUGE, "Whether requests may come here.", [MetricSample(ready)]),
+        *_calls(app),
+        *_contention(app),
+        *(stored or ()),
+        *_cluster(status),
+        *_process(),
+    ]
 
 
 def _calls(app: App) -> Iterator[MetricFamily]:
@@ -126,10 +133,10 @@ def _entities(app: App) -> Iterator[MetricFamily]:
         )
 
 
-def _job_metrics(app: App) -> Iterator[MetricFamily]:
+def _jobs(app: App, hints: Reader) -> Iterator[MetricFamily]:
     if app.outboxes:
-        stopped = count_dead_letters(app)
-        counts = {"waiting": count_jobs(app) - stopped, "stopped": stopped}
+        stopped = count_dead_letters(app, hints)
+        counts = {"waiting": count_jobs(app, hints) - stopped, "stopped": stopped}
         samples = [MetricSample(count, {"state": state}) for state, count in counts.items()]
         text = "Jobs that are pending or in the dead-letter queue."
         yield MetricFamily("soma_stored_calls", GAUGE, text, samples)

@@ -46,7 +46,7 @@ _HOOKS = ("init", "start")
 """At startup, the runtime calls the first of these handlers that exists, once."""
 DOCUMENT, DOCS = "openapi.json", "docs"
 _ENTITY = "entity/"
-_CONSOLE = ("", "state", "events", "act")
+_CONSOLE = ("", "state", "events", "act", "command")
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
 
 
@@ -445,7 +445,7 @@ def _system_name(path: str) -> str | None:
 
 
 def _system(name: str, request: Request) -> Route:
-    allowed = ("POST",) if name == "act" else ("GET", "HEAD")
+    allowed = ("POST",) if name in ("act", "command") else ("GET", "HEAD")
     if request.method not in allowed:
         return method_not_allowed(", ".join(allowed))
     return SystemPage(name)

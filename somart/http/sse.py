@@ -81,7 +81,8 @@ class EventStream:
                 if subscription.dropped:
                     await self._send(_TOO_SLOW)
                 return
-            if self._lasts is not None and not self._lasts():
+            number = None if event is None else event.number
+            if self._lasts is not None and not await self._lasts(number):
                 return
             if event is None:
                 await self._send(_KEEPALIVE)

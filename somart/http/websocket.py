@@ -52,22 +52,19 @@ class SocketAccess:
         self._request = request
         self._sender = sender
         self._trace = request.headers.get(trace_context.HEADER.encode(), b"").decode("latin-1")
+        self._check = site.socket_check(HANDLER, request, sender)
 
-    def admit(self) -> Caller:
+    async def admit(self) -> Caller:
         """Return the caller. Raises RequestRejected, also once its session or key is invalid."""
-        return self._site.admit(HANDLER, self._request, self._sender)
+        return await self._site.admit(HANDLER, self._request, self._sender)
 
-    def goes_on(self) -> bool:
+    async def goes_on(self, event: Event | None = None) -> bool:
         """Return whether the client is still authorized to receive events."""
-        try:
-            self.admit()
-        except RequestRejected:
-            return False
-        return True
+        return await self._check(None if event is None else event.number)
 
     async def answer(self, message: str) -> str | None:
         """Handle a message and return the response, if any. Raises RequestRejected."""
-        site, caller = self._site, self.admit()
+        site, caller = self._site, await self.admit()
         try:
             args = site.arguments(HANDLER, message, caller, self._request, self._sender)
             with trace_context.start_span(
@@ -136,7 +133,7 @@ class SocketSession:
         asked = Request("GET", handshake.target, known_headers)
         self._talk = SocketAccess(self._site, asked, self._pipe.address)
         try:
-            self._talk.admit()
+            await self._talk.admit()
         except RequestRejected as refusal:
             await self._reject(refusal)
             return False
@@ -170,7 +167,7 @@ class SocketSession:
                 nursery.start_soon(self._ping)
                 nursery.start_soon(self._read, nursery.cancel_scope)
                 async for event in feed:
-                    if not self._talk.goes_on():
+                    if not await self._talk.goes_on(event):
                         break
                     await self._send_event(TextMessage(broadcast(event)))
                 await self._leave(feed.dropped)
@@ -179,7 +176,7 @@ class SocketSession:
     async def _leave(self, too_slow: bool) -> None:
         """Send a close frame: the server is stopping, or the client is too slow or unauthorized."""
         code = CloseReason.TRY_AGAIN_LATER if too_slow else CloseReason.GOING_AWAY
-        if not self._talk.goes_on():
+        if not await self._talk.goes_on():
             code = CloseReason.POLICY_VIOLATION
         await self._send_event(CloseConnection(code=code))
 

@@ -55,6 +55,9 @@ class JobOwnership(Protocol):
     def view(self) -> Hashable:
         """Return a value that changes whenever job ownership may have changed."""
 
+    def may_own(self, owner: Cell) -> bool:
+        """Return False if this node runs no job of a cell now, so that it need not read any."""
+
     def owns_job(self, owner: Cell, stored_by: str) -> bool:
         """Return whether this node should run a job of cell `owner` enqueued by `stored_by`."""
 
@@ -113,8 +116,14 @@ class JobDispatcher:
         self._app.operator_actions.on_change.append(self._on_pause_change)
 
     def _on_row_change(self, table: TableHandle, key: Key | None) -> None:
-        self._feeds[table].changed(key)
-        self._wake()
+        if self._follows(table):
+            self._feeds[table].changed(key)
+            self._wake()
+        else:
+            self._feeds[table].changed(None)
+
+    def _follows(self, table: TableHandle) -> bool:
+        return self._job_owner is None or self._job_owner.may_own(self._owners[table])
 
     def _on_pause_change(self) -> None:
         self._paused = {}
@@ -142,7 +151,8 @@ class JobDispatcher:
             self._cancel_unowned()
         for table, feed in self._feeds.items():
             try:
-                await feed.update()
+                if self._follows(table):
+                    await feed.update()
                 self._failing.pop(table, None)
             except SomaError as error:
                 if self._failing.get(table) != str(error):
@@ -150,7 +160,8 @@ class JobDispatcher:
                 self._failing[table] = str(error)
 
     def _has_more_to_read(self) -> bool:
-        return any(feed.has_work for t, feed in self._feeds.items() if t not in self._failing)
+        readable = (t for t in self._feeds if t not in self._failing and self._follows(t))
+        return any(self._feeds[table].has_work for table in readable)
 
     def _cancel_unowned(self) -> None:
         """Cancel the limited jobs that another node now owns, since it does not count them."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -10,8 +11,10 @@ from typing import TYPE_CHECKING, Any
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
+from ..errors import SomaError
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
+from ..protocols.wire.messages import Command, Done, Status
 from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs, job_entry, job_id_of
 from ..txn.transaction import CURRENT
 from ..values import text
@@ -27,6 +30,19 @@ if TYPE_CHECKING:
 
 LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
 """The names of the admin commands."""
+JOB_COMMANDS = (LIST, RETRY, DROP)
+
+
+async def run_job_command(app: App, wanted: Command) -> Done | Status:
+    """Execute one of `JOB_COMMANDS`."""
+    try:
+        if wanted.name == LIST:
+            return Status(json.dumps(await list_jobs(app)))
+        change, done = (retry_jobs, "tried again") if wanted.name == RETRY else (drop, "dropped")
+        count = await change(app, wanted.member)
+    except SomaError as error:
+        return Done(str(error), True)
+    return Done(f"{count} {'call' if count == 1 else 'calls'} {done}", not count)
 
 
 async def list_jobs(app: App) -> dict[str, Any]:

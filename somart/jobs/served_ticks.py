@@ -31,6 +31,7 @@ class ServedTicks:
         self._table = table
         self._key = f"served {key}"
         self._mirror = f"mirror {position}"
+        self.remote = table.remote
 
     def last(self, hints: Reader, positional: int, now: int) -> int:
         """Return the last served due time, or 0. This is a hint, which `claim` checks.

@@ -27,7 +27,7 @@ from .resumable_runs import Block, ResumableRuns
 from .served_ticks import ServedTicks
 from .state_timeouts import StateTimeout
 from .timer_state import TimerDueTimes
-from .transactions import resolved, transact
+from .transactions import TRANSIENT, resolved, transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -60,6 +60,9 @@ LATER = TimerDecision(run=False, then=limits.TIMER_RETRY_MS)
 
 class TimerGate(Protocol):
     """Decides whether this node may run a timer. In a cluster, not every node may."""
+
+    async def wait_for_turn(self, cell: Cell) -> None:
+        """Wait for as long as this node certainly runs no timer of a cell."""
 
     def judge(self, timer: Timer, hints: Reader) -> TimerDecision:
         """Decide what to do about a due timer."""
@@ -225,6 +228,8 @@ async def run_timers(
 
     async def tick(timer: Timer) -> None:
         nonlocal changed
+        if gate is not None:
+            await gate.wait_for_turn(timer.cell)
         try:
             verdict = await hinted(app.engine, partial(decide_timer, app, gate, timer))
             then = await apply_decision(app, timer, verdict, log)
@@ -306,6 +311,11 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
         ):
             await timer.runs.run(Block(timer.key, title), body, block)
     except SomaError as failure:
+        if tick is not None and timer.served is not None and timer.served.remote:
+            if failure.kind in TRANSIENT or failure.kind == DEPOSED:
+                return False  # the stored due time shows whether to run again
+            await _skip_tick(app, timer, tick, partial(_log_error, app, timer, log))
+            return True
         try:
             return await timer.due_times.failed(timer, failure)
         except SomaError as error:

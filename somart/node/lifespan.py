@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import logging
 import os
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import trio
 
+from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
 from ..base.build_certificate import mismatch
 from ..errors import SomaError
@@ -18,54 +21,94 @@ from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.timers import run_timers, sweep
 from ..txn.program import served_cell
+from .options import database_of, key_file_of
 
 if TYPE_CHECKING:
-    from ..backends.sqlite.engine import StandaloneEngine
+    from ..jobs.dispatcher import JobOwnership
     from ..txn.program import ProgramSpec
+    from .database_node import DatabaseNode
 
 LOG = logging.getLogger("soma")
 """Receives the messages that a node would write to stderr; the host application routes them."""
 
 
+def storage_of(
+    spec: ProgramSpec,
+    data: str | Path | None,
+    database: str | None = None,
+    key_file: str | Path | None = None,
+) -> StandaloneEngine | DatabaseNode:
+    """Return the storage of an embedded program. Raises SomaError.
+
+    The database in the environment is the default, except for a program that is to run in memory.
+    """
+    cache = spec.manifest.cache or limits.CACHE_BYTES
+    try:
+        url = None if data is None and database is None else database_of(database)
+    except ValueError as error:
+        raise SomaError(str(error)) from None
+    if url is None:
+        if key_file is not None:
+            raise SomaError("`key_file` needs `database`; otherwise the key is soma.key in `data`")
+        return StandaloneEngine(data, cache=cache)
+    from .database_node import DatabaseNode, DatabaseSettings
+
+    folder = None if data is None else Path(data)
+    name = f"{os.environ.get('SOMA_NODE_ID') or socket.gethostname()}-{os.getpid()}"
+    settings = DatabaseSettings(url, folder, key_file_of(key_file), cache)
+    return DatabaseNode(spec, settings, LOG.warning, name)
+
+
 @asynccontextmanager
 async def app_lifespan(
-    spec: ProgramSpec, engine: StandaloneEngine, timers: bool
+    spec: ProgramSpec, storage: StandaloneEngine | DatabaseNode, timers: bool
 ) -> AsyncIterator[App]:
     """Start an app as a node would: load its data, call `on init`, and optionally run timers.
 
     Raises SomaError if the data cannot be used.
     """
-    if spec.manifest.etcd is not None and engine.data_dir is not None:
-        raise SomaError(
-            "the memory of this program lies in etcd: start it as a node, and call that"
-        )
     _check_certificate(spec)
-    engine.tell = LOG.warning
-    app = (spec.app_class or App)(spec, engine)
-    try:
-        await engine.load()
+    policy = None if isinstance(storage, StandaloneEngine) else storage.policy
+    async with _open_app(spec, storage, timers) as app:
         await _initialise(app)
         async with trio.open_nursery() as beside:
             if timers:
-                beside.start_soon(run_timers, app, LOG.error, None, LOG.info)
+                beside.start_soon(run_timers, app, LOG.error, policy, LOG.info)
             else:
                 beside.start_soon(sweep, app)
-            async with _run_jobs(app, timers):
+            async with _run_jobs(app, timers, policy):
                 yield app
             beside.cancel_scope.cancel()
-    finally:
-        app.events.close()
-        app.close()
 
 
 @asynccontextmanager
-async def _run_jobs(app: App, wanted: bool) -> AsyncIterator[None]:
+async def _open_app(
+    spec: ProgramSpec, storage: StandaloneEngine | DatabaseNode, timers: bool
+) -> AsyncIterator[App]:
+    if not isinstance(storage, StandaloneEngine):
+        with (spec.app_class or App)(spec, storage.store) as app:
+            async with storage.running(app, is_member=timers):
+                yield app
+        return
+    if spec.manifest.etcd is not None and storage.data_dir is not None:
+        raise SomaError(
+            "the memory of this program lies in etcd: start it as a node, and call that"
+        )
+    storage.tell = LOG.warning
+    with (spec.app_class or App)(spec, storage) as app:
+        await storage.load()
+        yield app
+
+
+@asynccontextmanager
+async def _run_jobs(app: App, wanted: bool, owner: JobOwnership | None) -> AsyncIterator[None]:
     """Run jobs for the duration of the block, then give running jobs time to finish."""
     if not (wanted and app.outboxes):
         yield
         return
     grace = app.spec.manifest.serve.grace
-    calls = JobDispatcher(app, LOG.error, limits.GRACE_SECONDS if grace is None else grace)
+    grace = limits.GRACE_SECONDS if grace is None else grace
+    calls = JobDispatcher(app, LOG.error, grace, job_owner=owner)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(calls.run)
         yield

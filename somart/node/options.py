@@ -32,7 +32,7 @@ MAX_PORT = 65_535
 MAX_WORKERS = 256
 KEY_FILE_VARIABLE = "SOMA_KEY_FILE"
 NODE_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
-_BUS_OPTIONS = ("join", "merge", "discard_local", "dead_after", "insecure", "tls_cert")
+_BUS_OPTIONS = ("join", "merge", "discard_local", "dead_after", "insecure")
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ..base.log_escaping import printable
@@ -72,7 +72,7 @@ class Telemetry(SpanRecorder):
         context = trace.set_span_in_context(trace.NonRecordingSpan(_context(parent)))
         return _RecordedSpan(self._tracer.start_span(kind, context, trace.SpanKind[kind.upper()]))
 
-    async def run(self, families: Callable[[], Iterable[MetricFamily]]) -> None:
+    async def run(self, families: Callable[[], Awaitable[list[MetricFamily]]]) -> None:
         """Export metrics periodically until cancelled, then flush with a short timeout.
 
         The interval is one minute unless the environment overrides it.
@@ -84,11 +84,11 @@ class Telemetry(SpanRecorder):
         try:
             while True:
                 await trio.sleep(seconds)
-                await self._send(self._metrics.export, families())
+                await self._send(self._metrics.export, await families())
         finally:
             trace_context.recorder = None
             with trio.CancelScope(shield=True, deadline=trio.current_time() + _LAST_SECONDS):
-                await self._send(self._close, families())
+                await self._send(self._close, await families())
 
     async def _send(self, take: Callable[[Any], object], families: Iterable[MetricFamily]) -> None:
         """Export in a worker thread. Errors are only logged, so that they cannot stop the node."""

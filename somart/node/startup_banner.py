@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..http.log_format import INFO, WARNING
@@ -25,7 +24,9 @@ def display_host(host: str) -> str:
     return f"[{host}]" if ":" in host else host
 
 
-def banner(log: ServerLog, app: App, cell: type[Cell], options: ServeOptions, port: int) -> None:
+def banner(
+    log: ServerLog, app: App, cell: type[Cell], options: ServeOptions, port: int, database: str
+) -> None:
     """Log what is served and where, and warn about risky settings."""
     line, host = partial(log.record, INFO), display_host(options.host)
     line(f"soma serve v{VERSION}")
@@ -34,13 +35,14 @@ def banner(log: ServerLog, app: App, cell: type[Cell], options: ServeOptions, po
     if (scale := cell.soma_scale) is not None:
         shard = scale.shard or "none"
         line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
-    path = getattr(app.engine, "database_path", None)
-    line(f"database: {path if isinstance(path, Path) else options.data / 'soma.db'}")
+    line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}/__soma/")
     if host != "localhost":
         log.record(WARNING, f"other machines can reach {options.host}; nobody has to log in")
-    if forgotten := " and ".join(f"'{name}'" for name in volatile_machines(app)):
+    stored = {m.decl.name for c in app.cells.values() for m in c.soma_bound if m.table.durable}
+    volatile = [name for name in volatile_machines(app) if name not in stored]
+    if forgotten := " and ".join(f"'{name}'" for name in volatile):
         text = f"the states of {forgotten} are gone at a restart: no slot is [persistent]"
         log.record(WARNING, text)
     line("---")

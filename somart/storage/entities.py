@@ -62,7 +62,10 @@ class StateSummary(NamedTuple):
 
 
 class Entities(Protocol):
-    """The histories and statistics of one state machine. Statistics are hints and never wait."""
+    """The histories and statistics of one state machine.
+
+    Statistics are hints. Those of a remote table may raise `NotFetched`.
+    """
 
     @property
     def loading(self) -> bool:

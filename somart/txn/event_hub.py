@@ -120,6 +120,11 @@ class EventHub:
         """Recent events for reconnecting clients, kept once a resumable subscription is made."""
 
     @property
+    def last_number(self) -> int:
+        """The number of the newest event."""
+        return self._count
+
+    @property
     def last_id(self) -> str:
         """The id of the newest event. Ids are only meaningful within this process."""
         return self.id_of(self._count)

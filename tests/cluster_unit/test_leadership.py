@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from somart.backends.strong.order_interface import ScheduleFence
-from somart.cluster.timer_leadership import CATCH_UP_MS, TimerLeadership, next_due
+from somart.cluster.timer_leadership import TimerLeadership
+from somart.jobs.leader_schedule import CATCH_UP_MS, next_due
 from somart.jobs.timers import LATER, RUN, SKIP, Timer
 from somart.model.calendar_schedule import Calendar
 from somart.model.program_spec import ScaleSpec, TimerInfo

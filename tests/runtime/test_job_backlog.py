@@ -54,6 +54,9 @@ class Ownership:
     def view(self):
         return self.dead
 
+    def may_own(self, owner):
+        return True
+
     def owns_job(self, owner, stored_by):
         return stored_by == "" or stored_by in self.dead
 

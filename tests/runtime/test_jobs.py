@@ -137,6 +137,9 @@ class Alone:
     def view(self) -> int:
         return 1
 
+    def may_own(self, owner: Any) -> bool:
+        return True
+
     def owns_job(self, owner: Any, stored_by: str) -> bool:
         return True
 

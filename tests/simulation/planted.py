@@ -18,7 +18,6 @@ from somart.backends.eventual import disk_versions, replica_state, version_table
 from somart.backends.eventual import replicated_memory as engine
 from somart.backends.eventual.replicated_memory import ReplicatedStore
 from somart.backends.eventual.version_table import VersionChange, VersionInfo
-from somart.cluster import timer_leadership
 from somart.cluster.membership.swim import Membership
 from somart.cluster.replication import anti_entropy, decommission_drain, tombstone_gc
 from somart.cluster.replication.batch_inbox import BatchInbox
@@ -516,7 +515,7 @@ def ticks_are_not_fenced(patch: Patch) -> None:
 @mutant("pulse", **_TICKS)
 def missed_ticks_are_lost(patch: Patch) -> None:
     """A new leader goes on with what is due now."""
-    patch.setattr(timer_leadership, "CATCH_UP_MS", 3_000)
+    patch.setattr("somart.jobs.leader_schedule.CATCH_UP_MS", 3_000)
 
 
 __all__ = ["MUTANTS", "OLDER", "counts_as_seen_what_anybody_has_seen"]

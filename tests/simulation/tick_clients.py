@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from bundled import Choice
 from strong_clients import StrongClients
 
-from somart.cluster.timer_leadership import CATCH_UP_MS
+from somart.jobs.leader_schedule import CATCH_UP_MS
 from somart.jobs.timers import TICK
 from somart.protocols.raft.service import ServiceConfig
 from somart.sim.client_operations import UNKNOWN

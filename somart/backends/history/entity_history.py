@@ -8,7 +8,6 @@ entity are retained for a limited time.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from itertools import pairwise
 from typing import Any, Protocol
 
 from ...context.call_context import BY_HAND
@@ -17,7 +16,7 @@ from ...storage.entities import HistoryRecord, parse_history_row, parse_record
 from ...storage.overlay import Overlay
 from ...storage.rows import Move, TableEntry, TransitionEntry
 from ..tables.table import Table
-from .history_rows import HistoryRows
+from .history_rows import HistoryRows, durations_by_state
 from .line_codec import line_timestamp, time_of
 from .write_buffer import HistoryBuffer
 
@@ -85,12 +84,7 @@ class EntityHistory:
 
         Periods ended by a manual transition are excluded.
         """
-        found: dict[str, list[int]] = {}
-        for instance in instances:
-            for step, after in pairwise(self.of(instance, now)):
-                if after.handler != BY_HAND:
-                    found.setdefault(step.state, []).append(after.at - step.at)
-        return found
+        return durations_by_state(self.of(instance, now) for instance in instances)
 
 
 def _parse_lines(lines: str) -> list[HistoryRecord]:

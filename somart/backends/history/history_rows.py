@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from itertools import pairwise
 from typing import Any
 
 from ...base.limits import HISTORY_KEEP
+from ...context.call_context import BY_HAND
 from ...model.slot_properties import SlotRules
 from ...storage.entities import HistoryRecord, parse_history_row
 from ...storage.interface import Reader, TableHandle
@@ -22,6 +24,16 @@ which each is retained.
 """
 
 _DAY_MS = 86_400_000
+
+
+def durations_by_state(histories: Iterable[list[HistoryRecord]]) -> dict[str, list[int]]:
+    """Return the times (ms) spent in each state, except those ended by a manual transition."""
+    found: dict[str, list[int]] = {}
+    for history in histories:
+        for step, after in pairwise(history):
+            if after.handler != BY_HAND:
+                found.setdefault(step.state, []).append(after.at - step.at)
+    return found
 
 
 class HistoryRows:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _SHORT_MS = limits.LATE_LEAST_MS // limits.LATE_FACTOR
 """Durations up to this length cannot raise the overdue threshold."""
 
-_SAMPLE = 64
+SAMPLE = 64
 """The number of entities per state whose histories seed the typical durations after a start."""
 
 _Long = tuple[int, "Key", int]
@@ -54,7 +54,7 @@ class StateCounts:
         self._stays: dict[str, deque[int | _Long]] = {}
         self._by_hand = by_hand
         """Returns whether a transition was manual, in which case its duration is not typical."""
-        self._newest: dict[str, deque[Key]] = defaultdict(lambda: deque(maxlen=_SAMPLE))
+        self._newest: dict[str, deque[Key]] = defaultdict(lambda: deque(maxlen=SAMPLE))
         """For each state, the entities most recently loaded or first seen in it."""
         self.learnt = False
         """Whether typical durations have been seeded from histories and need no reseeding."""
@@ -137,10 +137,7 @@ class StateCounts:
 
     def usual(self, state: str) -> TypicalDuration | None:
         """Return the typical time in a state, or None while too few entities have left it."""
-        stays = _without_outliers(sorted(self._automatic_durations(state)))
-        if len(stays) < limits.STAYS_LEAST:
-            return None
-        return TypicalDuration(stays[len(stays) // 2], _overdue_threshold(stays))
+        return typical_duration(self._automatic_durations(state))
 
     def _automatic_durations(self, state: str) -> list[int]:
         """Return a state's recent durations, discarding those ended by a manual transition."""
@@ -177,6 +174,14 @@ class StateCounts:
             keys = sorted(waiting, key=waiting.__getitem__)  # much faster than sorting pairs
             waiting = self._waiting[state] = {key: waiting[key] for key in keys}
         return waiting
+
+
+def typical_duration(durations: Iterable[int]) -> TypicalDuration | None:
+    """Return the typical one of the times spent in a state, or None if there are too few."""
+    stays = _without_outliers(sorted(durations))
+    if len(stays) < limits.STAYS_LEAST:
+        return None
+    return TypicalDuration(stays[len(stays) // 2], _overdue_threshold(stays))
 
 
 def _overdue_threshold(stays: list[int]) -> int:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ...errors import SomaError
 from ..sqlite.encryption import Cipher, check_key, load_key
+from . import leadership
 from .batch import table_lock
 from .connection import Blocking
 from .index_layout import GENERATION, IndexLayout
@@ -33,7 +34,7 @@ def install_schema(connection: Blocking, program: str) -> None:
         connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
         exists = "select from pg_tables where schemaname = 'soma' and tablename = 'meta'"
         if connection.execute(exists).fetchone() is None:
-            connection.execute((TABLES + FUNCTIONS).encode())
+            connection.execute((TABLES + FUNCTIONS + leadership.TABLES).encode())
             insert = "insert into soma.meta values ('format', %s), ('program', %s)"
             connection.execute(insert, (str(FORMAT), program))
     meta: dict[str, str] = dict(connection.execute("select name, value from soma.meta").fetchall())

@@ -1,32 +1,67 @@
-"""The histories and statistics of a state machine whose entities are in the database."""
+"""The histories and statistics of a state machine whose entities are in the database.
+
+Statistics are read from the index on state and arrival time, a bounded number of rows per state.
+They are cached for so long that a node's queries occupy one connection a twentieth of the time.
+"""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
+import trio
+
+from ...base import limits
 from ...errors import SomaError
-from ...storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
-from ...storage.interface import Reader
+from ...storage.entities import (
+    HistoryRecord,
+    MachineLayout,
+    OverdueEntities,
+    StateSummary,
+    parse_history_row,
+)
+from ...storage.index_keys import index_key
+from ...storage.interface import NotFetched, Reader
 from ...storage.overlay import Overlay
-from ...storage.rows import Move, TableEntry
-from ..history.history_rows import HistoryRows
-from .index_layout import VALUE, WRITTEN
+from ...storage.rows import Key, Move, TableEntry
+from ...txn.transaction import fetched
+from ..history.history_rows import HistoryRows, durations_by_state
+from ..history.state_counts import SAMPLE, typical_duration
+from .connection import BEGIN_SNAPSHOT, COMMIT, Rows, Statement
+from .index_layout import END, VALUE, WRITTEN, encode_place
 from .table import PostgresTable
 
 if TYPE_CHECKING:
     from .store import PostgresStore
 
+_FRESH_SECONDS = 1.0
+_REST_FACTOR = 20
+_BY_INDEX = Statement(
+    "select set_config(name, 'off', true) "
+    "from unnest(array['enable_seqscan', 'enable_bitmapscan', 'jit']) name"
+)
+
 
 class PostgresEntities:
-    """The `Entities` of one state machine."""
-
-    loading = False
+    """The `Entities` of one state machine. Statistics raise `NotFetched` when they are outdated."""
 
     def __init__(self, store: PostgresStore, table: PostgresTable, layout: MachineLayout) -> None:
         self._store = store
         self._table = table
+        self._layout = layout
         self._rows = HistoryRows(store.table, table, layout.cell, layout.history)
         store.index(table, [(VALUE,), (VALUE, WRITTEN)])
+        self._summaries: dict[str, StateSummary] = {}
+        self._oldest: dict[str, list[tuple[Key, int]]] = {}
+        self._overdue: dict[str, int] = {}
+        self._fresh_until = float("-inf")
+        self._refreshing = trio.Lock()
+        self._found: tuple[str, bool] | None = None
+        """The result of a fetch for `is_new`, until the call is repeated."""
+
+    @property
+    def loading(self) -> bool:
+        return trio.current_time() >= self._fresh_until
 
     def entry(self, transaction: Overlay, move: Move) -> TableEntry:
         return self._rows.append(transaction, move)
@@ -35,10 +70,93 @@ class PostgresEntities:
         return self._rows.read(reader, entity, self._store.clock())
 
     def is_new(self, entity: str) -> bool:
-        return False
+        found, self._found = self._found, None
+        if found is None or found[0] != entity:
+            raise NotFetched(partial(self._find, entity))
+        return found[1]
+
+    async def _find(self, entity: str) -> None:
+        hints, home = self._store.hints(), self._layout.home
+        exists = home is not None and await fetched(hints.get, home, entity) is not None
+        self._found = entity, exists and await fetched(hints.get, self._table, entity) is None
 
     def summaries(self) -> dict[str, StateSummary]:
-        raise SomaError("statistics of state machines are not available on PostgreSQL")
+        if self._table.layout.position((VALUE, WRITTEN)) is None:
+            raise SomaError(f"the index of '{self._table.name}' is still being built")
+        if self.loading:
+            raise NotFetched(self._refresh)
+        return self._summaries
 
     def overdue(self, state: str, before: int) -> OverdueEntities:
-        raise SomaError("statistics of state machines are not available on PostgreSQL")
+        oldest = [one for one in self._oldest.get(state, ()) if one[1] < before]
+        if len(oldest) < limits.LATE_SHOWN:
+            return OverdueEntities(len(oldest), oldest)
+        if state not in self._overdue:
+            raise NotFetched(partial(self._count_overdue, state, before))
+        return OverdueEntities(max(self._overdue[state], len(oldest)), oldest)
+
+    # --- queries ----------------------------------------------------------------------------------
+
+    def _entities(self, state: str, limit: int, before: int = 0, newest: bool = False) -> str:
+        """Return the SQL for the first entities in a state, by the time at which they entered."""
+        layout = self._table.layout
+        place = f"places[{layout.indexes.index((VALUE, WRITTEN)) + 1}]"
+        low = layout.prefix + encode_place(index_key(state)[0])
+        high = low + (encode_place(before) if before else END)
+        order = " desc" if newest else ""
+        return (
+            f"(select key, written from soma.rows where {place} >= '\\x{low.hex()}' and "
+            f"{place} < '\\x{high.hex()}' order by {place}{order}, key{order} limit {limit}) e"
+        )
+
+    async def _query(self, *queries: str) -> list[Rows]:
+        statements = map(Statement, queries)
+        return (await self._store.pool.run(BEGIN_SNAPSHOT, _BY_INDEX, *statements, COMMIT))[2:-1]
+
+    async def _count_overdue(self, state: str, before: int) -> None:
+        query = f"select count(*) from {self._entities(state, limits.LATE_COUNTED, before)}"
+        self._overdue[state] = (await self._query(query))[0][0][0]
+
+    async def _refresh(self) -> None:
+        async with self._refreshing:
+            if not self.loading:
+                return
+            started = trio.current_time()
+            await self._read_statistics()
+            rest = _REST_FACTOR * (trio.current_time() - started)
+            self._fresh_until = trio.current_time() + max(_FRESH_SECONDS, rest)
+
+    async def _read_statistics(self) -> None:
+        layout, history = self._layout, self._rows.table.id
+        queries = [f"select sum(rows)::bigint from soma.counts where table_id = {self._table.id}"]
+        for state in layout.states:
+            shown = 0 if state in layout.final else limits.LATE_SHOWN
+            queries += (
+                f"select count(*) from {self._entities(state, limits.STATES_COUNTED)}",
+                f"select key, written from {self._entities(state, shown)} where written > 0",
+                f"select (select value from soma.rows where table_id = {history} and key = e.key) "
+                f"from {self._entities(state, SAMPLE, newest=True)}",
+            )
+        ((total,),), *results = await self._query(*queries)
+        counts = {s: rows[0][0] for s, rows in zip(layout.states, results[::3], strict=True)}
+        capped = {state for state, count in counts.items() if count >= limits.STATES_COUNTED}
+        if len(capped) == 1:  # it has all the remaining entities
+            counts[capped.pop()] += total - sum(counts.values())
+        if layout.home is not None:  # entities without a transition have no row
+            capped.add(layout.initial)
+        self._overdue = {}
+        self._oldest = {
+            state: [(self._table.decode_key(key), since) for key, since in rows]
+            for state, rows in zip(layout.states, results[1::3], strict=True)
+        }
+        lines = (row.decode(errors="replace") for rows in results[2::3] for (row,) in rows if row)
+        durations = durations_by_state(map(parse_history_row, lines))
+        self._summaries = {
+            state: StateSummary(
+                counts[state],
+                state in capped,
+                oldest[0] if oldest else None,
+                typical_duration(durations.get(state, ())) if oldest else None,
+            )
+            for state, oldest in self._oldest.items()
+        }

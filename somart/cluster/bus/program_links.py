@@ -112,6 +112,7 @@ class Links:
         self._dialled: dict[str, Channel | None] = {}
         self._wanted: deque[tuple[str, Channel | None]] = deque()
         self._more = trio.Event()
+        self._link_ended = trio.Event()
         self._number = 0
         self._duplicates = SignalDeduplicator()
         self._told: set[str] = set()
@@ -161,6 +162,11 @@ class Links:
         for channel in list(self._channels):
             channel.finish()
 
+    async def wait_closed(self) -> None:
+        """Wait until `close` has ended all links."""
+        while self._channels:
+            await self._link_ended.wait()
+
     def _signal(self, event: Event) -> tuple[Signal, Channel | None]:
         """Return the signal for `event` and the link, if any, that it must not return over."""
         args = to_json(list(event.args))
@@ -199,6 +205,8 @@ class Links:
             channel.close("an internal error")
         finally:
             self._channels.pop(channel, None)
+            self._link_ended.set()
+            self._link_ended = trio.Event()
         if channel.reason is not None:
             self._log(f"[bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}")
 

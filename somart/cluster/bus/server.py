@@ -206,11 +206,6 @@ class Bus:
             for listener in listeners:
                 await trio.aclose_forcefully(listener)
 
-    def link(self, address: str) -> None:
-        """Maintain a link to another program's bus (`[peers]`), connecting in the background."""
-        if self._links is not None:
-            self._links.keep(address)
-
     def stop(self) -> None:
         """Stop accepting connections, and close each link once its queue is sent."""
         self.pump()

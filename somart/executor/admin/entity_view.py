@@ -32,7 +32,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     found, told = [], []
     for cell, machine in machines_of(app):
         entry, history = await fetched(_state_and_history, machine, entity, app.engine.hints())
-        if entry is None and not machine.entities.is_new(entity):
+        if entry is None and not await fetched(machine.entities.is_new, entity):
             continue
         state = machine.decl.initial if entry is None else entry.value
         told.append(cell)

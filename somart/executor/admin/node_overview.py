@@ -6,17 +6,18 @@ same for ten entities as for a million.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ...base import limits
 from ...errors import SomaError
-from ...storage.entities import StateSummary
+from ...storage.entities import HistoryRecord, StateSummary
 from ...storage.interface import Reader
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import failed_jobs, job_id_of
-from ..operator_actions import PAUSED
+from ...txn.transaction import fetched
+from ..operator_actions import PAUSED, OperatorAction
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
 
 if TYPE_CHECKING:
@@ -38,12 +39,13 @@ def state_of(
     others: Mapping[str, NodeReport | None] | None = None,
     build: str = "",
     hints: Reader | None = None,
+    stored: bool = True,
 ) -> Json:
     """Return the node's whole status, except for the details of individual entities.
 
     `cluster` is the data of `/__soma/cluster`. `unready` is why the node is not ready, or None.
     `others` holds the reports of the other nodes. On a remote store, pass the same `hints` each
-    time that this raises `NotFetched`.
+    time that this raises `NotFetched`, and leave out the `stored` data if it cannot be fetched.
     """
     hints = hints or app.engine.hints()
     heard = {node: report for node, report in (others or {}).items() if report is not None}
@@ -51,11 +53,12 @@ def state_of(
     members = cluster.get("members", [])
     now = app.engine.clock()
     recent = app.call_metrics.recent()
-    lifecycles = machine_summaries(app, starting=unready == "")
-    paused = _readable(_paused(app, hints))
-    failing = [
-        alert for dead in (True, False) for alert in _readable(_failing_jobs(app, hints, dead))
-    ]
+    lifecycles = machine_summaries(app, starting=unready == "") if stored else []
+    paused = _readable(_paused(app, hints)) if stored else []
+    kinds = (True, False) if stored else ()
+    failing = [alert for dead in kinds for alert in _readable(_failing_jobs(app, hints, dead))]
+    actions = _readable(app.operator_actions.actions(hints)) if stored else []
+    news = _readable(app.news.steps(hints)) if stored else []
     attention = [
         *_lagging_nodes(members, heard, now),
         *_overdue(lifecycles),
@@ -77,13 +80,25 @@ def state_of(
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
         "paused": paused,
         "queues": [{"cell": cell, "what": what} for cell, what in app.operator_actions.queues()],
-        "stored": {"waiting": count_jobs(app)},
+        "stored": {"waiting": count_jobs(app, hints) if stored else None},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
         "nodes": [_node(member, reports.get(member["id"])) for member in members],
         "unheard": sorted((others or {}).keys() - heard.keys()),
-        "changes": _changes(app, hints, reports),
+        "changes": _changes(news, actions, reports),
     }
+
+
+async def read_briefly(app: App, read: Callable[[Reader], T]) -> T | None:
+    """Return the result of `read`, or None if a remote store does not deliver its data soon.
+
+    Metrics and the dashboard are needed most while the store is down.
+    """
+    import trio
+
+    with trio.move_on_after(limits.OVERVIEW_SECONDS), suppress(SomaError):
+        return await fetched(read, app.engine.hints())
+    return None
 
 
 def machines_of(app: App) -> Iterator[tuple[Cell, Machine]]:
@@ -259,12 +274,12 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
             }
 
 
-def count_jobs(app: App) -> int:
+def count_jobs(app: App, hints: Reader) -> int:
     """Return the number of jobs, including those in the dead-letter queue."""
     count = 0
     for table in app.outboxes.values():
         with suppress(SomaError):
-            count += app.engine.hints().estimate(table)
+            count += hints.count(table) if table.remote else hints.estimate(table)
     return count
 
 
@@ -315,11 +330,12 @@ def _lagging_nodes(
             }
 
 
-def _changes(app: App, hints: Reader, reports: Mapping[str, NodeReport]) -> list[Json]:
+def _changes(
+    news: list[HistoryRecord], actions: list[OperatorAction], reports: Mapping[str, NodeReport]
+) -> list[Json]:
     """Return node events, operator actions and each error's first occurrence, newest first."""
-    news = _readable(app.news.steps(hints))
     found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
-    for action in _readable(app.operator_actions.actions(hints)):
+    for action in actions:
         step, what = action.step, f"{action.kind} {action.cell}: {action.what}"
         found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
     for one in faults(reports):

@@ -83,12 +83,12 @@ def _session_secret(
         return found
     if shared is not None:
         return shared
-    if data is None or not _needs_sessions(spec):
+    if data is None or not needs_sessions(spec):
         return secrets.token_bytes(_SECRET_BYTES)
     return _persistent_secret(data / SESSION_KEY)
 
 
-def _needs_sessions(spec: ProgramSpec) -> bool:
+def needs_sessions(spec: ProgramSpec) -> bool:
     """Return whether any handler could read a session."""
     handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
     return any(info.access is not None or info.requests for info in handlers)

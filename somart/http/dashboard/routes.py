@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
+from functools import partial
 from ipaddress import ip_address
 from time import monotonic
 from typing import TYPE_CHECKING, Any
@@ -18,12 +19,12 @@ import trio
 from ...errors import SomaError, as_soma_error
 from ...executor.admin.entity_view import describe_entity
 from ...executor.admin.error_stats import encode_report, report_of
-from ...executor.admin.node_overview import machine_summaries, state_of
+from ...executor.admin.node_overview import machine_summaries, read_briefly, state_of
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
-from ...jobs.job_admin import drop, retry_jobs
+from ...jobs.job_admin import DROP, RETRY, drop, retry_jobs
 from ...model.program_spec import AccessPolicy, HandlerInfo
-from ...txn.transaction import fetched
+from ...protocols.wire.messages import Done
 from ...values.json_codec import to_json
 from ..authenticator import NOBODY, Authenticator, Caller
 from ..body_parsing import decode_percent
@@ -33,6 +34,7 @@ from ..response_builder import error_reply
 from .page import dashboard_page
 from .peer_reports import PeerReports
 from .proof_panels import proofs_line
+from .signed_commands import SignedCommands, command_of
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -41,6 +43,7 @@ if TYPE_CHECKING:
 Json = dict[str, Any]
 
 PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
+COMMAND, STATUS = "command", "status"
 OPERATOR = "operator"
 """The role required for operator actions."""
 
@@ -78,6 +81,8 @@ class Dashboard:
         self._proofs = proofs_line(app.spec)
         self._build = build_of(app.spec)
         self.neighbors = PeerReports()
+        self.commands: SignedCommands | None = None
+        """Set on a node that has no bus to receive operator commands."""
         self._watchers = 0
         self._latest = (0.0, "")
         self.stopping = False
@@ -90,6 +95,8 @@ class Dashboard:
         """Handle a request to the route `name`. Raises RequestRejected."""
         if name == ACT:
             return await self._handle_action(request, sender)
+        if name == COMMAND:
+            return await self._handle_command(request, local, sender)
         self._authorize(name, request, local, sender)
         if name in (PAGE, STATE):
             await self._refresh_peers(hurried=name == PAGE)
@@ -108,7 +115,8 @@ class Dashboard:
         if now - self._latest[0] > _SECONDS / 2:
             others = self.neighbors.reports
             app, status = self._app, (self._cluster(), self._unready(), others, self._build)
-            found = await fetched(state_of, app, *status, app.engine.hints())
+            found = await read_briefly(app, partial(state_of, app, *status))
+            found = found or state_of(app, *status, stored=False)
             found["proofs"] = self._proofs
             self._latest = now, to_json(found)
         return self._latest[1]
@@ -150,8 +158,10 @@ class Dashboard:
     def _stream(self, first: str) -> Any:
         """Return an ASGI application that sends the state once a second.
 
-        On event loops other than trio it sends one state, and the browser reconnects for the next.
+        On an ASGI server's own event loop it sends one state, and the browser reconnects for the
+        next.
         """
+        own_loop = _current_loop()
 
         async def application(_scope: Any, _receive: Any, send: Any) -> None:
             kinds = {"content-type": "text/event-stream", "cache-control": "no-store"}
@@ -161,7 +171,7 @@ class Dashboard:
             await send(_part(f"retry: 1000\ndata: {first}\n\n"))
             self._watchers += 1
             try:
-                while _on_trio() and not self.stopping:
+                while _current_loop() is own_loop and not self.stopping:
                     due = trio.current_time() + _SECONDS
                     await self._refresh_peers()
                     await trio.sleep_until(due)
@@ -173,6 +183,23 @@ class Dashboard:
         return application
 
     # --- operator actions -------------------------------------------------------------------------
+
+    async def _handle_command(self, request: Request, local: bool, sender: str) -> Response:
+        """Run a command of the `soma` program. One that changes anything must be signed."""
+        if self.commands is None:
+            raise RequestRejected(404, "this node takes commands on its bus", closes=False)
+        wanted = command_of(request)
+        if not await self.commands.is_signed(request):
+            if wanted.name in (RETRY, DROP):
+                raise RequestRejected(403, "this command must be signed", closes=False)
+            self._authorize(COMMAND, request, local, sender)
+        if wanted.name == STATUS:
+            return _json_response(to_json({"status": to_json(dict(self._cluster()))}))
+        result = await self.commands.run(wanted)
+        self._latest = (0.0, "")
+        if isinstance(result, Done):
+            return _json_response(to_json({"done": result.text, "rejected": result.refused}))
+        return _json_response(to_json({"status": result.json}))
 
     async def _handle_action(self, request: Request, sender: str) -> Response:
         """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
@@ -259,9 +286,8 @@ def _part(text: str, last: bool = False) -> Json:
     return {"type": "http.response.body", "body": body, "more_body": not last}
 
 
-def _on_trio() -> bool:
+def _current_loop() -> object:
     try:
-        trio.lowlevel.current_trio_token()
+        return trio.lowlevel.current_trio_token()
     except RuntimeError:
-        return False
-    return True
+        return None

@@ -1,0 +1,76 @@
+"""Decides which timers and jobs a node on PostgreSQL runs.
+
+The holder of the lease runs those of all cells with `scale`, and the other nodes read nothing for
+them. Each node runs those of the other cells, whose memory is its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..base import limits
+from .leader_schedule import decide_every
+from .timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
+
+if TYPE_CHECKING:
+    from ..backends.postgres.leadership import Leadership
+    from ..storage.interface import Reader
+    from ..txn.cell import Cell
+
+
+class LeasePolicy:
+    """A `TimerGate` and a `JobOwnership`. `clock` returns the database's time."""
+
+    def __init__(self, leadership: Leadership, clock: Callable[[], int]) -> None:
+        self._leadership = leadership
+        self._clock = clock
+
+    # --- timers -----------------------------------------------------------------------------------
+
+    async def wait_for_turn(self, cell: Cell) -> None:
+        if cell.soma_scale is not None:
+            await self._leadership.wait_until_leader()
+
+    def judge(self, timer: Timer, hints: Reader) -> TimerDecision:
+        if timer.cell.soma_scale is None:
+            return RUN
+        lease = self._leadership.held
+        if lease is None:
+            return LATER
+        if timer.served is None:  # a state timeout, which is recorded with its entity
+            return RUN
+        now = self._clock()
+        last = timer.served.last(hints, 0, now)
+        tick_at = partial(Tick, timer.name, term=lease.term, since=0)
+        if timer.info.kind == "every":
+            return decide_every(timer.info, last, now, tick_at)
+        # The due time of an `after` is the start of the cluster, on which all leaders agree.
+        return SKIP if last >= lease.epoch else TimerDecision(run=True, tick=tick_at(lease.epoch))
+
+    def finished(self, timer: Timer, hints: Reader) -> None:
+        """Do nothing, because the block's own transaction has recorded its run."""
+
+    def resumes(self, cell: Cell, node: str) -> bool:
+        return self.may_own(cell)
+
+    # --- jobs -------------------------------------------------------------------------------------
+
+    def view(self) -> Hashable:
+        return self._leadership.held
+
+    def may_own(self, owner: Cell) -> bool:
+        return owner.soma_scale is None or self._leadership.held is not None
+
+    def owns_job(self, owner: Cell, stored_by: str) -> bool:
+        return self.may_own(owner)
+
+    def limits_start_at(self, owner: Cell) -> int:
+        lease = self._leadership.held
+        if owner.soma_scale is None or lease is None or lease.acquired == lease.epoch:
+            return 0
+        return lease.acquired + limits.TAKE_OVER_MS
+
+    def is_convergent(self, owner: Cell) -> bool:
+        return False

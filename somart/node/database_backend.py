@@ -1,0 +1,98 @@
+"""The backend of a server process on PostgreSQL. It has no bus, but can link to other programs."""
+
+from __future__ import annotations
+
+import random
+import secrets
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..protocols.wire.handshake import Hello
+from ..protocols.wire.transport_security import bus_security_of
+from .backend_interface import advertised_address
+from .database_node import DatabaseNode, DatabaseSettings
+
+if TYPE_CHECKING:
+    from ..backends.postgres.url import DatabaseUrl
+    from ..executor.app import App
+    from ..http.access_log import ServerLog
+    from ..http.application import NodeStatusSource, Site
+    from ..http.auth.credentials import Credentials
+    from ..jobs.lease_policy import LeasePolicy
+    from ..txn.program import ProgramSpec
+    from .options import ServeOptions
+
+_FLUSH_SECONDS = 1.0
+"""How long a stopping node waits for its links to send their last signals."""
+
+
+class DatabaseBackend:
+    """See `NodeBackend`."""
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        url: DatabaseUrl,
+        options: ServeOptions,
+        log: ServerLog,
+        http_port: int,
+    ) -> None:
+        self._cluster = options.cluster
+        self._log = log
+        self._address = advertised_address(options, http_port)
+        self.name = log.node = options.node_id or self._address
+        self.location = str(url)
+        settings = DatabaseSettings(url, options.data, options.key_file, options.cache)
+        self._node = DatabaseNode(spec, settings, log.line, self.name, self._address)
+        self.store, self.answers = self._node.store, self._node.answers
+        self._stopped = trio.Event()
+
+    async def prepare(self, app: App) -> str:
+        from ..cluster.bus.program_links import Links
+
+        instance = f"{self.name}-{secrets.token_hex(8)}"
+        app.links = Links(
+            app,
+            Hello("link", self.name, instance, "", self._address),
+            config=self._cluster.config,
+            protection=bus_security_of(self._cluster),
+            rng=random.Random(instance),
+            log=self._log.line,
+        )
+        return "bus: off; other programs cannot link to a node on PostgreSQL"
+
+    async def credentials(self) -> Credentials:
+        return await self._node.credentials(self._cluster.secret)
+
+    def status_source(self) -> NodeStatusSource:
+        return self._node
+
+    async def start(self, site: Site, nursery: trio.Nursery) -> bool:
+        self._node.attach(site)
+        await nursery.start(self._run, site.app)
+        return True
+
+    async def _run(
+        self, app: App, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        async with self._node.running(app), trio.open_nursery() as nursery:
+            app.links.running = True
+            nursery.start_soon(app.links.run)
+            task_status.started()
+            await self._stopped.wait()
+            with trio.move_on_after(_FLUSH_SECONDS):
+                await app.links.wait_closed()
+            nursery.cancel_scope.cancel()
+
+    def gate(self) -> LeasePolicy:
+        return self._node.policy
+
+    def job_ownership(self) -> LeasePolicy:
+        return self._node.policy
+
+    async def stop(self) -> None:
+        self._stopped.set()
+
+    def successor(self) -> None:
+        return None

@@ -1,0 +1,166 @@
+"""A program's store on PostgreSQL and its place among the other nodes.
+
+Servers, ASGI applications and `open_app` all use it. psycopg is imported only when one is created.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+import trio
+
+from ..backends.postgres.leadership import Leadership
+from ..executor.admin.error_stats import encode_report, report_of
+from ..executor.node_events import build_of
+from ..http.auth.credentials import Credentials, credentials_of, needs_sessions
+from ..http.dashboard.signed_commands import SignedCommands
+from ..http.idempotency import IdempotencyStore
+from ..jobs.job_admin import JOB_COMMANDS, run_job_command
+from ..jobs.lease_policy import LeasePolicy
+from ..protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
+from ..protocols.wire.messages import Command, Done, Status
+from .database_checks import check_program, local_slots, require_driver
+
+if TYPE_CHECKING:
+    from ..backends.postgres.url import DatabaseUrl
+    from ..executor.app import App
+    from ..http.application import Site
+    from ..txn.program import ProgramSpec
+
+_NO_MEMBERS = (
+    "this does not apply to nodes on PostgreSQL: they hold no shared data and have no vote, so "
+    "just start and stop them"
+)
+_STORED_SECRET = (
+    "warning: the secret of sessions is stored in the database, so its backups can forge them: "
+    'set [auth] secret = "env:NAME" in soma.toml'
+)
+
+
+class DatabaseSettings(NamedTuple):
+    """Where a node stores its data. `data` is used only for persistent slots that say `local`."""
+
+    url: DatabaseUrl
+    data: Path | None
+    key_file: Path | None
+    cache: int
+
+
+class DatabaseNode:
+    """Also the node's `NodeStatusSource`. Raises SomaError if the program cannot run here."""
+
+    causal = False
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        settings: DatabaseSettings,
+        log: Callable[[str], None],
+        name: str,
+        address: str = "",
+    ) -> None:
+        check_program(spec)
+        require_driver()
+        from ..backends.postgres.store import PostgresStore
+
+        self._spec = spec
+        self._url = settings.url
+        self._log = log
+        self._build = build_of(spec)
+        self._app: App
+        data = settings.data if local_slots(spec) else None
+        self.store = PostgresStore(
+            spec, settings.url, data=data, key_file=settings.key_file, cache=settings.cache
+        )
+        self.store.tell = log
+        self.store.fences = True  # `policy` hands out the due times
+        self.answers = IdempotencyStore(spec, self.store, shared=True)
+        self._leadership = Leadership(self.store.pool, name, address, self._on_cluster_event)
+        self.policy = LeasePolicy(self._leadership, self.store.clock)
+
+    async def credentials(self, shared: bytes | None = None) -> Credentials:
+        """Load credentials with which a session is valid on every node. Raises MissingSecret."""
+        if shared is None and not self._spec.manifest.auth.get("secret"):
+            shared = await self._leadership.secret("sessions")
+            if needs_sessions(self._spec):
+                self._log(_STORED_SECRET)
+        return credentials_of(self._spec, None, shared, log=self._log)
+
+    def attach(self, site: Site) -> None:
+        """Give a site's dashboard the reports of the other nodes, and the operator commands."""
+        site.dashboard.neighbors.ask = self._leadership.report_of
+        key = partial(self._leadership.secret, "commands")
+        site.dashboard.commands = SignedCommands(key, self.store.clock, self._run_command)
+
+    @asynccontextmanager
+    async def running(self, app: App, is_member: bool = True) -> AsyncIterator[None]:
+        """Let handlers run during the block. Only a member is listed, and may become the leader."""
+        self._app, leadership = app, self._leadership
+        app.node = leadership.me.name
+        await self.store.local.load()
+        if is_member:
+            await leadership.beat(self._report())
+        async with self.store.running(app.events):
+            try:
+                async with trio.open_nursery() as nursery:
+                    if is_member:
+                        nursery.start_soon(leadership.run, self._report)
+                    yield
+                    nursery.cancel_scope.cancel()
+            finally:
+                if is_member:
+                    await leadership.leave()
+
+    def _on_cluster_event(self, line: str) -> None:
+        self._log(line)
+        self._app.news.tell(line.rpartition("cluster: ")[2])
+
+    def _report(self) -> str:
+        report = report_of(self._app, self._build, self.store.local.health_problem() or None)
+        if any(table.rules.encrypted for table in self.store.tables.values()):
+            # An error may quote a value that must not reach the database unencrypted.
+            hidden = [one._replace(message="see the node's log") for one in report.troubles]
+            report = report._replace(troubles=hidden)
+        return encode_report(report)
+
+    async def _run_command(self, wanted: Command) -> Done | Status:
+        if wanted.name in JOB_COMMANDS:
+            return await run_job_command(self._app, wanted)
+        return Done(_NO_MEMBERS, True)
+
+    # --- status -----------------------------------------------------------------------------------
+
+    def unready(self) -> str:
+        return self.store.health_problem()
+
+    def outside(self) -> str:
+        return ""
+
+    def token(self) -> str:
+        return ""
+
+    async def seen(self, token: str) -> None:
+        """Return at once, since every transaction sees all earlier commits."""
+
+    def status(self) -> dict[str, object]:
+        """Return the live nodes and the leader, in the format of a cluster member's status."""
+        nodes, lease = self._leadership.nodes, self._leadership.lease
+        trouble = self.store.health_problem()
+        if trouble:  # the last heartbeat is outdated
+            nodes, lease = [self._leadership.me], None
+        alive = {"address": "", "status": "alive", "ring": "ready"}
+        members = [{"id": n.name, "http": n.address, "started": n.started, **alive} for n in nodes]
+        return {
+            "node": self._leadership.me.name,
+            "leader": lease and lease.holder.name,
+            "term": lease and lease.term,
+            "phase": PARTITIONED if trouble else DISTRIBUTED if len(nodes) > 1 else SINGLE,
+            "ready": not trouble,
+            "database": str(self._url),
+            "halted": trouble,
+            "members": members,
+        }
