@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from .bus_client import NodeEndpoint, with_bus
-from .terminal import print_error, print_stderr, print_stdout
+from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
+    from somart.backends.postgres.url import DatabaseUrl
+    from somart.cluster.backup import RestoreSummary
     from somart.cluster.bus.channel import Channel
     from somart.protocols.wire.messages import Message
 
@@ -18,35 +21,35 @@ AHEAD = 8
 """The number of chunk requests kept in flight."""
 
 
-def back_up(endpoint: NodeEndpoint, output: str) -> int:
-    """Atomically write a backup of the node at `endpoint` to `output`. Return the exit code."""
+def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | None = None) -> int:
+    """Atomically write a backup of a node or a database to `output`. Return the exit code."""
     from somart.base.atomic_files import private_opener, sync_folder
     from somart.cluster.backup import BackupError, verify
+    from somart.errors import SomaError
 
     target = Path(output)
     partial = target.with_name(f"{target.name}.partial")
     try:
         partial.unlink(missing_ok=True)
         with open(partial, "wb", opener=private_opener) as file:
-            writer = _BackupWriter(file.fileno(), endpoint.address)
-            code = with_bus(endpoint, "admin", writer.use)
+            if not isinstance(source, NodeEndpoint):
+                _copy_database(source, file.fileno(), key_file)
+            elif code := _copy_node(source, file.fileno()):
+                return code
             os.fsync(file.fileno())
-        if not code and writer.refused:
-            print_error(f"no backup of {endpoint.address}: {writer.refused}")
-            code = 1
-        if code:
-            partial.unlink()
-            return code
         found = verify(partial)
         os.replace(partial, target)
         sync_folder(target.parent)
-    except (BackupError, OSError) as error:
-        partial.unlink(missing_ok=True)
-        print_error(f"no backup of {endpoint.address}: {_reason(error)}")
+    except (BackupError, SomaError, OSError) as error:
+        name = source.address if isinstance(source, NodeEndpoint) else source
+        print_error(f"no backup of {name}: {_reason(error)}")
         return 1
+    finally:
+        with suppress(OSError):
+            partial.unlink()
     size = target.stat().st_size
     of = f" of node '{found.node}'" if found.node else ""
-    print_stdout(f"backup of '{found.program}'{of} at revision {found.revision}")
+    print_stdout(f"backup of '{found.program}'{of}{_revision(found)}")
     print_stdout(f"{found.rows} rows, {size} bytes: {target}")
     if found.stale:
         print_stderr(
@@ -54,6 +57,35 @@ def back_up(endpoint: NodeEndpoint, output: str) -> int:
             "strong memory"
         )
     return 0
+
+
+def _revision(found: RestoreSummary) -> str:
+    """Return the words for a backup's revision. A database has none."""
+    return f" at revision {found.revision}" if found.revision or found.node else ""
+
+
+def _copy_database(url: DatabaseUrl, file: int, key_file: Path | None) -> None:
+    from somart.cluster.backup import file_chunks
+    from somart.node.options import key_file_of
+
+    _require_driver()
+    from somart.backends.postgres.backup import database_snapshot
+
+    status = _Progress("backing up")
+    with progress(status), database_snapshot(url, key_file_of(key_file)) as snapshot:
+        for chunk in status.counted(file_chunks(snapshot.header, snapshot.lines())):
+            _write_all(file, chunk)
+
+
+def _copy_node(endpoint: NodeEndpoint, file: int) -> int:
+    """Return the exit code of the connection. Raises BackupError if the node rejects it."""
+    from somart.cluster.backup import BackupError
+
+    writer = _BackupWriter(file, endpoint.address)
+    code = with_bus(endpoint, "admin", writer.use)
+    if not code and writer.refused:
+        raise BackupError(writer.refused)
+    return code
 
 
 class _BackupWriter:
@@ -101,15 +133,72 @@ def restore_data(file: str, data: str) -> int:
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {_reason(error)}")
         return 1
-    print_stdout(
-        f"restored '{found.program}' at revision {found.revision}: {found.rows} rows in {data}"
-    )
+    print_stdout(f"restored '{found.program}'{_revision(found)}: {found.rows} rows in {data}")
     if found.sealed:
         print_stdout(f"encrypted slots need the key of that node: copy its soma.key into {data}")
     print_stdout(
         f"start the first node with --data {data}, and let others --join it with fresh folders"
     )
     return 0
+
+
+def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) -> int:
+    """Restore a backup into an unused database. Return the exit code."""
+    from somart.cluster.backup import BackupError, BackupReader, verify
+    from somart.errors import SomaError
+    from somart.node.options import key_file_of
+
+    try:
+        _require_driver()
+        from somart.backends.postgres.restore import restore_database
+
+        with progress("verifying the backup"):
+            found = verify(Path(file))
+        status = _Progress("restoring", os.path.getsize(file))
+        with progress(status), open(file, "rb") as lines:
+            reader = BackupReader(status.counted(lines), file)
+            omitted = restore_database(url, reader.header, reader, key_file_of(key_file))
+    except (BackupError, SomaError, OSError) as error:
+        print_error(f"nothing restored: {_reason(error)}")
+        return 1
+    rows = found.rows - omitted.total()
+    print_stdout(f"restored '{found.program}'{_revision(found)}: {rows} rows in {url}")
+    if omitted:
+        slots = ", ".join(f"{name} ({count} rows)" for name, count in omitted.items())
+        print_stderr(
+            f"warning: [local] slots belong to one node, and are not in the database: {slots}; to "
+            f"keep them, also run `soma restore {file} --data DIR`, and give one node --data DIR"
+        )
+    key = " and, for encrypted slots, the --key-file that the backup's nodes used"
+    print_stdout(f"start any number of nodes with --database URL{key if found.sealed else ''}")
+    return 0
+
+
+def _require_driver() -> None:
+    from somart.errors import SomaError
+
+    try:
+        import psycopg  # noqa: F401
+    except ImportError:
+        raise SomaError("PostgreSQL needs psycopg: pip install 'psycopg[binary]'") from None
+
+
+class _Progress:
+    """The text of a progress line: the bytes so far, or their share of a known `size`."""
+
+    def __init__(self, action: str, size: int = 0) -> None:
+        self._action = action
+        self._size = size
+        self._done = 0
+
+    def counted(self, parts: Iterable[bytes]) -> Iterator[bytes]:
+        for part in parts:
+            self._done += len(part)
+            yield part
+
+    def __str__(self) -> str:
+        share = f" ({100 * self._done // self._size}%)" if self._size else ""
+        return f"{self._action}: {self._done >> 20} MiB{share}"
 
 
 def _reason(error: Exception) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,6 +12,10 @@ from .bus_client import NodeEndpoint
 from .help_groups import GroupedCommands
 from .node_commands import (
     Json,
+    SecretFile,
+    TlsCa,
+    TlsCert,
+    TlsKey,
     auth,
     bus,
     calls,
@@ -27,6 +31,9 @@ from .shell_completion import (
     starter_names,
 )
 from .source_discovery import program_path, program_paths, split_words
+
+if TYPE_CHECKING:
+    from somart.backends.postgres.url import DatabaseUrl
 
 app = typer.Typer(
     name="soma",
@@ -490,29 +497,71 @@ def cluster_leave(endpoint: NodeEndpoint) -> None:
     _done(run_admin_command(endpoint, "leave"))
 
 
+KeyFile = Annotated[
+    Path | None,
+    typer.Option(metavar="FILE", help="The key, if a database has [encrypted] logs or versions."),
+]
+
+
 @app.command()
-@connects_to_node
 def backup(
-    endpoint: NodeEndpoint,
     output: Annotated[
         str, typer.Option("-o", "--output", metavar="FILE", help="The backup file to write.")
     ],
+    address: Annotated[
+        str | None, typer.Argument(metavar="HOST:PORT", help="Bus or HTTP address.")
+    ] = None,
+    secret_file: SecretFile = None,
+    tls_cert: TlsCert = None,
+    tls_key: TlsKey = None,
+    tls_ca: TlsCa = None,
+    database: Annotated[
+        str | None, typer.Option(metavar="URL", help="Back up this PostgreSQL database instead.")
+    ] = None,
+    key_file: KeyFile = None,
 ) -> None:
-    """Write a consistent backup of a running node."""
+    """Write a consistent backup of a running node or a database."""
     from .backup import back_up
 
-    _done(back_up(endpoint, output))
+    if address is not None and address.startswith("postgres") and "://" in address:
+        address, database = None, address  # an error about the address would show the password
+    if address is None or database is not None:
+        _done(back_up(_database_instead(database, "HOST:PORT", address), output, key_file))
+    else:
+        _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
 
 
 @app.command()
 def restore(
     file: Annotated[str, typer.Argument(metavar="FILE", help="A file from `soma backup`.")],
-    data: Annotated[str, typer.Option(metavar="DIR", help="A new or empty data directory.")],
+    data: Annotated[
+        str | None, typer.Option(metavar="DIR", help="A new or empty data directory.")
+    ] = None,
+    database: Annotated[
+        str | None, typer.Option(metavar="URL", help="A new PostgreSQL database instead.")
+    ] = None,
+    key_file: KeyFile = None,
 ) -> None:
-    """Restore a backup into a new data directory."""
-    from .backup import restore_data
+    """Restore a backup into a new data directory or database."""
+    from .backup import restore_data, restore_into_database
 
-    _done(restore_data(file, data))
+    if data is None or database is not None:
+        _done(restore_into_database(file, _database_instead(database, "--data", data), key_file))
+    else:
+        _done(restore_data(file, data))
+
+
+def _database_instead(given: str | None, alternative: str, value: str | None) -> DatabaseUrl:
+    """Return the database of `--database` or the environment, unless `value` contradicts it."""
+    from somart.node.options import database_of
+
+    try:
+        url = database_of(given)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+    if url is None or value is not None:
+        raise typer.BadParameter(f"give either {alternative} or --database (or SOMA_DATABASE_URL)")
+    return url
 
 
 @app.command()

@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any
 from ..backends.backup_tables import create_tables, table_backups
 from ..backends.eventual.replicated_memory import STAMPS, SYSTEM, ReplicatedStore
 from ..backends.eventual.standalone_import import GONE, row_checksum, version_row
+from ..backends.program_facts import facts_of
 from ..backends.sqlite.database import DATABASE, RESTORING, Changes, Database
 from ..backends.sqlite.engine import wall_clock
 from ..base.atomic_files import make_folder, sync_folder
@@ -103,17 +104,11 @@ class BackupSnapshot:
         """See `RestoreSummary.stale`."""
         self.revision = engine.revision if revision is None else revision
         self._header: dict[str, Any] = {
-            "soma_backup": FORMAT,
             "program": spec.name,
-            "version": spec.manifest.version,
             "node": node,
             "time": engine.clock(),
             "revision": self.revision,
-            "slots": {
-                f"{cell.soma_path}.{slot.name}": slot.type_text
-                for cell in spec.all_cells
-                for slot in cell.soma_slots.values()
-            },
+            **facts_of(spec),
             "digests": digests_of(spec),
             "counters": sorted(t.name for t in engine.tables if t.name.endswith(_COUNTER)),
             "proof": _to_base64(engine.proof()),
@@ -124,33 +119,37 @@ class BackupSnapshot:
 
         Raises SomaError if a value cannot be stored.
         """
-        digest = hashlib.sha256()
-        rows, buffer = 0, bytearray()
-        for line in self._lines():
-            buffer += line
-            rows += 1
-            if len(buffer) >= CHUNK_BYTES:
-                digest.update(buffer)
-                yield bytes(buffer)
-                buffer.clear()
-        digest.update(buffer)
-        yield bytes(buffer + _json_line({"rows": rows - 1, "sha256": digest.hexdigest()}))
-
-    def _lines(self) -> Iterator[bytes]:
         tables = [
             [c.table.name, c.table.log, c.table.textual, bool(c.versions is not None or c.fetched)]
             for c in self.parts
         ]
         cluster = {"ids": self.ids, "ticks": self.ticks, "stale": self.stale}
-        yield _json_line({**self._header, "tables": tables, **cluster})
+        yield from file_chunks({**self._header, "tables": tables, **cluster}, self._rows())
+
+    def _rows(self) -> Iterator[list[Any]]:
         for number, copy in enumerate(self.parts):
             for key, entry, known in copy.present():
                 row = self._engine.row(copy.table, key, entry)
                 assert row is not None
                 version = "" if known is None else encode_version(known.version)
-                yield _json_line([number, key, _encode_value(row[1]), *row[2:], version])
+                yield [number, key, _encode_value(row[1]), *row[2:], version]
             for key, (deleted, expires, _) in copy.absent():
-                yield _json_line([number, key, None, "", GONE, expires, encode_version(deleted)])
+                yield [number, key, None, "", GONE, expires, encode_version(deleted)]
+
+
+def file_chunks(header: Mapping[str, Any], rows: Iterable[list[Any]]) -> Iterator[bytes]:
+    """Yield the file with this header and these rows, in chunks of about CHUNK_BYTES."""
+    digest = hashlib.sha256()
+    count, buffer = 0, bytearray(_json_line({"soma_backup": FORMAT, **header}))
+    for row in rows:
+        buffer += _json_line(row)
+        count += 1
+        if len(buffer) >= CHUNK_BYTES:
+            digest.update(buffer)
+            yield bytes(buffer)
+            buffer.clear()
+    digest.update(buffer)
+    yield bytes(buffer + _json_line({"rows": count, "sha256": digest.hexdigest()}))
 
 
 def _json_line(what: Any) -> bytes:

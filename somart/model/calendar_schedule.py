@@ -37,6 +37,16 @@ class Calendar:
             days = f"month on {'last' if self.day == LAST_DAY else self.day}"
         return f'{days} at {", ".join(self.times)} in "{self.zone}"'
 
+    @staticmethod
+    def parse(text: str) -> Calendar:
+        """Return the schedule whose string is `text`."""
+        days, _, rest = text.partition(" at ")
+        times, _, zone = rest.partition(" in ")
+        day = days.removeprefix("month on ")
+        weekdays = tuple(name for name in days.split(", ") if name in WEEKDAYS)
+        number = LAST_DAY if day == "last" else int(day) if day.isdigit() else 0
+        return Calendar(tuple(times.split(", ")), weekdays, number, zone.strip('"'))
+
     def after(self, ms: int) -> int:
         """Return the first due time after `ms`. Both are in ms since the Unix epoch."""
         today = local_datetime(ms, self._zone).date()

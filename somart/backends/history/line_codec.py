@@ -8,6 +8,7 @@ yields histories, and duplicates are harmless: nodes with the same lines have th
 
 from __future__ import annotations
 
+from ast import literal_eval
 from bisect import bisect_left
 from collections.abc import Sequence
 from functools import lru_cache
@@ -62,6 +63,11 @@ def _escape_field(text: str) -> str:
 def encode_entity(entity: str) -> str:
     """Encode an entity's id so that it contains no tabs, newlines or lone surrogates."""
     return entity if entity.isprintable() else _ESCAPED + ascii(entity)
+
+
+def decode_entity(name: str) -> str:
+    """Return the id that `encode_entity` has encoded as `name`."""
+    return str(literal_eval(name[1:])) if name.startswith(_ESCAPED) else name
 
 
 def line_timestamp(line: str) -> int:

@@ -43,6 +43,7 @@ from .snapshots import Snapshots
 from .table import PostgresTable
 from .transactions import Transactions
 from .url import DatabaseUrl
+from .views import publish_program
 
 _COUNTER = ".#next_id"
 
@@ -154,6 +155,7 @@ class PostgresStore:
                 cipher = load_cipher(connection, self._key_file, encrypted[0].name)
                 for table in encrypted:
                     table.cipher = cipher
+            publish_program(connection, self._spec, stored, self.tell)
             sent = time.monotonic()
             start = "select soma.now(), pg_current_snapshot()::text"
             ((now, self._feed.position),) = connection.execute(start)

@@ -1,0 +1,131 @@
+"""Reads one snapshot of a database as a backup, in the layout of the embedded engine.
+
+The file format is in `cluster/backup.py`.
+"""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from ...base.timer_ticks import RUNS, TICKS, due_table
+from ...errors import SomaError
+from ..history.conversion import buckets_of_rows
+from ..history.history_rows import HISTORY
+from ..history.write_buffer import SHELVES
+from ..placement import ANSWERS, STRONG
+from ..sqlite.encryption import SEALED
+from .connection import Blocking, connect
+from .conversion import COUNTER, NEAR_ANSWERS, RecordCipher, StoredRow, due_row
+from .meta import read_meta
+from .schema import FORMAT
+from .url import DatabaseUrl
+
+Source = Callable[[], Iterable[StoredRow]]
+
+
+@contextmanager
+def database_snapshot(url: DatabaseUrl, key_file: Path | None) -> Iterator[DatabaseSnapshot]:
+    """Open a snapshot, which blocks no writer. Errors in the block become SomaError."""
+    with connect(url) as connection, connection.transaction():
+        connection.execute("set transaction isolation level repeatable read, read only")
+        connection.execute("set local statement_timeout = 0")
+        connection.execute("set local idle_in_transaction_session_timeout = 0")
+        ((installed,),) = connection.execute("select to_regclass('soma.meta') is not null")
+        if not installed:
+            raise SomaError("no Soma program has stored anything in this database")
+        yield DatabaseSnapshot(connection, key_file)
+
+
+class DatabaseSnapshot:
+    """The header and the rows of a backup, read in the transaction of `connection`."""
+
+    def __init__(self, connection: Blocking, key_file: Path | None) -> None:
+        self._connection = connection
+        meta = read_meta(connection)
+        if meta["format"] != str(FORMAT):
+            raise SomaError(f"it has format {meta['format']}, and this version reads {FORMAT}")
+        facts = json.loads(meta.get("facts", "{}"))
+        self._consistency: dict[str, str] = facts.get("consistency", {})
+        self._cipher = RecordCipher(key_file, meta.get("proof"))
+        ((self._now,),) = connection.execute("select soma.now()")
+        ids: dict[str, int] = dict(connection.execute("select * from soma.counters").fetchall())
+        counters = sorted({*ids, *(cell + COUNTER for cell in self._consistency)})
+        self._sources: dict[str, list[Source]] = {name: [] for name in counters}
+        tables = connection.execute("select name, id, log from soma.tables").fetchall()
+        logs = {name for name, _, log in tables if log}
+        for name, table, log in tables:
+            for target, source in self._targets(name, partial(self._rows, name, table, log)):
+                self._sources.setdefault(target, []).append(source)
+        self.header = {
+            **facts,
+            "program": meta["program"],
+            "node": "",
+            "time": self._now,
+            "revision": 0,
+            "digests": {},
+            "counters": counters,
+            "proof": meta.get("proof"),
+            "tables": [[name, name in logs, False, False] for name in sorted(self._sources)],
+            "ids": ids,
+            "ticks": {},  # the `#ticks` tables have them all
+            "stale": False,
+        }
+
+    def _targets(self, name: str, rows: Source) -> Iterator[tuple[str, Source]]:
+        """Yield the tables of an embedded node that a table's rows belong in."""
+        if name == ANSWERS and STRONG not in self._consistency.values():
+            yield NEAR_ANSWERS, rows
+        elif name.endswith(HISTORY):  # an eventual cluster replicates only buckets
+            yield name.removesuffix(HISTORY) + SHELVES, lambda: self._buckets(rows())
+        elif name.endswith(TICKS):  # whether consensus will run the timers is unknown
+            yield name, rows
+            yield due_table(name.removesuffix(TICKS)), lambda: filter(None, map(due_row, rows()))
+        elif name.endswith(RUNS) and self._shares_due_table(cell := name.removesuffix(RUNS)):
+            yield name, lambda: (row for row in rows() if row.kind == SEALED)
+            yield due_table(cell), lambda: (row for row in rows() if row.kind != SEALED)
+        else:
+            yield name, rows
+
+    def _shares_due_table(self, cell: str) -> bool:
+        """Return whether an embedded node keeps a cell's unencrypted runs among its due times."""
+        if self._consistency.get(cell, STRONG) == STRONG:
+            return False
+        ticks = self._connection.execute(
+            "select id from soma.tables where name = %s", (cell + TICKS,)
+        ).fetchall()
+        rows = [row for (table,) in ticks for row in self._rows(cell + TICKS, table, False)]
+        return any(map(due_row, rows))
+
+    def _buckets(self, rows: Iterable[StoredRow]) -> Iterator[StoredRow]:
+        histories = ((row.key, row.value.decode()) for row in rows)
+        for key, text in buckets_of_rows(histories, self._now):
+            yield StoredRow(key, "string", text.encode())
+
+    def _rows(self, name: str, table: int, log: bool) -> Iterator[StoredRow]:
+        """Yield a table's unexpired rows. A restored node evicts them in this order."""
+        ranked = f"select from soma.rows where table_id = {table} and rank is not null limit 1"
+        order = "uses, rank" if not log and self._connection.execute(ranked).rowcount else "key"
+        with self._connection.cursor().copy(
+            "copy (select key, kind, value, written, expires from soma.rows "
+            f"where table_id = {table} and expires not between 1 and {self._now} order by {order}) "
+            "to stdout binary"
+        ) as copy:
+            copy.set_types(("bytea", "text", "bytea", "int8", "int8"))
+            for key, *fields in copy.rows():
+                row = StoredRow(int.from_bytes(key) if log else key.decode(), *fields)
+                is_record = log and row.kind == SEALED
+                yield self._cipher.rebind(name, row, "", row.key) if is_record else row
+
+    def lines(self) -> Iterator[list[Any]]:
+        """Yield the rows as the lines of the file. Raises SomaError."""
+        for number, name in enumerate(sorted(self._sources)):
+            for source in self._sources[name]:
+                for key, kind, stored, written, expires in source():
+                    value = [b64encode(stored).decode()] if kind == SEALED else stored.decode()
+                    yield [number, key, value, kind, written, expires, ""]

@@ -1,0 +1,232 @@
+"""The SQL of the read-only views of slots and state machines.
+
+No stored value may make a view fail. What PostgreSQL cannot represent is replaced, and a value that
+does not fit its column is null there.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Container, Iterator, Mapping, Sequence
+from hashlib import sha256
+from typing import TYPE_CHECKING, NamedTuple
+
+from psycopg.sql import Identifier, Literal
+
+from ..history.history_rows import HISTORY
+from .schema import VISIBLE
+
+if TYPE_CHECKING:
+    from ...txn.program import ProgramSpec
+    from .table import PostgresTable
+
+SCHEMA = "soma_views"
+_NAME_BYTES = 63
+
+FUNCTIONS = rf"""
+-- A string, with U+FFFD for NUL.
+create or replace function {SCHEMA}._text(stored bytea) returns text language sql stable
+return convert_from(case when position('\x00'::bytea in stored) = 0 then stored else decode(
+    replace(replace(encode(stored, 'escape'), '\\', '\134'), '\000', '\357\277\275'), 'escape'
+) end, 'UTF8');
+
+-- Null for 0, and at most the last time that PostgreSQL can represent.
+create or replace function {SCHEMA}._time(milliseconds bigint) returns timestamptz
+language sql immutable return to_timestamp(nullif(least(milliseconds, 9e15), 0) / 1000);
+
+-- Replaces the storage encoding of variants, Bytes, markup and Maps with reserved keys.
+create or replace function {SCHEMA}._plain(item jsonb) returns jsonb
+language plpgsql immutable as $$
+declare
+    fields jsonb := item -> '__fields__';
+    named jsonb := jsonb_build_object('_type', item -> '__name__');
+begin
+    if jsonb_typeof(item) = 'array' then
+        return to_jsonb(array(select {SCHEMA}._plain(e) from jsonb_array_elements(item) e));
+    elsif jsonb_typeof(item) <> 'object' or item = '{{}}' then
+        return item;
+    elsif item ? '__map__' then
+        return (select jsonb_object_agg(e ->> 0, {SCHEMA}._plain(e -> 1))
+            from jsonb_array_elements(item -> '__map__') e);
+    elsif not item ? '__variant__' then
+        return (select jsonb_object_agg(key, {SCHEMA}._plain(value)) from jsonb_each(item));
+    elsif item ->> '__variant__' like '%/%' then
+        return fields -> 0;
+    elsif item ->> '__kind__' = 'tuple' then
+        return named || jsonb_build_object('items', {SCHEMA}._plain(fields));
+    elsif item ->> '__kind__' = 'struct' and fields <> '[]' then
+        return named || {SCHEMA}._plain(jsonb_build_object('__map__', fields));
+    end if;
+    return item -> '__name__';
+end $$;
+
+-- Makes JSON acceptable: U+FFFD for NUL and lone surrogates, and strings for NaN and infinities.
+create or replace function {SCHEMA}._repaired(source text) returns text language sql immutable
+return replace(replace(regexp_replace(regexp_replace(
+    replace(replace(source, '\\', '\u005c'), '\"', '\u0022'),
+    '\\u0000|\\ud[89ab]..(?!\\ud[c-f])|(?<!\\ud[89ab]..)\\ud[c-f]..', '\\ufffd', 'gi'),
+    '("[^"]*")|(-?Infinity|NaN)', '\1' || chr(1) || '\2' || chr(1), 'g'),
+    chr(1) || chr(1), ''), chr(1), '"');
+
+-- A row's value. With `parses`, a string that holds a JSON object or array is parsed, as by `get`.
+create or replace function {SCHEMA}._json(kind text, stored bytea, parses boolean) returns jsonb
+language plpgsql stable as $$
+declare
+    source text := case when kind <> 'sealed' then {SCHEMA}._text(stored) end;
+    item jsonb;
+begin
+    if kind in ('sealed', 'null') then
+        return case when kind = 'null' then 'null'::jsonb end;
+    elsif kind = 'float' then
+        return case when source in ('nan', 'inf', '-inf') then to_jsonb(source::float8)
+            else source::jsonb end;
+    elsif kind = 'string' and not (parses and source ~ '^\s*[[{{]') then
+        return to_jsonb(source);
+    end if;
+    begin
+        begin
+            item := source::jsonb;
+        exception when data_exception then
+            item := {SCHEMA}._repaired(source)::jsonb;
+        end;
+        return case when kind <> 'string' and source ~ '"__(variant|map)__"'
+            then {SCHEMA}._plain(item) else item end;
+    exception when data_exception or program_limit_exceeded then
+        return to_jsonb(source);
+    end;
+end $$;
+
+create or replace function {SCHEMA}._string(item jsonb) returns text language sql immutable
+return case when jsonb_typeof(item) = 'string' then item #>> '{{}}' end;
+
+create or replace function {SCHEMA}._bool(item jsonb) returns boolean language sql immutable
+return case when jsonb_typeof(item) = 'boolean' then item::boolean end;
+
+create or replace function {SCHEMA}._int(item jsonb) returns numeric language sql immutable
+return case when jsonb_typeof(item) <> 'number' then null
+    when item::numeric = trunc(item::numeric) then trunc(item::numeric) end;
+
+create or replace function {SCHEMA}._float(item jsonb) returns float8 language sql immutable
+return case when item in ('"NaN"', '"Infinity"', '"-Infinity"') then (item #>> '{{}}')::float8
+    when jsonb_typeof(item) <> 'number' then null
+    when item = '0' or abs(item::numeric) between 5e-324 and 1.7976931348623157e308
+    then item::float8 end;
+
+create or replace function {SCHEMA}._bytes(item jsonb) returns bytea language sql immutable
+return case when jsonb_typeof(item) = 'string' and length(item #>> '{{}}') % 4 = 0
+    and item #>> '{{}}' ~ '^[A-Za-z0-9+/]*={{0,2}}$' then decode(item #>> '{{}}', 'base64') end;
+"""
+
+_CASTS = {
+    "String": "_string",
+    "Int": "_int",
+    "BigInt": "_int",
+    "Float": "_float",
+    "Bool": "_bool",
+    "Bytes": "_bytes",
+}
+_VALUE_TYPE = re.compile(r"(?:\w+<(?:\w+,)?)?([\w.]+)\??>?\??")
+_UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()) * 1000)"
+_KEY = f"{SCHEMA}._text(key)"
+_POSITION = "('x' || encode(key, 'hex'))::bit(64)::bigint"
+
+Records = Mapping[str, Sequence[tuple[str, str]]]
+
+
+class View(NamedTuple):
+    """The view of the table `table`. `name` is the name that it gets if that is free."""
+
+    table: str
+    name: str
+    query: str
+
+
+def views_of(spec: ProgramSpec, tables: Mapping[str, PostgresTable]) -> list[View]:
+    """Return the views of the program's tables in the database, by their priority for a name."""
+    main, derived = [], []
+    for cell in spec.all_cells:
+        prefix = cell.soma_path.replace(".", "_")
+        for slot in cell.soma_slots.values():
+            name, base = f"{prefix}_{slot.name}".lower(), f"{cell.soma_path}.{slot.name}"
+            if (table := tables.get(base)) is not None:
+                log = tables[f"{base}#log"]
+                main.append(View(base, name, _slot_query(table, slot.type_text, spec.records)))
+                query = _slot_query(log, slot.type_text, spec.records)
+                derived.append(View(log.name, f"{name}_log", query))
+        for machine in cell.soma_machines:
+            name, base = f"{prefix}_{machine}".lower(), f"{cell.soma_path}.#machine.{machine}"
+            if (table := tables.get(base)) is not None:
+                main.append(View(base, name, _state_query(table)))
+            if (table := tables.get(base + HISTORY)) is not None:
+                derived.append(View(table.name, f"{name}_history", _history_query(table)))
+    return main + derived
+
+
+def free_name(wanted: str, source: str, taken: Container[str]) -> str:
+    """Return `wanted` if it fits and is free, and otherwise its start with a digest of `source`."""
+    if len(wanted.encode()) <= _NAME_BYTES and wanted not in taken:
+        return wanted
+    suffix = f"_{sha256(source.encode()).hexdigest()[:8]}"
+    return wanted.encode()[: _NAME_BYTES - len(suffix)].decode(errors="ignore") + suffix
+
+
+def _select(table: PostgresTable, columns: Mapping[str, str], lateral: str, where: str) -> str:
+    """Return a query. A view with a second source is not updatable, so it always has one."""
+    listed = ", ".join(f"{sql} as {Identifier(name).as_string()}" for name, sql in columns.items())
+    return (
+        f"select {listed} from soma.rows, lateral {lateral} "
+        f"where table_id = {table.id} and {_UNEXPIRED} and {where}"
+    )
+
+
+def _slot_query(table: PostgresTable, declared: str, records: Records) -> str:
+    columns = {"position": _POSITION} if table.log else {"key": _KEY}
+    if table.rules.timed:
+        columns["written_at"] = f"{SCHEMA}._time(written)"
+    if table.rules.ttl is not None:
+        columns["expires_at"] = f"{SCHEMA}._time(expires)"
+    found = _VALUE_TYPE.fullmatch("".join(declared.split()))
+    kind = found[1] if found else ""
+    if not table.rules.encrypted:
+        for name, sql in _value_columns(kind, records):
+            wanted = f"field_{name}" if name in columns else name
+            columns[free_name(wanted, name, columns)] = sql
+    # `offset` keeps the planner from parsing the value once for each column.
+    parsed = f"(select {SCHEMA}._json(kind, value, {kind != 'String'}) offset 0) parsed(item)"
+    return _select(table, columns, parsed, VISIBLE)
+
+
+def _value_columns(kind: str, records: Records) -> Iterator[tuple[str, str]]:
+    """Yield the columns of a value. Fields come last, so that a new one keeps dependent views."""
+    if kind not in records and kind not in _CASTS:
+        yield "value", "item"
+        return
+    yield "json", "item"
+    if kind not in records:
+        yield "value", _typed("item", kind, records)
+    for field, declared in records.get(kind, ()):
+        yield field, _typed(f"item -> {Literal(field).as_string()}", declared, records)
+
+
+def _typed(item: str, declared: str, records: Records) -> str:
+    kind = declared.rstrip("? ")
+    if kind in _CASTS and kind not in records:
+        return f"{SCHEMA}.{_CASTS[kind]}({item})"
+    return f"nullif({item}, 'null')"
+
+
+def _state_query(table: PostgresTable) -> str:
+    columns = {"id": _KEY, "state": "state", "since": f"{SCHEMA}._time(written)"}
+    return _select(table, columns, f"(select {SCHEMA}._text(value)) parsed(state)", "true")
+
+
+def _history_query(table: PostgresTable) -> str:
+    columns = {
+        "id": _KEY,
+        "position": "position",
+        "at": f"{SCHEMA}._time(split_part(line, chr(9), 1)::bigint)",
+    }
+    for number, name in enumerate(("state", "handler", "caller", "node"), 2):
+        columns[name] = f"nullif(split_part(line, chr(9), {number}), '')"
+    lines = f"string_to_table({SCHEMA}._text(value), chr(10)) with ordinality lines(line, position)"
+    return _select(table, columns, lines, r"line ~ '^[0-9]{1,18}\t'")

@@ -1,0 +1,33 @@
+"""What a backup's header says about its program.
+
+A restore has no program, and needs these facts to convert between the layouts of the backends.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from .history.history_rows import DAYS
+
+if TYPE_CHECKING:
+    from ..txn.program import ProgramSpec
+
+FACTS = ("version", "slots", "local", "consistency", "history_days")
+"""The keys of `facts_of`. Backups of version 0.1 have only the first two."""
+
+
+def facts_of(spec: ProgramSpec) -> dict[str, Any]:
+    """Return the facts of a program, as JSON values."""
+    slots = {
+        f"{cell.soma_path}.{slot.name}": slot
+        for cell in spec.all_cells
+        for slot in cell.soma_slots.values()
+    }
+    scales = {cell.soma_path: cell.soma_scale for cell in spec.all_cells}
+    return {
+        "version": spec.manifest.version,
+        "slots": {name: slot.type_text for name, slot in slots.items()},
+        "local": [name for name, slot in slots.items() if "local" in {p.name for p in slot.props}],
+        "consistency": {cell: scale.consistency for cell, scale in scales.items() if scale},
+        "history_days": spec.manifest.history.get("days", DAYS),
+    }

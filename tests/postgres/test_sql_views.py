@@ -1,0 +1,275 @@
+"""The read-only SQL views of slots and state machines."""
+
+from __future__ import annotations
+
+import math
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+import trio
+from postgres_server import PASSWORD, USER, database_name, url_of, wait_until
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.backends.postgres.store import PostgresStore
+from somart.backends.postgres.url import DatabaseUrl
+from somart.executor.app import App
+from somart.values import Variant
+
+SOURCE = """
+cell type Order { id: String, total: Int, rate: Float, paid: Bool?, key: Bytes, lines: List<Int> }
+cell Shop {
+    memory {
+        orders: Map<String, Order> [persistent]
+        ints: Map<String, Int> [persistent]
+        floats: Map<String, Float> [persistent]
+        strings: Map<String, String> [persistent]
+        anything: Map<String, Any> [persistent]
+        brief: Map<String, Bool> [persistent, ttl(1ms)]
+        lasting: Map<String, Bool> [persistent, ttl(1d)]
+        secrets: Map<String, String> [persistent, encrypted]
+        mine: Map<String, Int> [ephemeral]
+    }
+    state flow { initial: new  new -> paid -> sent }
+    scale { replicas: 2 }
+    on put(key: String, value: Any) {
+        orders.set(key, value)
+        ints.set(key, value)
+        floats.set(key, value)
+        strings.set(key, value)
+        anything.set(key, value)
+    }
+    on note(value: Int) { ints.append(value) }
+    on flag(key: String) {
+        brief.set(key, true)
+        lasting.set(key, true)
+        secrets.set(key, "hidden")
+    }
+    on move(id: String, state: String) { transition(id, state) }
+}
+"""
+ORDER = {"id": "o1", "total": 2**70, "rate": 0.1, "paid": None, "key": b"\0\xff", "lines": [1, 2]}
+
+
+def compiled(source):
+    loaded = load_text(source, "shop.cell")
+    assert loaded.program is not None, loaded.diagnostics
+    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+
+
+@pytest.fixture
+def start(database_url, tmp_path):
+    """Start a node, make calls and return the lines that it has logged."""
+    (tmp_path / "key").write_bytes(bytes(32))
+
+    def run(*calls, source=SOURCE, spec=None):
+        spec, lines = spec or compiled(source), []
+        store = PostgresStore(spec, DatabaseUrl(database_url), key_file=tmp_path / "key")
+        store.tell = lines.append
+
+        async def serve():
+            with App(spec, store) as app:
+                async with store.running(app.events):
+                    for handler, *args in calls:
+                        await app.invoke("Shop", handler, args)
+
+        trio.run(serve)
+        return lines
+
+    return run
+
+
+@contextmanager
+def session(url):
+    with psycopg.connect(url, autocommit=True) as connection:
+        connection.execute("set search_path = soma_views")
+
+        def sql(statement):
+            cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else []
+
+        yield sql
+
+
+@pytest.fixture
+def sql(database_url):
+    with session(database_url) as run:
+        yield run
+
+
+@pytest.fixture
+def analyst(postgres_server, database_url):
+    """A session of a role without any privileges."""
+    name = f"analyst_{database_name(database_url)}"
+    postgres_server.execute(f"create role {name} login password '{PASSWORD}'")
+    with session(url_of(database_name(database_url), postgres_server.port, user=name)) as run:
+        run.role = name
+        yield run
+
+
+def test_records_and_scalars_have_typed_columns(start, sql):
+    values = {
+        "order": ORDER,
+        "int": -(10**30),
+        "float": 1e-320,
+        "string": "ü\\000",
+        "inf": -math.inf,
+    }
+    start(*(("put", *item) for item in values.items()), ("note", 7), ("note", 5))
+    assert sql("select id, total, rate, paid, field_key, lines from shop_orders where id > ''") == [
+        tuple(ORDER.values())
+    ]
+    assert dict(sql("select key, value from shop_ints where value is not null")) == {
+        "int": -(10**30)
+    }
+    floats = dict(sql("select key, value from shop_floats where value is not null"))
+    assert floats == {"int": -1e30, "float": 1e-320, "inf": -math.inf}
+    assert sql("select value from shop_strings where key = 'string'") == [("ü\\000",)]
+    assert sql("select position, value from shop_ints_log order by 1") == [(1, 7), (2, 5)]
+    types = "select pg_typeof(total)::text, pg_typeof(rate)::text, pg_typeof(paid)::text"
+    assert sql(f"{types} from shop_orders limit 1") == [("numeric", "double precision", "boolean")]
+
+
+def test_no_value_makes_a_view_fail(start, sql):
+    shown = {
+        "nul\0key": ("a\0\\\0", "a\ufffd\\\ufffd"),
+        "surrogate": ("\ud800 😀 \udc00", "\ufffd 😀 \ufffd"),
+        "nested": (
+            {"\0": ["\\u0000", 'a "NaN" \\', "\udfff😀", math.nan, -math.inf, ""]},
+            {"\ufffd": ["\\u0000", 'a "NaN" \\', "\ufffd😀", "NaN", "-Infinity", ""]},
+        ),
+        "nan": (math.nan, "NaN"),
+        "unit": (None, None),
+        "huge": ({"total": 1.5, "rate": 10**400, "key": "=", "paid": "yes"},) * 2,
+        "json": ('{"id": "parsed", "rate": 1e-999}', {"id": "parsed", "rate": 0.0}),
+        "almost json": ('{"id": ', '{"id": '),
+        "deep": ("[" * 100_000, "[" * 100_000),
+        "reserved": ({"__map__": 1, "b": b"x"}, {"__map__": 1, "b": "eA=="}),
+        "variants": (
+            [
+                Variant("S", "Empty"),
+                Variant("S", "Dot", (1, [])),
+                Variant("S", "Box", None, {"w": 2}),
+            ],
+            ["Empty", {"_type": "Dot", "items": [1, []]}, {"_type": "Box", "w": 2}],
+        ),
+    }
+    start(*(("put", key, value) for key, (value, _) in shown.items()))
+    assert dict(sql("select key, value from shop_anything")) == {
+        key.replace("\0", "\ufffd"): value for key, (_, value) in shown.items()
+    }
+    for view in ("orders", "ints", "floats", "strings"):
+        assert len(sql(f"select * from shop_{view}")) == len(shown)
+    assert sql("select key from shop_floats where value = 'NaN'") == [("nan",)]
+    assert sql("select id from shop_orders where id is not null") == [("parsed",)]
+    assert sql("select total, rate, paid, field_key from shop_orders where key = 'huge'") == [
+        (None,) * 4
+    ]
+
+
+def test_expired_reserved_and_encrypted_data_is_hidden(start, sql):
+    start(("flag", "a"), ("flag", "__b"))
+    wait_until(lambda: not sql("select from shop_brief"), "the row has expired")
+    lasting = "select key, value, (expires_at - written_at)::text from shop_lasting"
+    assert sql(lasting) == [("a", True, "1 day")]
+    assert sql("select * from shop_secrets") == [("a",)]
+    assert sql("select to_regclass('shop_mine')") == [(None,)]
+
+
+def test_a_state_machine_has_its_states_and_history(start, sql):
+    start(("move", "a\tb", "paid"), ("move", "a\tb", "sent"), ("move", "c", "paid"))
+    recent = "since between now() - interval '10 minutes' and now() + interval '1 minute'"
+    assert sql(f"select id, state from shop_flow where {recent} order by id") == [
+        ("a\tb", "sent"),
+        ("c", "paid"),
+    ]
+    history = "select position, state, handler from shop_flow_history where id <> 'c' order by 1"
+    assert sql(history) == [(1, "paid", "move"), (2, "sent", "move")]
+    assert sql("select max(at) from shop_flow_history") == sql("select max(since) from shop_flow")
+
+
+def test_a_reader_needs_only_its_views_and_nobody_can_write(start, sql, analyst):
+    start(("put", "a", ORDER), ("move", "a", "paid"))
+    sql(f"grant usage on schema soma_views to {analyst.role}")
+    sql(f"grant select on shop_orders, shop_flow_history to {analyst.role}")
+    assert analyst("select id, field_key from shop_orders") == [("o1", ORDER["key"])]
+    assert analyst("select state from shop_flow_history") == [("paid",)]
+    for hidden in ("shop_ints", "soma.rows"):
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            analyst(f"select from {hidden}")
+    for (view,) in sql("select viewname from pg_views where schemaname = 'soma_views'"):
+        with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState):
+            sql(f"delete from {view}")
+
+
+def test_long_and_colliding_names_are_distinct_and_stable(start, sql):
+    def program(*slots):
+        memory = " ".join(f"{slot}: Map<String, Int> [persistent]" for slot in slots)
+        writes = "\n".join(f'{slot}.set("{slot}", 1)' for slot in slots)
+        return (
+            f"cell Shop {{ memory {{ {memory} }} scale {{ replicas: 1 }} on put() {{ {writes} }} }}"
+        )
+
+    def contents():
+        views = sql("select viewname from pg_views where schemaname = 'soma_views'")
+        return {row[0]: view for (view,) in views for row in sql(f'select * from "{view}"')}
+
+    first = ("a", "a_log", "x" * 70 + "1", "x" * 70 + "2")
+    assert start(("put",), source=program(*first)) == []
+    before = contents()
+    assert (before["a"], before["a_log"], len(set(before.values()))) == ("shop_a", "shop_a_log", 4)
+    assert start(("put",), source=program("A", *reversed(first))) == []
+    after = contents()
+    assert after.pop("A").startswith("shop_a_")
+    assert after == before
+
+
+def test_a_changed_view_keeps_its_grants(start, sql, analyst):
+    start(("put", "a", ORDER))
+    sql(f"grant usage on schema soma_views to {analyst.role}")
+    sql(f"grant select on shop_ints to {analyst.role}")
+    sql(f"grant select (id, total) on shop_orders to {analyst.role}")
+    versions = "select xmin::text from pg_rewrite where ev_class = 'shop_floats'::regclass"
+    unchanged = sql(versions)
+    changed = SOURCE.replace("total: Int, ", "").replace("Map<String, Int>", "Map<String, Bool>")
+    assert start(source=changed) == []
+    assert analyst("select id from shop_orders") == [("o1",)]
+    assert analyst("select pg_typeof(value)::text from shop_ints") == [("boolean",)]
+    assert sql(versions) == unchanged
+
+
+def test_dependent_views_and_running_queries_only_cause_warnings(start, sql, database_url):
+    start()
+    sql("create view public.report as select total from shop_orders")
+    assert start(source=SOURCE.replace("List<Int> }", "List<Int>, note: String }")) == []
+    changed = SOURCE.replace("total: Int, ", "").replace("Map<String, Int>", "Map<String, Bool>")
+    with session(database_url) as report:
+        report("begin")
+        report("select from shop_ints")
+        dependent, busy = start(("put", "a", True), source=changed)
+    assert "shop_orders was not updated" in dependent
+    assert "view report depends on" in dependent
+    assert "shop_ints was not updated: another transaction is using it" in busy
+    sql("drop view public.report")
+    sql("drop view shop_flow")
+    assert start(source=changed) == []
+    assert sql("select value, (select count(*) from shop_flow) from shop_ints") == [(True, 0)]
+
+
+def test_a_node_without_the_privilege_starts_without_views(start, postgres_server, database_url):
+    database = database_name(database_url)
+    postgres_server.execute("create schema soma_views", database)
+    (warning,) = start(("put", "a", 1))
+    assert "permission denied for schema soma_views" in warning
+    postgres_server.execute(f"alter schema soma_views owner to {USER}", database)
+    assert start() == []
+
+
+def test_many_nodes_start_at_once(start, sql):
+    spec = compiled(SOURCE)
+    with ThreadPoolExecutor(6) as pool:
+        assert list(pool.map(lambda _: start(spec=spec), range(6))) == [[]] * 6
+    assert sql("select count(*) from pg_views where schemaname = 'soma_views'") == [(18,)]
