@@ -66,9 +66,10 @@ def _revision(found: RestoreSummary) -> str:
 
 def _copy_database(url: DatabaseUrl, file: int, key_file: Path | None) -> None:
     from somart.cluster.backup import file_chunks
+    from somart.node.database_checks import require_driver
     from somart.node.options import key_file_of
 
-    _require_driver()
+    require_driver()
     from somart.backends.postgres.backup import database_snapshot
 
     status = _Progress("backing up")
@@ -146,10 +147,11 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) ->
     """Restore a backup into an unused database. Return the exit code."""
     from somart.cluster.backup import BackupError, BackupReader, verify
     from somart.errors import SomaError
+    from somart.node.database_checks import require_driver
     from somart.node.options import key_file_of
 
     try:
-        _require_driver()
+        require_driver()
         from somart.backends.postgres.restore import restore_database
 
         with progress("verifying the backup"):
@@ -172,15 +174,6 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) ->
     key = " and, for encrypted slots, the --key-file that the backup's nodes used"
     print_stdout(f"start any number of nodes with --database URL{key if found.sealed else ''}")
     return 0
-
-
-def _require_driver() -> None:
-    from somart.errors import SomaError
-
-    try:
-        import psycopg  # noqa: F401
-    except ImportError:
-        raise SomaError("PostgreSQL needs psycopg: pip install 'psycopg[binary]'") from None
 
 
 class _Progress:

@@ -86,6 +86,8 @@ FEATURES = (
         boundary={
             "node.database_backend": ("DatabaseBackend",),
             "node.database_node": ("DatabaseNode", "DatabaseSettings"),
+            "node.workers.supervisor": ("Supervisor",),
+            "node.workers.worker": ("Worker",),
         },
         error=(
             "this package cannot use PostgreSQL, which stores the memory of cells with `scale`: "

@@ -165,6 +165,8 @@ class Site:
         )
         self._secret = credentials.secret
         self._has_remote_revocations = app.sessions.table is not None and app.sessions.table.remote
+        self.exposed_metrics: Callable[[], Awaitable[list[MetricFamily]]] = self.metrics
+        """The source of `/__soma/metrics`. In a worker it covers all workers."""
         self._static = StaticFolder(options.static_root)
         self.dashboard = Dashboard(
             app,
@@ -605,7 +607,7 @@ class Site:
         if route.name == "cluster":
             return Response(200, to_json(status or {}).encode())
         return metrics_response(
-            await self.metrics(), request.headers.get(b"accept", b"").decode("latin-1")
+            await self.exposed_metrics(), request.headers.get(b"accept", b"").decode("latin-1")
         )
 
     async def metrics(self) -> list[MetricFamily]:

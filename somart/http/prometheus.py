@@ -27,7 +27,9 @@ if TYPE_CHECKING:
 
 TEXT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 OPEN_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
-_STARTED = time.time()
+_started = [time.time()]
+"""When this process began. A forked worker adds its own time."""
+os.register_at_fork(after_in_child=lambda: _started.append(time.time()))
 
 COUNTER, GAUGE, HISTOGRAM = "counter", "gauge", "histogram"
 
@@ -172,7 +174,7 @@ def _process() -> Iterator[MetricFamily]:
         "process_cpu_seconds", COUNTER, "CPU time.", [MetricSample(seconds, {}, "_total")]
     )
     text = "Start of the process since the epoch."
-    yield MetricFamily("process_start_time_seconds", GAUGE, text, [MetricSample(_STARTED)])
+    yield MetricFamily("process_start_time_seconds", GAUGE, text, [MetricSample(_started[-1])])
     try:
         with open("/proc/self/statm", encoding="ascii") as file:
             resident = int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")

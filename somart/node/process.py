@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import errno
-import os
 import resource
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -33,6 +32,7 @@ from ..protocols.wire.transport_security import (
 from ..storage.interface import Store
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
+from .listeners import listen, websocket_port
 from .options import MAX_PORT, ServeOptions, make_parser, options_of
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
@@ -41,6 +41,9 @@ from .startup_banner import banner, display_host
 if TYPE_CHECKING:
     from ..txn.cell import Cell
     from ..txn.program import ProgramSpec
+    from .workers.worker import Worker
+
+ServerListeners = Sequence[trio.abc.Listener[trio.abc.Stream]]
 
 ROOM_SECONDS = 1.0
 """Interval between checks for free space on a full disk."""
@@ -96,7 +99,7 @@ def _matches_certificate(spec: ProgramSpec, options: ServeOptions, unverified: b
     return unverified
 
 
-def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
+def serve_program(spec: ProgramSpec, options: ServeOptions, worker: Worker | None = None) -> int:
     """Serve until SIGTERM or SIGINT, finish in-flight requests, and return the exit code.
 
     The event loop runs in a thread with a large stack while the calling thread waits for signals. A
@@ -106,7 +109,9 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
     if log is None:
         return 1
     _allow_open_files(options.limits.connections)
-    stopper = ShutdownController()
+    if options.workers > 1 and worker is None:
+        return _supervise(spec, options, log)
+    stopper = worker or ShutdownController()
     outcome: list[int] = []
     failure: list[BaseException] = []
 
@@ -115,7 +120,7 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
         sys.setrecursionlimit(max(recursion_limit(), limit))
         try:
             with tuned_gc():
-                outcome.append(trio.run(_run_node, spec, options, stopper, log))
+                outcome.append(trio.run(_run_node, spec, options, stopper, log, worker))
         except BaseException as error:
             failure.append(error)
         finally:
@@ -128,6 +133,18 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
     if failure:
         raise failure[0]
     return outcome[0]
+
+
+def _supervise(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> int:
+    from .workers.supervisor import Supervisor
+
+    try:
+        return Supervisor(spec, options, log, partial(serve_program, spec)).run()
+    except _START_ERRORS as error:
+        log.line(f"error: {error}")
+        return 1
+    finally:
+        log.close()
 
 
 def _allow_open_files(connections: int) -> None:
@@ -153,15 +170,22 @@ def _log_of(options: ServeOptions) -> ServerLog | None:
 
 
 async def _run_node(
-    spec: ProgramSpec, options: ServeOptions, stopper: ShutdownController, log: ServerLog
+    spec: ProgramSpec,
+    options: ServeOptions,
+    stopper: ShutdownController,
+    log: ServerLog,
+    worker: Worker | None,
 ) -> int:
     try:
-        node: ServerNode | None = ServerNode(spec, options, log)
+        node: ServerNode | None = ServerNode(spec, options, log, worker)
         while node is not None:
             await node.run(stopper)
             node = node.successor()
     except _START_ERRORS as error:
-        log.line(f"error: {error}")
+        if worker is None:
+            log.line(f"error: {error}")
+        else:
+            worker.fail(str(error))
         return 1
     return 0
 
@@ -169,7 +193,9 @@ async def _run_node(
 class ServerNode:
     """A program with its storage engine, timers and servers. `run` may raise StartupError."""
 
-    def __init__(self, spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> None:
+    def __init__(
+        self, spec: ProgramSpec, options: ServeOptions, log: ServerLog, worker: Worker | None = None
+    ) -> None:
         cell = served_cell(spec)
         if cell is None:
             raise StartupError("no cell found")
@@ -177,6 +203,8 @@ class ServerNode:
         self._cell: type[Cell] = cell
         self._options = options
         self._log = log
+        self._worker = worker
+        self._logs_banner = worker is None or worker.first
         self.http_port = 0
         self.socket_port: int | None = None
         self._backend: NodeBackend
@@ -196,8 +224,7 @@ class ServerNode:
 
     async def run(self, stopper: ShutdownController) -> None:
         """Start the node, serve, and shut down without dropping a response."""
-        http_listeners = await self._listen(self._options.port)
-        self.http_port = port_of(http_listeners)
+        http_listeners, self.http_port = await self._open_port(self._options.port)
         self._backend = self._make_backend(stopper)
         app = await self._open_app(self._backend.store, stopper)
         app.calls.ports.add(self.http_port)
@@ -227,15 +254,16 @@ class ServerNode:
                 raise StartupError("stopped before there was room on the disk")
 
     async def _serve(
-        self, app: App, http_listeners: Listeners, stopper: ShutdownController
+        self, app: App, http_listeners: ServerListeners, stopper: ShutdownController
     ) -> None:
         socket_listeners = await self._listen_for_sockets()
         backend = self._backend
         bus_line = await backend.prepare(app)
         site = await self._site(app)
         server = HttpServer(site, self._options.limits)
-        banner(self._log, app, self._cell, self._options, self.http_port, backend.location)
-        self._log.line(bus_line)
+        if self._logs_banner:
+            banner(self._log, app, self._cell, self._options, self.http_port, backend.location)
+            self._log.line(bus_line)
         async with trio.open_nursery() as serving:
             serving.start_soon(self._end_now, stopper, serving.cancel_scope)
             telemetry = telemetry_of(self._spec, backend.name, self._log.line)
@@ -246,6 +274,9 @@ class ServerNode:
                     clients.start_soon(server.serve, http_listeners)
                     stop_calls = stop_sockets = _noop_stop
                     if await backend.start(site, servers):
+                        if self._worker is not None:
+                            site.exposed_metrics = self._worker.metrics.combined
+                            serving.start_soon(self._worker.run, site.metrics)
                         await self._initialise(app)
                         for address in self._spec.manifest.peers.values():
                             app.links.keep(address)
@@ -312,33 +343,28 @@ class ServerNode:
     # --- listening -------------------------------------------------------------------------------
 
     async def _listen(self, port: int, host: str | None = None) -> Listeners:
-        host = host or self._options.host
-        try:
-            listeners = await trio.open_tcp_listeners(port, host=host, backlog=1024)
-        except OSError as error:
-            reason = error.strerror or os.strerror(error.errno or 0)
-            if error.errno == errno.EADDRINUSE:
-                reason = f"{reason} (another port: -p {port + 10}, any free one: -p 0)"
-            raise StartupError(f"cannot start server on {host}:{port}: {reason}") from error
-        if port == 0:  # each address of the host got a different port, so keep only one
-            for listener in listeners[1:]:
-                await listener.aclose()
-            del listeners[1:]
-        return listeners
+        sockets = listen(host or self._options.host, port)
+        return [trio.SocketListener(trio.socket.from_stdlib_socket(sock)) for sock in sockets]
 
-    async def _listen_for_sockets(self) -> Listeners:
-        if "ws" not in self._cell.soma_handlers:
+    async def _open_port(self, port: int, websocket: bool = False) -> tuple[ServerListeners, int]:
+        """Return the listeners of a port and its actual number. A worker's port is open already."""
+        if self._worker is not None:
+            return self._worker.port(websocket)
+        listeners = await self._listen(port)
+        return listeners, port_of(listeners)
+
+    async def _listen_for_sockets(self) -> ServerListeners:
+        port = websocket_port(self._cell, self._options.port)
+        if port is None:
             return []
-        port = 0 if self._options.port == 0 else self.http_port + 1
         if port > MAX_PORT:
             self._log.line(f"websocket: off, {port} is no port")
             return []
-        listeners = await self._listen(port)
-        self.socket_port = port_of(listeners)
+        listeners, self.socket_port = await self._open_port(port, websocket=True)
         return listeners
 
     async def _start_sockets(
-        self, site: Site, nursery: trio.Nursery, listeners: Listeners
+        self, site: Site, nursery: trio.Nursery, listeners: ServerListeners
     ) -> Callable[[], None]:
         """Start the WebSocket server, if any, and return a function to stop it."""
         if not listeners:
@@ -348,7 +374,8 @@ class ServerNode:
         server = SocketServer(site, self._options.limits)
         nursery.start_soon(server.serve, listeners)
         host = display_host(self._options.host)
-        self._log.line(f"websocket: listening on ws://{host}:{self.socket_port}")
+        if self._logs_banner:
+            self._log.line(f"websocket: listening on ws://{host}:{self.socket_port}")
         return server.stop
 
 

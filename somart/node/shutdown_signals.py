@@ -19,7 +19,7 @@ def run_on_deep_stack(body: Callable[[], None]) -> None:
     """Run `body` in a thread with a large stack, and handle signals until it returns."""
     sys.set_int_max_str_digits(0)
     ended = threading.Event()
-    with _wakeup_socketpair() as (waker, woken):
+    with wakeup_socketpair() as (waker, woken):
 
         def whole() -> None:
             try:
@@ -37,7 +37,7 @@ def run_on_deep_stack(body: Callable[[], None]) -> None:
 
 
 @contextmanager
-def _wakeup_socketpair() -> Iterator[tuple[socket.socket, socket.socket]]:
+def wakeup_socketpair() -> Iterator[tuple[socket.socket, socket.socket]]:
     """Yield a socket pair to which every signal writes a byte.
 
     Python runs signal handlers only in the main thread, but the kernel may deliver a signal to any

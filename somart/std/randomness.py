@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random as _random
 
 from ..txn.replay_recording import observe
@@ -10,6 +11,7 @@ from ..values.value_types import Value
 
 generator = _random.Random()
 """The generator behind `random`. Tests of the runtime may replace its state."""
+os.register_at_fork(after_in_child=generator.seed)  # workers must not draw the same numbers
 
 
 def random(*args: Value) -> Value:

@@ -1,0 +1,58 @@
+"""The listening sockets of a node's ports. Opening them needs no event loop."""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+from .backend_interface import StartupError
+
+if TYPE_CHECKING:
+    from ..txn.cell import Cell
+
+BACKLOG = 1024
+
+
+def listen(host: str, port: int) -> list[socket.socket]:
+    """Listen on each address of a host. Raises StartupError."""
+    try:
+        return _listen(host, port)
+    except OSError as error:
+        reason = error.strerror or os.strerror(error.errno or 0)
+        if error.errno == errno.EADDRINUSE:
+            reason = f"{reason} (another port: -p {port + 10}, any free one: -p 0)"
+        raise StartupError(f"cannot start server on {host}:{port}: {reason}") from error
+
+
+def _listen(host: str, port: int) -> list[socket.socket]:
+    addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    sockets = []
+    with ExitStack() as undo:
+        for family, kind, protocol, _, address in addresses:
+            try:
+                sock = undo.enter_context(socket.socket(family, kind, protocol))
+            except OSError as error:
+                if error.errno != errno.EAFNOSUPPORT:  # such as IPv6 in a kernel without it
+                    raise
+                continue
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if family == socket.AF_INET6:
+                sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            sock.bind(address)
+            sock.listen(BACKLOG)
+            sock.setblocking(False)
+            sockets.append(sock)
+            if port == 0:  # each further address would get a different port
+                break
+        if not sockets:
+            raise OSError(errno.EAFNOSUPPORT, os.strerror(errno.EAFNOSUPPORT))
+        undo.pop_all()
+    return sockets
+
+
+def websocket_port(cell: type[Cell], http_port: int) -> int | None:
+    """Return the port to request for WebSocket clients, or None if the cell serves none."""
+    return (http_port and http_port + 1) if "ws" in cell.soma_handlers else None

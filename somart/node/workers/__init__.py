@@ -1,0 +1,1 @@
+"""`--workers N`: several stateless nodes behind one port, and the process that supervises them."""

@@ -1,0 +1,75 @@
+"""A worker's side of its supervisor: the connections that it is given, and its stop signal."""
+
+from __future__ import annotations
+
+import math
+import socket
+from collections.abc import Mapping
+from contextlib import suppress
+
+import trio
+
+from ..shutdown_signals import ShutdownController
+from .channel import ACCEPTING, FAILED, HTTP, RETIRING, WEBSOCKET, next_stream
+from .metrics import MetricsExchange, Source
+
+_REASON_BYTES = 4_096
+
+
+class _PassedConnections(trio.abc.Listener[trio.abc.Stream]):
+    """A listener whose connections the supervisor has accepted."""
+
+    def __init__(self, buffered: float) -> None:
+        self.sender, self._receiver = trio.open_memory_channel[trio.abc.Stream](buffered)
+
+    async def accept(self) -> trio.abc.Stream:
+        return await self._receiver.receive()
+
+    async def aclose(self) -> None:
+        await trio.lowlevel.checkpoint()
+
+
+class Worker(ShutdownController):
+    """What a node needs to run as a worker. Only the `first` one logs the banner."""
+
+    def __init__(
+        self,
+        channel: socket.socket,
+        ports: Mapping[bytes, int],
+        metrics: MetricsExchange,
+        first: bool,
+    ) -> None:
+        super().__init__()
+        self._ports = ports
+        self.metrics = metrics
+        self.first = first
+        # Unbuffered, so that the server has every connection before it stops. WebSocket clients
+        # are accepted only after `on init`, and must not hold up the others until then.
+        self._listeners = {HTTP: _PassedConnections(0), WEBSOCKET: _PassedConnections(math.inf)}
+        self._channel = channel
+
+    def port(self, websocket: bool) -> tuple[list[_PassedConnections], int]:
+        """Return the listeners and the number of the HTTP or WebSocket port."""
+        tag = WEBSOCKET if websocket else HTTP
+        return [self._listeners[tag]], self._ports[tag]
+
+    def request(self) -> None:
+        """Ask the supervisor to stop this worker, so that no connection is sent here too late."""
+        self._tell(RETIRING)
+
+    def fail(self, reason: str) -> None:
+        """Leave the reason for a failure to the supervisor, which logs it once for all workers."""
+        self._tell(FAILED + reason.encode(errors="replace")[:_REASON_BYTES])
+
+    def _tell(self, message: bytes) -> None:
+        with suppress(OSError):  # the supervisor is gone, which `run` notices
+            self._channel.send(message)
+
+    async def run(self, own_metrics: Source) -> None:
+        """Receive connections until the supervisor stops this worker, and serve its metrics."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.metrics.serve, own_metrics)
+            self._tell(ACCEPTING)
+            while received := await next_stream(self._channel):
+                await self._listeners[received[0]].sender.send(received[1])
+            super().request()
