@@ -15,7 +15,7 @@ from ..base import limits
 from ..context.call_context import timer_scope
 from ..errors import SomaError
 from ..model.query import QueryCondition
-from ..storage.interface import Reader, TableHandle
+from ..storage.interface import KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.arrivals import arrival_key, entity_of
 from ..txn.transaction import CURRENT, fetched
@@ -187,7 +187,12 @@ class StateTimeout:
                 await transact(self._app, self._cell, partial(self._record_arrivals, some))
 
     def _without_arrival(self, states: list[Item], reader: Reader) -> list[str]:
-        inside = (instance for instance, entry in states if entry.value == self._info.state)
+        inside = [instance for instance, entry in states if entry.value == self._info.state]
+        if self.arrivals.remote and len(inside) > 2:  # one range instead of a round trip for each
+            first, *between, last = inside
+            known = set(reader.keys(self.arrivals, KeyRange(first, last)))
+            ends = [one for one in (first, last) if reader.get(self.arrivals, one) is None]
+            return [*ends, *(instance for instance in between if instance not in known)]
         return [instance for instance in inside if reader.get(self.arrivals, instance) is None]
 
     async def _record_arrivals(self, instances: list[str]) -> None:

@@ -68,8 +68,9 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
                 if target in omitted:
                     defined = {n.id for n in ast.walk(modules[target]) if isinstance(n, ast.Name)}
                     assert {alias.name for alias in node.names} <= defined, path
-    external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry"}
+    external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry", "psycopg"}
     assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
+    assert runtime.has_postgres == ("psycopg" in libraries) == ("ScaleSpec" in VARIANTS[variant])
 
 
 def test_every_declared_boundary_holds():

@@ -15,10 +15,6 @@ from postgres_server import wait_until
 STOREFRONT = Path(__file__).with_name("storefront.cell")
 
 
-def environment(**variables):
-    return {k: v for k, v in os.environ.items() if k != "SOMA_DATABASE_URL"} | variables
-
-
 class NodeProcess:
     """A node on a free port, in an empty directory of its own. Use it as a context manager."""
 
@@ -27,14 +23,14 @@ class NodeProcess:
         self.directory = folder / name
         self.directory.mkdir(exist_ok=True)
         self._log = folder / f"{name}.log"
+        self._place = {"cwd": self.directory, "env": os.environ | {"SOMA_DATABASE_URL": url}}
         command = command or ["-m", "somac", "serve", str(program)]
         with self._log.open("wb") as log:
             self.process = subprocess.Popen(
                 [sys.executable, *command, "-p", "0", "--quiet", "--node-id", name, *options],
-                cwd=self.directory,
-                env=environment(SOMA_DATABASE_URL=url),
                 stdout=log,
                 stderr=log,
+                **self._place,
             )
 
     def __enter__(self):
@@ -94,6 +90,14 @@ class NodeProcess:
 
     def leader(self):
         return self.get("/__soma/cluster")["leader"]
+
+    def run_beside(self, *arguments):
+        """Run Python in this node's directory and on its database, and return the output."""
+        done = subprocess.run(
+            [sys.executable, *arguments], capture_output=True, text=True, timeout=60, **self._place
+        )
+        assert done.returncode == 0, done.stderr
+        return done.stdout
 
     def stop(self):
         self.process.terminate()
