@@ -171,6 +171,13 @@ FAILURES: tuple[type[Exception], ...] = (
 _QUOTED_NAME = re.compile(r"'(\w+)'")
 
 
+def ungrouped(error: BaseException) -> BaseException:
+    """Return the only exception within the groups of nested nurseries, or else what is left."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
+
+
 def as_soma_error(exc: BaseException) -> SomaError:
     """Convert any exception to the error that a program sees, with the original as `__cause__`."""
     if isinstance(exc, SomaError):

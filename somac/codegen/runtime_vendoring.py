@@ -112,7 +112,7 @@ FEATURES = (
     Feature(
         markers=("soma_stores",),
         boundary={
-            "jobs.dispatcher": ("JobDispatcher",),
+            "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.outbox_feed": ("JobRef",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job", "due_at"),

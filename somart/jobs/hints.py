@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
 from heapq import nsmallest
 from typing import Any, TypeVar
 
 from ..base import limits
+from ..errors import SomaError
 from ..model.query import QueryCondition
 from ..storage.interface import KeyRange, NotFetched, Query, Reader, Store, TableHandle
 from ..storage.rows import Item, Key, TableEntry
@@ -19,7 +21,10 @@ _COMPARISONS = {"==": operator.eq, "<": operator.lt, ">": operator.gt, ">=": ope
 
 async def hinted(store: Store, read: Callable[[Reader], T]) -> T:
     """Return the result of `read`, repeating it until it has all data. Raises SomaError."""
-    reader = store.hints()
+    return await _read(store.hints(), read)
+
+
+async def _read(reader: Reader, read: Callable[[Reader], T]) -> T:
     while True:
         try:
             return read(reader)
@@ -27,9 +32,49 @@ async def hinted(store: Store, read: Callable[[Reader], T]) -> T:
             await missing.fetch()
 
 
-async def get_hint(store: Store, table: TableHandle, key: Key) -> TableEntry | None:
-    """Return the entry of a key. Raises SomaError."""
-    return await hinted(store, lambda reader: reader.get(table, key))
+async def read_changed(
+    store: Store,
+    table: TableHandle,
+    changed: dict[Key, None],
+    take: Callable[[Key, TableEntry | None], Awaitable[object]],
+) -> None:
+    """Remove the keys that are in `changed` now, and pass each to `take` with its entry.
+
+    Remote entries are fetched a page at a time. Raises SomaError, and leaves the unread keys.
+    """
+    keys = list(changed)
+    for start in range(0, len(keys), limits.HINTS_PER_TURN):
+        if start:
+            await checkpoint()
+        page = keys[start : start + limits.HINTS_PER_TURN]
+        for key in page:  # before the read, so that a change during it is noted again
+            changed.pop(key, None)
+        done = 0
+        try:
+            fetched = await _prefetched(store, table, page) if table.remote else None
+            for key in page:
+                reader = fetched or store.hints()
+                await take(key, await _read(reader, operator.methodcaller("get", table, key)))
+                done += 1
+        except BaseException:  # the failed key goes last, so that it does not block the others
+            changed.update(dict.fromkeys([*page[done + 1 :], *page[done : done + 1]]))
+            raise
+
+
+async def _prefetched(store: Store, table: TableHandle, keys: Sequence[Key]) -> Reader:
+    """Return a reader that has fetched keys concurrently. Reading one reports its error."""
+    import trio
+
+    reader = store.hints()
+
+    async def fetch(key: Key) -> None:
+        with suppress(SomaError):
+            await _read(reader, operator.methodcaller("get", table, key))
+
+    async with trio.open_nursery() as nursery:
+        for key in keys:
+            nursery.start_soon(fetch, key)
+    return reader
 
 
 async def scan_page(store: Store, table: TableHandle, after: Key | None) -> list[Item]:

@@ -16,7 +16,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import Job
 from ..txn.job_ranks import RANK, lane_end, lane_of
 from .due_queue import JobQueue, JobSchedule
-from .hints import checkpoint, first_rows, get_hint, hinted, scan_page
+from .hints import checkpoint, first_rows, hinted, read_changed, scan_page
 from .job_window import JobWindow, Lane
 
 
@@ -88,7 +88,7 @@ class OutboxFeed:
             self._outdated, self._search = False, _Search()
             queued = (ref.key for ref in self._queue.queued() if ref.table is self._table)
             self._changed.update(dict.fromkeys(queued))
-        await self._read_changes()
+        await read_changed(self._store, self._table, self._changed, self._offer)
         for _ in range(limits.SEARCH_PAGES):
             if self._search is None:
                 break
@@ -97,17 +97,6 @@ class OutboxFeed:
         for lane in self._window.to_refill(self._store.clock()):
             await self._refill(lane)
             await checkpoint()
-
-    async def _read_changes(self) -> None:
-        for number, key in enumerate(list(self._changed), 1):
-            del self._changed[key]
-            try:
-                await self._offer(key, await get_hint(self._store, self._table, key))
-            except BaseException:
-                self._changed[key] = None  # at the end, so that it does not block the others
-                raise
-            if number % limits.HINTS_PER_TURN == 0:
-                await checkpoint()
 
     async def _search_page(self, search: _Search) -> _Search | None:
         """Offer the next page of jobs, skipping the rest of a lane that needs no more."""

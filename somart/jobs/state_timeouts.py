@@ -20,7 +20,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.arrivals import arrival_key, entity_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
-from .hints import checkpoint, first_rows, get_hint, hinted, pages
+from .hints import checkpoint, first_rows, hinted, pages, read_changed
 from .resumable_runs import UNFINISHED, Block, ResumableRuns
 from .transactions import resolved, transact
 
@@ -142,18 +142,12 @@ class StateTimeout:
 
     async def _read_changes(self) -> None:
         """Look for retries, and for arrivals that became visible after the cursor had passed."""
-        for number, key in enumerate(list(self._changed), 1):
-            self._changed.pop(key, None)
-            try:
-                entry = await get_hint(self._app.engine, self.arrivals, key)
-            except BaseException:
-                self._changed[key] = None
-                raise
-            self._retries.pop(key, None)
-            if entry is not None and entry.value["since"] < self._cursor and self._due(entry):
-                self._remember(key, self._due(entry))
-            if number % limits.HINTS_PER_TURN == 0:
-                await checkpoint()
+        await read_changed(self._app.engine, self.arrivals, self._changed, self._note_arrival)
+
+    async def _note_arrival(self, key: Key, entry: TableEntry | None) -> None:
+        self._retries.pop(key, None)
+        if entry is not None and entry.value["since"] < self._cursor and self._due(entry):
+            self._remember(key, self._due(entry))
 
     def _remember(self, key: str, due: int) -> None:
         if key in self._retries or len(self._retries) < limits.STAYS_AT_ONCE:

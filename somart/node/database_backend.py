@@ -60,7 +60,7 @@ class DatabaseBackend:
             rng=random.Random(instance),
             log=self._log.line,
         )
-        return "bus: off; other programs cannot link to a node on PostgreSQL"
+        return "bus: off; a node on PostgreSQL accepts no links from other programs"
 
     async def credentials(self) -> Credentials:
         return await self._node.credentials(self._cluster.secret)

@@ -18,7 +18,7 @@ from typing import Any, Generic, TypeVar
 import trio
 
 from ..base.thread_stacks import start_deep
-from ..errors import UNAVAILABLE, UNKNOWN, SomaError
+from ..errors import UNAVAILABLE, UNKNOWN, SomaError, ungrouped
 
 T = TypeVar("T")
 
@@ -132,7 +132,7 @@ class LoopPortal(Generic[T]):
         try:
             trio.run(self._main)
         except BaseException as error:
-            failure = error
+            failure = ungrouped(error)
         for call in list(self._calls):  # nothing else can complete them now
             call.end(failure=self._interrupted_error())
         if not self._begun.done():

@@ -17,6 +17,7 @@ from ..base import limits
 from ..base.build_certificate import mismatch
 from ..errors import SomaError
 from ..executor.app import App
+from ..http.log_format import split_level
 from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.timers import run_timers, sweep
@@ -56,7 +57,12 @@ def storage_of(
     folder = None if data is None else Path(data)
     name = f"{os.environ.get('SOMA_NODE_ID') or socket.gethostname()}-{os.getpid()}"
     settings = DatabaseSettings(url, folder, key_file_of(key_file), cache)
-    return DatabaseNode(spec, settings, LOG.warning, name)
+    return DatabaseNode(spec, settings, _log_line, name)
+
+
+def _log_line(line: str) -> None:
+    level, text = split_level(line)
+    LOG.log(logging.getLevelNamesMapping()[level.upper()], "%s", text)
 
 
 @asynccontextmanager

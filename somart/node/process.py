@@ -17,7 +17,7 @@ from ..base.build_certificate import mismatch
 from ..base.gc_tuning import tuned_gc
 from ..base.standard_streams import replace_closed_streams
 from ..base.thread_stacks import recursion_limit
-from ..errors import SomaError
+from ..errors import SomaError, ungrouped
 from ..executor.app import App
 from ..http.access_log import LogFile, ServerLog, printable
 from ..http.application import Site, SiteOptions, served_cell
@@ -225,17 +225,17 @@ class ServerNode:
     async def run(self, stopper: ShutdownController) -> None:
         """Start the node, serve, and shut down without dropping a response."""
         http_listeners, self.http_port = await self._open_port(self._options.port)
-        self._backend = self._make_backend(stopper)
-        app = await self._open_app(self._backend.store, stopper)
-        app.calls.ports.add(self.http_port)
         try:
-            await self._serve(app, http_listeners, stopper)
+            self._backend = self._make_backend(stopper)
+            with await self._open_app(self._backend.store, stopper) as app:
+                app.calls.ports.add(self.http_port)
+                await self._serve(app, http_listeners, stopper)
         except BaseExceptionGroup as group:
-            raise _start_failure(group) or group from None
+            error = ungrouped(group)
+            raise error if isinstance(error, _START_ERRORS) else group from None
         finally:
             for listener in http_listeners:
                 await listener.aclose()
-            app.close()
 
     async def _open_app(self, engine: Store, stopper: ShutdownController) -> App:
         """Create the app. If that needs a write and the disk is full, wait for free space."""
@@ -381,11 +381,3 @@ class ServerNode:
 
 def _noop_stop() -> None:
     """Stand in for the stop function of a service that was not started."""
-
-
-def _start_failure(group: BaseExceptionGroup[BaseException]) -> Exception | None:
-    """Return the startup error in an exception group, if it is the group's only exception."""
-    error: BaseException = group
-    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-        error = error.exceptions[0]
-    return error if isinstance(error, _START_ERRORS) else None

@@ -18,7 +18,13 @@ asgi = AsgiApp(PROGRAM)
 """The whole service for an ASGI server: `uvicorn app:asgi`."""
 
 
-def open_app(data: str | Path | None = ".soma_data", *, timers: bool = False) -> EmbeddedApp:
+def open_app(
+    data: str | Path | None = ".soma_data",
+    *,
+    timers: bool = False,
+    database: str | None = None,
+    key_file: str | Path | None = None,
+) -> EmbeddedApp:
     """Runs the program inside this process, for calls from any thread, asyncio and trio:
 
         with open_app("data") as app:
@@ -27,5 +33,8 @@ def open_app(data: str | Path | None = ".soma_data", *, timers: bool = False) ->
     `data` is the folder of persistent slots, None for memory only. With `timers`, `every` and
     `after` run, too. Raises SomaError when the folder cannot be used, such as when another
     process has it open; so do calls for whatever goes wrong in them.
+
+    `database` is the URL of a PostgreSQL database for the cells with `scale`, and `key_file` holds
+    the key of their encrypted slots. Unless `data` is None, SOMA_DATABASE_URL is the default.
     """
-    return _open_app(PROGRAM, data, timers=timers)
+    return _open_app(PROGRAM, data, timers=timers, database=database, key_file=key_file)
