@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import urllib.error
 import urllib.request
+from http import HTTPStatus
 from http.client import HTTPException
 from typing import TYPE_CHECKING
 
@@ -32,25 +33,34 @@ def takes_http_commands(address: str) -> bool:
 
 
 def send_command(address: str, command: Command, database: DatabaseUrl | None) -> Done | Status:
-    """Run a command on a node, signed if there is a `database`. Raises SomaError."""
+    """Run a command on a node. Raises SomaError.
+
+    It is signed only if the node insists, so that a status can be read while the database is down.
+    """
     from somart.protocols.wire.messages import Done, Status
 
     body = json.dumps({"name": command.name, "member": command.member}).encode()
-    headers = {"Content-Type": "application/json"}
-    if database is not None:
-        headers |= _signed(body, database)
+    status, text = _post(address, body, {})
+    if status == HTTPStatus.FORBIDDEN and database is not None:
+        status, text = _post(address, body, _signed(body, database))
+    if status != HTTPStatus.OK:
+        hint = f": {_SIGN}" if status == HTTPStatus.FORBIDDEN else ""
+        raise SomaError(f"{address} responded with {status} {printable(text[:1000])}{hint}")
+    found = json.loads(text)
+    return Status(found["status"]) if "status" in found else Done(found["done"], found["rejected"])
+
+
+def _post(address: str, body: bytes, headers: dict[str, str]) -> tuple[int, str]:
+    headers = {"Content-Type": "application/json", **headers}
     request = urllib.request.Request(f"http://{address}/__soma/command", body, headers)
     try:
         with _opener().open(request, timeout=_SECONDS) as response:
-            found = json.load(response)
+            return response.status, response.read().decode(errors="replace")
     except urllib.error.HTTPError as error:
         with error:
-            reason = printable(error.read(1000).decode(errors="replace"))
-        hint = f": {_SIGN}" if error.code == 403 else ""
-        raise SomaError(f"{address} responded with {error.code} {reason}{hint}") from None
-    except (OSError, HTTPException, ValueError) as error:
+            return error.code, error.read().decode(errors="replace")
+    except (OSError, HTTPException) as error:
         raise SomaError(f"no response from {address}: {getattr(error, 'reason', error)}") from None
-    return Status(found["status"]) if "status" in found else Done(found["done"], found["rejected"])
 
 
 def _signed(body: bytes, database: DatabaseUrl) -> dict[str, str]:

@@ -116,6 +116,8 @@ def test_the_leader_runs_the_jobs_and_state_timeouts_of_other_nodes(nodes):
     wait_until(lambda: b.call("status", id="late") == "expired", "the timeout has run")
     assert 'handler="_ship"' in a.get("/__soma/metrics")
     assert 'handler="_ship"' not in b.get("/__soma/metrics")
+    queue = {"cell": "Storefront", "what": "Storefront._ship"}
+    wait_until(lambda: queue in b.get("/__soma/state")["queues"], "the follower offers a pause")
 
 
 def test_a_failing_timer_runs_once_per_due_time_and_shows_on_every_dashboard(nodes, url):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import tomllib
 from itertools import pairwise
@@ -10,7 +11,7 @@ import pytest
 from node_processes import STOREFRONT, NodeProcess
 from postgres_server import PASSWORD, PostgresServer, free_port, url_of, wait_until
 
-from somac.cli import run_command
+from somac.cli import run_command, serve_reload
 
 pytestmark = pytest.mark.slow
 
@@ -88,6 +89,7 @@ def test_a_node_is_unready_but_observable_while_its_database_is_down(tmp_path):
         assert "is unavailable" in node.get("/__soma/state")["verdict"]["text"]
         assert node.request("GET", "/__soma/entity/kept")[0] == 503
         assert node.leader() is None
+        assert run_command(["cluster", "status", node.address, "--database", closed_url()]) == 0
         server.start()
         node.ready().call("ship", id="kept")
         wait_until(lambda: node.call("count", name="shipped kept") == 1, "jobs run again")
@@ -122,6 +124,32 @@ with TestClient(storefront.asgi) as client:
         assert printed == ["unpaid", "new", '{"result": "ann"}', "200"]
         assert node.call("status", id="embedded") == "paid"
     assert not (dist / ".soma_data").exists()
+
+
+def test_a_node_links_to_another_program(tmp_path, database_url):
+    (tmp_path / "ledger.cell").write_text("""cell Ledger {
+        memory { seen: Map<String, Int> }
+        on sold(item: String) { seen.set(item, 1) }
+        on count() { seen.len }
+    }""")
+    with NodeProcess(tmp_path, "ledger", "", program=tmp_path / "ledger.cell") as ledger:
+        bus = ledger.ready().wait_for_log(r"bus: listening on :(\d+)")[1]
+        project = tmp_path / "till"
+        project.mkdir()
+        (project / "soma.toml").write_text(f'[peers]\nledger = "127.0.0.1:{bus}"\n')
+        (project / "till.cell").write_text('cell Till { on sell() { emit sold("pen") } }')
+        with NodeProcess(tmp_path, "till", database_url, program=project / "till.cell") as till:
+            till.ready()
+            wait_until(lambda: [till.call("sell"), ledger.call("count")][1], "the signal arrives")
+            assert till.stop() == 0
+
+
+def test_a_watched_server_gets_the_url_in_its_environment(metronome, monkeypatch):
+    started, url = [], closed_url()
+    monkeypatch.setenv("SOMA_DATABASE_URL", "")
+    monkeypatch.setattr(serve_reload, "serve_watching", lambda _, words: started.append(words) or 0)
+    assert run_command(["serve", str(metronome), "--watch", "--database", url]) == 0
+    assert (started, os.environ["SOMA_DATABASE_URL"]) == ([[str(metronome)]], url)
 
 
 # --- errors at the start --------------------------------------------------------------------------

@@ -7,7 +7,7 @@ occur, and a timer may run only on the leader, so the dashboard must query the o
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base import limits
@@ -42,13 +42,15 @@ class NodeReport(NamedTuple):
     """One node's build, readiness and errors.
 
     `unready` is why the node is not serving, or None. `well` maps the timers of cells with `scale`
-    (`Cell.title`) to their last run on this node, if it succeeded.
+    (`Cell.title`) to their last run on this node, if it succeeded. `queues` are the job queues that
+    it has seen, as (owning cell, `Cell.handler`).
     """
 
     build: str
     unready: str | None
     troubles: list[ErrorStat]
     well: dict[str, int]
+    queues: Sequence[tuple[str, str]] = ()
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
@@ -58,7 +60,7 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
         for name, tally in app.call_metrics.handlers.items()
         if not tally.ill and is_timer(app, name) and type(app.cells[name.cell]).soma_scale
     }
-    return NodeReport(build, unready, list(_error_stats(app)), well)
+    return NodeReport(build, unready, list(_error_stats(app)), well, app.operator_actions.queues())
 
 
 def encode_report(report: NodeReport) -> str:
@@ -78,7 +80,8 @@ def decode_report(text: str) -> NodeReport | None:
         ]
         well = {name: int(at) for name, at in sent["well"].items()}
         unready = None if sent["unready"] is None else str(sent["unready"])
-        return NodeReport(str(sent["build"]), unready, troubles, well)
+        queues = [(str(cell), str(what)) for cell, what in sent.get("queues", ())]
+        return NodeReport(str(sent["build"]), unready, troubles, well, queues)
     except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
         return None
 

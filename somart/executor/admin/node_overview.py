@@ -68,6 +68,8 @@ def state_of(
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
     manifest = app.spec.manifest
+    seen_queues = (report.queues for report in reports.values())
+    queues = sorted(set(app.operator_actions.queues()).union(*seen_queues))
     return {
         "program": app.spec.name,
         "version": manifest.version,
@@ -79,7 +81,7 @@ def state_of(
         "lifecycles": lifecycles,
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
         "paused": paused,
-        "queues": [{"cell": cell, "what": what} for cell, what in app.operator_actions.queues()],
+        "queues": [{"cell": cell, "what": what} for cell, what in queues],
         "stored": {"waiting": count_jobs(app, hints) if stored else None},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
