@@ -82,7 +82,10 @@ def _open(url: DatabaseUrl) -> Blocking:
     try:
         return psycopg.connect(url.secret, autocommit=True, prepare_threshold=None, **defaults)
     except psycopg.Error as error:
-        reason = str(error).removeprefix("connection failed: ").split("\n")[0]
+        # With several hosts, the first line is only about the last, and a list of all follows.
+        lines = str(error).split("\n")
+        attempts = [line[2:] for line in lines if line.startswith("- ")] or lines[:1]
+        reason = "; ".join(line.rpartition("connection failed: ")[2] for line in attempts)
         state = "53300" if "too many" in reason or "connection slots" in reason else ""
         raise DatabaseError(url, reason, state, rejected=True) from None
 
