@@ -11,6 +11,7 @@ from pathlib import Path
 
 import trio
 from etcd_cluster import record_on_etcd
+from postgres_cluster import record_on_postgres
 from remote_nodes import record_on_remote_store
 from simulated_cluster import SimulatedCluster
 
@@ -22,6 +23,7 @@ from somart.sim.simulated_app import StandaloneProcess
 
 NODE_FAULTS = ("crash", "upgrade")
 REMOTE_FAULTS = (*NODE_FAULTS, "database", "database")
+POSTGRES_FAULTS = (*NODE_FAULTS, "database", "cut", "cut")
 CLUSTER_FAULTS = (
     *NODE_FAULTS,
     *("outage", "pause", "slowdisk", "partition", "oneway", "slowlink", "loss"),
@@ -37,16 +39,19 @@ class Backend:
     """The level in the program's `scale` section; empty for a program without one."""
     nodes: int = 1
     faults: tuple[str, ...] = ()
-    virtual_time: bool = True
-    """Whether it runs in the simulator. Other runs are too short for jobs, timers and expiry."""
+    timed: bool = True
+    """Whether its runs last long enough for jobs, timers and expiry."""
     local_memory: bool = True
+    on_postgres: bool = False
+    """There, all replicated memory is `strong`, and other persistent memory must say `local`."""
 
     @property
     def serializable(self):
-        return self.nodes == 1 or self.consistency not in ("eventual", "causal")
+        is_weak = self.consistency in ("eventual", "causal") and not self.on_postgres
+        return self.nodes == 1 or not is_weak
 
     def supports(self, feature):
-        if feature.background and not (self.virtual_time and self.serializable):
+        if feature.background and not (self.timed and self.serializable):
             return False
         if feature.local and not self.local_memory:
             return False
@@ -103,6 +108,9 @@ def _simulate_with_files(*arguments):
 
 
 _members = partial(_simulate, SimulatedMember)
+_postgres = partial(
+    Backend, record=record_on_postgres, faults=POSTGRES_FAULTS, timed=False, on_postgres=True
+)
 
 BACKENDS = {
     backend.name: backend
@@ -113,9 +121,16 @@ BACKENDS = {
         Backend("raft-3", _members, "strong", 3, CLUSTER_FAULTS),
         Backend("remote-1", record_on_remote_store, "", 1, REMOTE_FAULTS, local_memory=False),
         Backend("remote-3", record_on_remote_store, "", 3, REMOTE_FAULTS, local_memory=False),
-        Backend("etcd", record_on_etcd, "strong", 3, virtual_time=False),
+        Backend("etcd", record_on_etcd, "strong", 3, timed=False),
+        _postgres("postgres-1", consistency="strong"),
+        _postgres("postgres-3", consistency="strong", nodes=3),
+        _postgres("postgres-eventual", consistency="eventual", nodes=3),
         Backend("eventual-1", _members, "eventual", 1, NODE_FAULTS),
         Backend("eventual-3", _members, "eventual", 3, CLUSTER_FAULTS),
         Backend("causal-3", _members, "causal", 3, CLUSTER_FAULTS),
     )
 }
+SLOW_BACKENDS = {
+    "postgres-timed": _postgres("postgres-timed", consistency="strong", nodes=3, timed=True)
+}
+"""Backends on which a run takes half a minute of real time."""

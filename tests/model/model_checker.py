@@ -154,7 +154,7 @@ def _check_atomicity(program, history, backend):
         both = {n for n, t in program.transactions.items() if t.in_journal and t.in_local_journal}
         # Background work continues while the final states are read, one node after another.
         end = min(Record(*final.contents).now for final in history.final) - 2_000
-        end = end if backend.virtual_time else float("inf")
+        end = end if backend.timed else float("inf")
         return [repr(r) for r in _records(journal) if r.name in both and r.now < end]
 
     shared = mixed(history.final[-1].journal)

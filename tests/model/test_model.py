@@ -9,13 +9,15 @@ from features import FEATURES
 from history_recorder import OK
 from model_backends import BACKENDS
 from model_trial import Trial
+from postgres_server import needs_postgres
 from program_generator import Program
 
 pytestmark = pytest.mark.slow
 
 RAFT_SEEDS = (4, 12, 16, 20, 23)
+SERVERS = {"etcd": needs_etcd, "postgres": needs_postgres}
 TRIALS = [
-    pytest.param(name, seed, marks=[needs_etcd] if name == "etcd" else [])
+    pytest.param(name, seed, marks=SERVERS.get(name.partition("-")[0], ()))
     for name in BACKENDS
     for seed in (RAFT_SEEDS if name == "raft-3" else [10])
 ]

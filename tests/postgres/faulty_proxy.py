@@ -84,9 +84,13 @@ class Proxy:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
         _shut_down(self._listener)
         self._listener.close()
-        self.cut_all()
+        for link in list(self._links):
+            link.close()
 
     def once(self, fault: Fault, pattern: bytes = COMMIT) -> None:
         """Inject a fault at the next statement that matches."""
@@ -116,10 +120,6 @@ class Proxy:
         """Wait until the server has run all statements that `delay_request` has held back."""
         for link in list(self._links):
             assert not link.is_late or link.closed.wait(60)
-
-    def cut_all(self) -> None:
-        for link in list(self._links):
-            link.close()
 
     def _accept(self) -> None:
         with suppress(OSError):

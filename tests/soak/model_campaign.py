@@ -12,13 +12,14 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1]))
-sys.path.append(str(Path(__file__).resolve().parents[1] / "model"))
-sys.path.append(str(Path(__file__).resolve().parents[1] / "simulation"))
-sys.path.append(str(Path(__file__).resolve().parents[1] / "etcd"))
+sys.path += [
+    str(Path(__file__).resolve().parents[1] / name)
+    for name in ("", "model", "simulation", "etcd", "postgres")
+]
 
-from model_backends import BACKENDS
+from model_backends import BACKENDS, SLOW_BACKENDS
 from model_trial import BURSTS, Trial
+from postgres_server import PROGRAMS
 from reverted_fixes import BUGS
 
 MAX_MISMATCHES = 10
@@ -56,7 +57,7 @@ def find(name: str, seeds: range) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("backend", choices=["all", "reverted", *BACKENDS])
+    parser.add_argument("backend", choices=["all", "reverted", *BACKENDS, *SLOW_BACKENDS])
     parser.add_argument("seeds", type=int, help="the number of programs for each backend")
     parser.add_argument("first", type=int, nargs="?", default=0, help="the first seed")
     parser.add_argument("--bursts", type=int, default=BURSTS, help="the length of each run")
@@ -67,10 +68,11 @@ def main() -> int:
     if options.backend == "reverted":
         passed = [find(name, seeds) for name in BUGS]
     elif options.backend == "all":
-        available = [one for one in BACKENDS.values() if one.name != "etcd" or shutil.which("etcd")]
+        servers = {"etcd": shutil.which("etcd"), "postgres": PROGRAMS}
+        available = [BACKENDS[name] for name in BACKENDS if servers.get(name.split("-")[0], True)]
         passed = [compare(backend, seeds, options) for backend in available]
     else:
-        passed = [compare(BACKENDS[options.backend], seeds, options)]
+        passed = [compare((BACKENDS | SLOW_BACKENDS)[options.backend], seeds, options)]
     return 0 if all(passed) else 1
 
 

@@ -20,8 +20,8 @@ class Backfill(Feature):
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
         self.size = rng.choice([1, 2])
-        self.sleep = rng.choice([0, 150]) if backend.virtual_time else 0
-        self.timed = backend.virtual_time and rng.random() < 0.6
+        self.sleep = rng.choice([0, 150]) if backend.timed else 0
+        self.timed = backend.timed and rng.random() < 0.6
         self.rows, self.runs = {}, {}
 
     def steps(self, event, scheduled):

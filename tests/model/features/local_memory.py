@@ -41,14 +41,15 @@ class UnscaledCell(Feature):
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
         self.inspected_tables = [(f"{name}_sent", "")]
+        self.properties = "persistent, local" if backend.on_postgres else "persistent"
         self.orders = []
         """The time of each order."""
 
     def other_cells(self):
         return """cell Mailer$ {
             memory {
-            $_orders: Map<String, Int> [persistent]
-            $_sent: Map<String, Int> [persistent]
+            $_orders: Map<String, Int> [PROPERTIES]
+            $_sent: Map<String, Int> [PROPERTIES]
             }
             on $_order() {
             $_orders.set("all", $_ordered() + 1)
@@ -57,7 +58,7 @@ class UnscaledCell(Feature):
             }
             on $_ordered() { $_orders.get("all") ?? 0 }
             on $_send() { $_sent.set("all", ($_sent.get("all") ?? 0) + 1) }
-            }"""
+            }""".replace("PROPERTIES", self.properties)
 
     @operation("$_order()", writes=True)
     def order(self, call):

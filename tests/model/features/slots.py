@@ -12,7 +12,7 @@ VERSIONS_SLACK = 24
 class Slot(Feature):
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
-        self.ttl = rng.choice([None, 400, 2500]) if backend.virtual_time else None
+        self.ttl = rng.choice([None, 400, 2500]) if backend.timed else None
         self.capacity = rng.choice([None, None, 3, 4])
         self.evicts = self.capacity is not None and rng.random() < 0.5
         if self.ttl and backend.consistency == "strong":

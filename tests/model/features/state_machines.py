@@ -13,7 +13,7 @@ class StateMachine(Feature):
         self.edges = [("idle", "busy"), ("busy", "done"), ("done", "idle")]
         self.edges += rng.sample([("busy", "idle"), ("busy", "busy"), ("done", "busy")], 2)
         self.timeouts = {}
-        if backend.virtual_time:
+        if backend.timed:
             self.timeouts = {state: rng.choice([700, 2000]) for state in ("busy", "done")}
         self.states, self.rows = {}, {}
         self.due = {}

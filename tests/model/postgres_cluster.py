@@ -1,0 +1,194 @@
+"""Nodes in one process that share a real PostgreSQL, in real time."""
+
+from __future__ import annotations
+
+import atexit
+import tempfile
+import time
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+from random import Random
+
+import pytest
+import trio
+from etcd_apps import until
+from faulty_proxy import CUTS, Proxy
+from history_recorder import DIED, DOWN, play
+from postgres_server import PostgresServer, database_name, url_of
+from simulated_cluster import SETTLE_SECONDS
+from trio.testing import MockClock
+
+from somart import App
+from somart.backends.postgres.store import PostgresStore
+from somart.backends.postgres.url import DatabaseUrl
+from somart.base import limits
+from somart.executor.transaction_loop import TransactionLoop
+from somart.jobs.dispatcher import JobDispatcher
+from somart.jobs.timers import run_timers
+from somart.node.database_node import DatabaseNode, DatabaseSettings
+from somart.std import clock
+
+CUT_RATE = 0.2
+"""The share of a node's commits that are cut during a `cut` fault."""
+
+
+@cache
+def _server():
+    """Return a server for these runs alone, because they kill it."""
+    server = PostgresServer()
+    atexit.register(server.close)
+    return server
+
+
+class Process:
+    """A running node. Cancelling `nursery` ends all its tasks."""
+
+    def __init__(self, app, proxy, nursery):
+        self.app, self.proxy, self.nursery = app, proxy, nursery
+        self.ended = trio.Event()
+
+
+class PostgresCluster:
+    """The interface that `play` needs."""
+
+    def __init__(self, backend, specs, seed, database, folder):
+        self.size, self._timed = backend.nodes, backend.timed
+        self.time_scale = 1 if backend.timed else 0.1
+        self.clock = MockClock(rate=1)
+        self._specs, self._database, self._folder = specs, database, folder
+        self._rng = Random(seed)
+        self._processes = [None] * self.size
+        self._upgraded = False
+        self._one_fault = trio.Lock()
+
+    async def run(self, scenario, program):
+        async with trio.open_nursery() as self._nursery:
+            for node in range(self.size):
+                await self._nursery.start(self._run_node, node)
+            history = await play(scenario, program, self)
+            self._nursery.cancel_scope.cancel()
+        return history
+
+    async def _run_node(self, node, task_status):
+        spec, process = self._specs(self._upgraded), None
+        with Proxy(_server().port) as proxy:
+            url = DatabaseUrl(url_of(self._database, proxy.port))
+            # One node's cache is so small that all its reads go to the database.
+            size = 1 if node == 2 else 1 << 24
+            settings = DatabaseSettings(url, self._folder / str(node), None, size)
+            member = DatabaseNode(spec, settings, _discard, f"n{node + 1}")
+            with App(spec, member.store) as app:
+                async with member.running(app), trio.open_nursery() as nursery:
+                    nursery.start_soon(run_timers, app, _discard, member.policy)
+                    nursery.start_soon(JobDispatcher(app, _discard, job_owner=member.policy).run)
+                    process = self._processes[node] = Process(app, proxy, nursery)
+                    task_status.started()
+        process.ended.set()
+
+    async def run_on(self, node, task, finished):
+        """Run `task(app)` on a node, and pass its result to `finished`, even after a timeout."""
+        process, done = self._processes[node], trio.Event()
+
+        async def run():
+            result = DIED
+            try:
+                result = await task(process.app)
+            finally:
+                finished(result if self._processes[node] is process else DIED)
+                done.set()
+
+        if process is None:
+            finished(DOWN)
+        else:
+            process.nursery.start_soon(run)
+            await done.wait()
+
+    async def inject(self, fault):
+        node, seconds = fault.node or 0, fault.lasts / 1000 * self.time_scale
+        async with self._one_fault:
+            if fault.kind == "crash":
+                await self._restart(node, seconds)
+            elif fault.kind == "upgrade":
+                self._upgraded = not self._upgraded
+                for each in range(self.size):
+                    await self._restart(each, 0)
+            elif fault.kind == "cut":
+                with self._processes[node].proxy.injecting(self._choose_cut):
+                    await trio.sleep(max(seconds, 0.1))
+            else:
+                with self._restarting():
+                    await trio.to_thread.run_sync(_server().kill)
+                    await trio.to_thread.run_sync(_server().start)
+
+    @contextmanager
+    def _restarting(self):
+        """Stop the clock of a short run, which would otherwise be over before a restart is."""
+        self.clock.rate = int(self._timed)
+        yield
+        self.clock.rate = 1
+
+    def _choose_cut(self):
+        return self._rng.choice(CUTS) if self._rng.random() < CUT_RATE else None
+
+    async def _restart(self, node, seconds):
+        """End a node without letting it reach the database again, and start another."""
+        process, self._processes[node] = self._processes[node], None
+        process.proxy.close()
+        process.nursery.cancel_scope.cancel()
+        await process.ended.wait()
+        await trio.sleep(seconds)
+        with self._restarting():
+            await self._nursery.start(self._run_node, node)
+
+    async def settle(self):
+        await trio.sleep(SETTLE_SECONDS if self._timed else 0)
+        stores = [process.app.engine for process in self._processes]
+        await until(lambda: not any(store.health_problem() for store in stores))
+
+
+def _discard(line):
+    pass
+
+
+class TransactionClock:
+    """The wall clock of all nodes. The model gives a transaction one instant, so with `stops` the
+    clock stands still while any transaction runs."""
+
+    def __init__(self, stops):
+        self._stops, self._running, self._now = stops, 0, 0
+
+    def now(self, *_):
+        if not (self._stops and self._running):
+            self._now = time.time_ns() // 1_000_000
+        return self._now
+
+    def install(self, patch):
+        run = TransactionLoop.run
+
+        async def counted(*arguments, **options):
+            self.now()
+            self._running += 1
+            try:
+                return await run(*arguments, **options)
+            finally:
+                self._running -= 1
+
+        patch.setattr(TransactionLoop, "run", counted)
+        patch.setattr(PostgresStore, "clock", self.now)
+        patch.setattr(clock, "_milliseconds", self.now)
+
+
+def record_on_postgres(backend, specs, seed, scenario, program):
+    """Run a scenario against a new database, and return its `History`."""
+    with (
+        _server().database() as url,
+        tempfile.TemporaryDirectory(prefix="soma-model-") as folder,
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        patch.setattr(limits, "POSTGRES_RETRY_SECONDS", 0.02)
+        if backend.timed:
+            stops = any(feature.reads_clock for feature in program.features.values())
+            TransactionClock(stops).install(patch)
+        cluster = PostgresCluster(backend, specs, seed, database_name(url), Path(folder))
+        return trio.run(cluster.run, scenario, program, clock=cluster.clock)
