@@ -118,7 +118,9 @@ def _reason(body: Any) -> str:
 class Load:
     """Clients of all nodes, at work during the block."""
 
-    def __init__(self, nodes: Sequence[Node], seed: int = 1, prefix: str = "") -> None:
+    def __init__(
+        self, nodes: Sequence[Node], seed: int = 1, prefix: str = "", clients: int = CLIENTS
+    ) -> None:
         self.nodes = list(nodes)
         self.seed = seed
         self.operations = Operations(prefix)
@@ -128,11 +130,12 @@ class Load:
         self.refused: Counter[tuple[int, str]] = Counter()
         self._start = time.monotonic_ns()
         self._stopping = threading.Event()
-        self._pool = ThreadPoolExecutor(CLIENTS)
+        self._clients = clients
+        self._pool = ThreadPoolExecutor(clients)
         self._lives: list[Future[None]] = []
 
     def __enter__(self) -> Load:
-        self._lives = [self._pool.submit(self._work, number) for number in range(CLIENTS)]
+        self._lives = [self._pool.submit(self._work, number) for number in range(self._clients)]
         return self
 
     def __exit__(self, *_: object) -> None:

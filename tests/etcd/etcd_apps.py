@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import io
 import itertools
-from collections.abc import AsyncIterator, Awaitable, Callable
+import random
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
+from inspect import iscoroutinefunction
 from pathlib import Path
+from typing import Any
 
 import trio
 from shells import Bystander
@@ -14,11 +18,12 @@ from shells import Bystander
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart import App, ProgramSpec
+from somart import App, Cell, ProgramSpec
 from somart.backends.cluster_engine import ClusterEngine
 from somart.backends.etcd.engine import EtcdBackend
 from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
 from somart.backends.etcd.transaction_order import EtcdTimeouts
+from somart.node.cell_test_runner import _TestRunner
 
 ROOT = Path(__file__).resolve().parents[2]
 _prefixes = itertools.count(1)
@@ -169,3 +174,17 @@ async def _run(etcd: EtcdBackend, task_status: trio.TaskStatus[trio.CancelScope]
     with trio.CancelScope() as scope:
         task_status.started(scope)
         await etcd.run()
+
+
+class NodesRunner(_TestRunner):
+    """Runs test cells on nodes that run: each check on the next one."""
+
+    def __init__(self, apps: Sequence[App], out: io.StringIO) -> None:
+        super().__init__(apps[0], out, out, random.Random(1))
+        self._apps = apps
+
+    def _call(self, cell: Cell, method: str, *args: Any) -> Any:
+        app = self._apps[len(self.outcomes) % len(self._apps)]
+        own = next(each for each in app.tests if type(each) is type(cell))
+        body = getattr(own, method)
+        return trio.from_thread.run(app.run, own, iscoroutinefunction(body), body, args)

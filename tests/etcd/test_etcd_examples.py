@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import io
-import random
 import re
-from collections.abc import Sequence
-from inspect import iscoroutinefunction
 from pathlib import Path
 from typing import Any
 
 import pytest
 import trio
-from etcd_apps import ROOT, nodes, program, run
+from etcd_apps import ROOT, NodesRunner, nodes, program, run
 from etcd_members import Members, needs_etcd
 
-from somart import App, Cell, ProgramSpec, SomaError
+from somart import App, ProgramSpec, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.errors import NO_QUORUM
-from somart.node.cell_test_runner import _TestRunner
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
@@ -138,20 +134,6 @@ def test_it_gives_them_when_a_member_of_etcd_and_then_a_node_die(
 
 
 # --- their own tests -----------------------------------------------------------------------------
-
-
-class NodesRunner(_TestRunner):
-    """Runs test cells on nodes that run: each check on the next one."""
-
-    def __init__(self, apps: Sequence[App], out: io.StringIO) -> None:
-        super().__init__(apps[0], out, out, random.Random(1))
-        self._apps = apps
-
-    def _call(self, cell: Cell, method: str, *args: Any) -> Any:
-        app = self._apps[len(self.outcomes) % len(self._apps)]
-        own = next(each for each in app.tests if type(each) is type(cell))
-        body = getattr(own, method)
-        return trio.from_thread.run(app.run, own, iscoroutinefunction(body), body, args)
 
 
 def test_an_example_passes_its_own_tests(three: Members, example: str, tmp_path: Path) -> None:

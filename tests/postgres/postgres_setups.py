@@ -72,6 +72,7 @@ unix_socket_dir =
 auth_type = scram-sha-256
 auth_file = {directory / "users"}
 pool_mode = transaction
+server_tls_sslmode = prefer
 server_round_robin = 1
 server_login_retry = 1
 max_client_conn = 500

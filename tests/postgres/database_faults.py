@@ -1,0 +1,234 @@
+"""Three real nodes on a replicated PostgreSQL, and faults to inject under client load."""
+
+from __future__ import annotations
+
+import os
+import random
+import signal
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from faulty_proxy import CUTS, Fault, Proxy, before_response
+from history_load import Load
+from history_operations import wrong_with
+from postgres_server import PASSWORD, database_name, url_of, wait_until
+from postgres_setups import ReplicatedServer
+from processes import PACKAGE, Cluster, Node, build
+from strong_faults import PROGRAM, killed, others, stopped
+
+from somart.backends.postgres.url import VARIABLE
+
+CALLS = 100
+"""The successful calls that a fault lasts."""
+CLIENTS = 9
+MANIFEST = f'[package]\nname = "{PACKAGE}"\n'
+SHORT_TIMEOUTS = str(Path(__file__).parent / "short_timeouts")
+
+RANGE_STEP = """
+    // A list is a set of rows. An append inserts a row that nobody else writes, so only the
+    // validation of range reads prevents write skew.
+    on _step(step: List) {
+        let key = nth(step, 1)
+        if contains(key, "u") { return _point_step(step) }
+        let before = if contains(key, "v") { _by_index(key) } else { _by_key(key) }
+        if nth(step, 0) == "r" { return before |> sort_by("position") |> pluck("element") }
+        let element = nth(step, 2)
+        items.set("{key}/{element}", map("list", key, "position", len(before), "element", element))
+        ()
+    }
+    on _by_index(key: String) { items.values |> filter(item => item.list == key) }
+    on _by_key(key: String) {
+        let first = "{key}/"
+        let page = items.keys |> filter(k => k > first) |> take(50)
+        page |> filter(k => starts_with(k, first)) |> map(k => items.get(k))
+    }
+    on _point_step("""
+
+
+def build_histories(folder: Path) -> Path:
+    """Build `strong_histories.cell`, with two of its three lists stored as ranges of rows."""
+    source = PROGRAM.read_text("utf-8").replace("\n    on _step(", RANGE_STEP)
+    source = source.replace("memory {", "memory {\nitems: Map<String, Map> [persistent]")
+    return build(source, folder, MANIFEST)
+
+
+def start_nodes(cluster: Cluster, *urls: str) -> list[Node]:
+    """Start one node for each URL, all at once."""
+    path = os.pathsep.join(filter(None, [SHORT_TIMEOUTS, os.environ.get("PYTHONPATH")]))
+    nodes = [
+        cluster.add(environment={VARIABLE: url, "PYTHONPATH": path}, patience=60) for url in urls
+    ]
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        node.wait_ready()
+    return nodes
+
+
+@dataclass
+class Deployment:
+    """Nodes that each reach both servers through proxies of their own."""
+
+    database: ReplicatedServer
+    name: str
+    nodes: list[Node]
+    proxies: dict[str, list[Proxy]]
+    rng: random.Random
+
+    def _pick(self) -> tuple[Node, Proxy]:
+        node = self.rng.choice(self.nodes)
+        return node, self._proxy(node)
+
+    def _proxy(self, node: Node) -> Proxy:
+        return self.proxies[node.name][self.database.ports.index(self.database.primary.port)]
+
+    def _others_continue(self, load: Load, node: Node) -> None:
+        load.go_on(CALLS // 2, f"without {node.name}", *others(self.nodes, [node]))
+
+    def record(self, faults: Sequence[Callable[[Deployment, Load], None]]) -> Load:
+        """Return the calls of a run with these faults, on keys of its own."""
+        bound = [partial(fault, self) for fault in faults]
+        return record(self.nodes, bound, self.rng.randrange(10**9))
+
+    def run_without_fault(self, load: Load) -> None:
+        load.go_on(3 * CALLS, "without a fault")
+
+    def kill_node(self, load: Load) -> None:
+        """Kill a node between a commit and its response."""
+        node, proxy = self._pick()
+        _signal_at(proxy.once, node, signal.SIGKILL)
+        with killed(node):
+            self._others_continue(load, node)
+
+    def pause_node(self, load: Load) -> None:
+        node, _ = self._pick()
+        with stopped(node):
+            self._others_continue(load, node)
+
+    def pause_lock_holder(self, load: Load) -> None:
+        """Pause a node that has taken locks in an open transaction."""
+        node, proxy = self._pick()
+        _signal_at(lambda fault: proxy.once(fault, rb"soma\.lock"), node, signal.SIGSTOP)
+        with stopped(node):
+            self._others_continue(load, node)
+
+    def cut_commits(self, load: Load) -> None:
+        """Cut some commits of all nodes, in each of the ways."""
+        cuts = list(CUTS) * 4
+        self.rng.shuffle(cuts)
+
+        def choose() -> Fault | None:
+            return cuts.pop() if cuts and self.rng.random() < 0.15 else None
+
+        with ExitStack() as stack:
+            for node in self.nodes:
+                stack.enter_context(self._proxy(node).injecting(choose))
+            wait_until(lambda: not cuts, "all cuts have happened")
+
+    def silence_node(self, load: Load) -> None:
+        """Drop all traffic of a node, beginning with the response to a commit."""
+        node, proxy = self._pick()
+        proxy.once(before_response(proxy.silence))
+        load.health_problem(node)
+        self._others_continue(load, node)
+        proxy.heal()
+
+    def kill_database(self, load: Load) -> None:
+        self.database.primary.kill()
+        self.database.primary.start()
+
+    def fail_over(self, load: Load) -> None:
+        self.database.fail_over()
+
+
+FAULTS = (
+    Deployment.kill_node,
+    Deployment.pause_node,
+    Deployment.pause_lock_holder,
+    Deployment.cut_commits,
+    Deployment.silence_node,
+    Deployment.kill_database,
+    Deployment.fail_over,
+)
+
+
+@dataclass(frozen=True)
+class PlantedBug:
+    """A change to one of the database's functions, and the fault that exposes it."""
+
+    function: str
+    old: str
+    new: str
+    fault: Callable[[Deployment, Load], None] = Deployment.run_without_fault
+
+    def find(self, deployed: Deployment, rounds: int = 10) -> list[str]:
+        """Run clients with the bug in place, and return the first anomalies."""
+        execute = partial(deployed.database.primary.execute, database=deployed.name)
+        ((correct,),) = execute(f"select pg_get_functiondef('soma.{self.function}'::regproc)")
+        assert self.old in correct, correct
+        execute(correct.replace(self.old, self.new))
+        try:
+            loads = (deployed.record([self.fault]) for _ in range(rounds))
+            return next(filter(None, (wrong_with(load.told) for load in loads)), [])
+        finally:
+            execute(correct)
+
+
+PLANTED_BUGS = {
+    "rows are not validated": PlantedBug("outdated", "where w.v <>", "where false and w.v <>"),
+    "ranges are not validated": PlantedBug("outdated", "digest <> digests[n]", "false"),
+    "all locks are shared": PlantedBug("lock", "case when e then", "case when false then"),
+    "the fence forgets commits": PlantedBug(
+        "fence", "c.applied = fence.number", "false", Deployment.cut_commits
+    ),
+    "the fence stops nothing": PlantedBug(
+        "commit", "where c.fenced < number", "", Deployment.cut_commits
+    ),
+}
+
+
+def _signal_at(arm: Callable[[Fault], None], node: Node, number: signal.Signals) -> None:
+    sent = threading.Event()
+
+    def send() -> None:
+        node.signal(number)
+        sent.set()
+
+    arm(before_response(send))
+    assert sent.wait(60), f"{node.name} did not send the statement"
+
+
+@contextmanager
+def deployment(package: Path, folder: Path, seed: int) -> Iterator[Deployment]:
+    with ExitStack() as stack:
+        database = stack.enter_context(ReplicatedServer())
+        name = database_name(database.primary.create_database())
+        pairs = [[stack.enter_context(Proxy(port)) for port in database.ports] for _ in range(3)]
+        urls = [url_of(name, *(proxy.port for proxy in pair)) for pair in pairs]
+        nodes = start_nodes(stack.enter_context(Cluster(package, folder)), *urls)
+        proxies = {node.name: pair for node, pair in zip(nodes, pairs, strict=True)}
+        yield Deployment(database, name, nodes, proxies, random.Random(seed))
+
+
+def record(nodes: Sequence[Node], faults: Sequence[Callable[[Load], None]], seed: int = 1) -> Load:
+    """Run clients before, during and after each fault, and then read everything on every node."""
+    with Load(nodes, seed, f"{seed}-", CLIENTS) as load:
+        load.go_on(CALLS, "before the faults", *nodes)
+        for fault in faults:
+            fault(load)
+            load.go_on(CALLS // len(nodes), f"after {fault}", *nodes)
+    load.read_all()
+    return load
+
+
+def violations(load: Load, folder: Path) -> list[str]:
+    """Return the anomalies, unexpected responses and faults in the logs of a recorded run."""
+    found = load.verdict(folder / "histories")
+    found += [f"response: {one}" for one in load.refused if one[0] not in (409, 503, 504)]
+    for node in load.nodes:
+        found += [f"{node.name} logged {one}" for one in (PASSWORD, "Traceback") if one in node.log]
+    return found

@@ -1,0 +1,71 @@
+"""Every example with `scale` passes its own tests and its README's session on PostgreSQL."""
+
+from __future__ import annotations
+
+import io
+import re
+from itertools import cycle
+
+import pytest
+import trio
+from etcd_apps import ROOT, NodesRunner, program
+from test_docs import Shell, type_pages
+
+from somart import App
+from somart.backends.postgres.store import PostgresStore
+from somart.backends.postgres.url import DatabaseUrl
+
+pytestmark = pytest.mark.slow
+
+EXAMPLES = sorted(
+    path.parent.name
+    for path in (ROOT / "examples").glob("*/app.cell")
+    if re.search(r"^\s*scale \{", path.read_text("utf-8"), re.MULTILINE)
+)
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_its_own_tests_pass(name, database_url):
+    spec, out = program(ROOT / "examples" / name / "app.cell"), io.StringIO()
+
+    async def run():
+        # Without a cache, every read goes to the database.
+        store = PostgresStore(spec, DatabaseUrl(database_url), cache=1)
+        with App(spec, store) as app:
+            async with store.running(app.events):
+                runner = NodesRunner([app], out)
+                for cell in app.tests:
+                    await trio.to_thread.run_sync(runner.run_cell, cell)
+        return runner.outcomes
+
+    outcomes = trio.run(run)
+    assert outcomes
+    assert not [each for each in outcomes if each.failure], out.getvalue()
+
+
+@pytest.mark.parametrize("name", ["appointments", "jobs"])
+def test_its_console_session_prints_the_same(name, database_url, tmp_path):
+    """These use jobs, timers and a worker process."""
+    page = tmp_path / "README.md"
+    text = (ROOT / "examples" / name / "README.md").read_text("utf-8")
+    served = re.sub(r"(app\.cell -p \d+).* &", rf"\1 --database {database_url} &", text)
+    assert served != text
+    page.write_text(served.replace("timeout 8", "timeout 6"), "utf-8")
+    type_pages([page], tmp_path)
+
+
+@pytest.mark.parametrize("name", ["chat", "jobqueue"])
+def test_its_requests_succeed_on_two_nodes_in_turn(name, database_url, tmp_path):
+    text = (ROOT / "examples" / name / "README.md").read_text("utf-8")
+    requests = re.findall(r"^    curl (.*[^&])$", text, re.MULTILINE)
+    assert len(requests) >= 3
+    shell = Shell(tmp_path)
+    try:
+        for port in (8080, 8090):
+            shell.run(f"soma serve examples/{name}/app.cell -p {port} --database {database_url} &")
+        for request, port in zip(requests, cycle(["8080", "8090"])):
+            printed = shell.run("curl -s -w ' %{http_code}' " + request.replace("8080", port))
+            assert printed.endswith(" 200"), request
+        assert re.search("tea-1|completed|confirmed", printed)
+    finally:
+        shell.stop()

@@ -1,0 +1,43 @@
+"""Histories of three real nodes on PostgreSQL are strictly serializable under faults."""
+
+from __future__ import annotations
+
+import pytest
+from database_faults import (
+    FAULTS,
+    PLANTED_BUGS,
+    build_histories,
+    deployment,
+    record,
+    start_nodes,
+    violations,
+)
+from postgres_server import PostgresServer, database_name, url_of
+from postgres_setups import pgbouncer, require_tls
+from processes import Cluster
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def package(tmp_path_factory):
+    return build_histories(tmp_path_factory.mktemp("histories"))
+
+
+def test_faults_cause_no_anomaly_but_a_planted_bug_does(package, tmp_path):
+    with deployment(package, tmp_path, seed=1) as deployed:
+        assert not violations(deployed.record(FAULTS), tmp_path)
+        assert PLANTED_BUGS["ranges are not validated"].find(deployed)
+
+
+def test_pgbouncer_tls_and_another_default_isolation(package, tmp_path):
+    with (
+        PostgresServer(default_transaction_isolation="serializable") as server,
+        Cluster(package, tmp_path) as cluster,
+    ):
+        url, tls = server.create_database(), require_tls(server, tmp_path)
+        with pgbouncer(server) as port:
+            pooled = url_of(database_name(url), port)
+            nodes = start_nodes(cluster, pooled, pooled, url + tls)
+            load = record(nodes, [lambda _: server.restart()])
+    assert not violations(load, tmp_path)

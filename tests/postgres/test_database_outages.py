@@ -1,0 +1,274 @@
+"""Real nodes report a failing database clearly, recover by themselves, and count each call once."""
+
+from __future__ import annotations
+
+import re
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import pytest
+from database_faults import MANIFEST, start_nodes
+from faulty_proxy import CUTS, Proxy, before_response
+from postgres_server import (
+    PASSWORD,
+    USER,
+    PostgresServer,
+    database_name,
+    free_port,
+    url_of,
+    wait_until,
+)
+from processes import Cluster, Node, build
+
+from somart import SomaError
+from somart.backends.postgres.connection import connect
+from somart.backends.postgres.url import VARIABLE, DatabaseUrl
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+cell Counters {
+    memory {
+        counts: Map<String, Int> [persistent]
+        own: Map<String, Int> [persistent, local]
+    }
+    scale { replicas: 3, consistency: strong, tolerance: 1 }
+    on add(key: String) { counts.set(key, count(key) + 1)  count(key) }
+    on count(key: String) { counts.get(key) ?? 0 }
+    on count_or_null(key: String) { try { count(key) }.value }
+    on delegated_count(key: String) { delegate("Counters", "count", key) }
+    on add_both(key: String) { own.set(key, (own.get(key) ?? 0) + 1)  add(key) }
+    on both(key: String) { [count(key), own.get(key) ?? 0] }
+}
+"""
+
+
+@dataclass
+class Site:
+    """A server with two nodes. `node` reaches it through `proxy`, and `other` directly."""
+
+    server: PostgresServer
+    database: str
+    proxy: Proxy
+    node: Node
+    other: Node
+
+    def disconnect(self):
+        self.server.execute(
+            f"select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '{USER}'"
+        )
+
+    @contextmanager
+    def altered(self, change, undo):
+        """Change the server during the block, for the sessions that exist too."""
+        self.server.execute(change, self.database)
+        self.disconnect()
+        try:
+            yield
+        finally:
+            self.server.execute(f"begin read write; {undo}; commit", self.database)
+
+
+@pytest.fixture(scope="module")
+def package(tmp_path_factory):
+    return build(PROGRAM, tmp_path_factory.mktemp("counters"), MANIFEST)
+
+
+@pytest.fixture(scope="module")
+def site(package, tmp_path_factory):
+    with (
+        PostgresServer(max_connections="40") as server,
+        Proxy(server.port) as proxy,
+        Cluster(package, tmp_path_factory.mktemp("site")) as cluster,
+    ):
+        url = server.create_database()
+        name = database_name(url)
+        yield Site(server, name, proxy, *start_nodes(cluster, url_of(name, proxy.port), url))
+
+
+@pytest.fixture
+def key(request):
+    """A key that no other test uses."""
+    return "".join(filter(str.isalnum, request.node.name))
+
+
+def call(node, handler, key, **headers):
+    return node.request("POST", f"/{handler}", {"key": key}, **headers)
+
+
+def result(node, handler, key, **headers):
+    """Return the result of a call, which is retried while the node responds with 503."""
+
+    def attempt():
+        response = call(node, handler, key, **headers)
+        assert response.status in (200, 503), response
+        return response.status == 200 and [response.body]
+
+    (body,) = wait_until(attempt, f"{node.name} has recovered")
+    return body["result"] if isinstance(body, dict) else body
+
+
+def commit_of(key):
+    """Match the commit that writes a key, and not those of a node's background work."""
+    return rb"(?s)soma\.commit.*" + key.encode()
+
+
+# --- outages --------------------------------------------------------------------------------------
+
+
+@contextmanager
+def shut_down(site):
+    site.server.stop()
+    yield
+    site.server.start()
+
+
+@contextmanager
+def crashed(site):
+    site.server.kill()
+    yield
+    site.server.start()
+
+
+@contextmanager
+def standby(site):
+    site.server.stop()
+    (site.server.data / "standby.signal").touch()
+    site.server.start()
+    yield
+    site.server.execute("select pg_promote()")
+
+
+def read_only(site):
+    setting = f"alter database {site.database} %s default_transaction_read_only"
+    return site.altered(setting % "set" + " = on", setting % "reset")
+
+
+def without_privilege(site):
+    return site.altered(
+        f"revoke all on schema soma from {USER}", f"grant all on schema soma to {USER}"
+    )
+
+
+def out_of_connections(site):
+    limit = f"alter role {USER} connection limit"
+    return site.altered(f"{limit} 0", f"{limit} -1")
+
+
+def other_password(site):
+    password = f"alter role {USER} password"
+    return site.altered(f"{password} 'rotated'", f"{password} '{PASSWORD}'")
+
+
+@contextmanager
+def unreachable(site):
+    site.proxy.silence()
+    yield
+    site.proxy.heal()
+
+
+OUTAGES = {
+    shut_down: "Connection refused|closed the connection",
+    crashed: "Connection refused|closed the connection",
+    standby: "standby",
+    read_only: "read-only",
+    without_privilege: "permission denied",
+    out_of_connections: "too many connections",
+    other_password: "password authentication failed",
+    unreachable: "no response|timeout",
+}
+
+
+def start_up_error(package, folder, url):
+    """Return the log of a node that must fail to start."""
+    with Cluster(package, folder) as cluster:
+        node = cluster.add(environment={VARIABLE: url})
+        node.start()
+        assert node.process.wait(60) == 1
+    assert PASSWORD not in node.log
+    assert "Traceback" not in node.log
+    return node.log
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_path, key, outage):
+    assert result(site.node, "add", key) == 1
+    with outage(site):
+        log = start_up_error(package, tmp_path, site.node.environment[VARIABLE])
+        assert re.search(f"error: .*({OUTAGES[outage]})", log)
+        response = call(site.node, "add", key + "new")
+        assert (response.status, response.body["definite"]) == (503, True), response
+        assert "Retry-After" in response.headers
+        assert re.search(OUTAGES[outage], response.body["error"])
+    assert result(site.node, "add", key) == 2
+    assert result(site.other, "add", key) == 3
+    assert result(site.other, "count", key + "new") == 0
+    assert PASSWORD not in str(response) + site.node.log + site.other.log
+    assert "Traceback" not in site.node.log + site.other.log
+
+
+def test_a_role_that_cannot_create_the_schema_is_told_what_it_needs(site, package, tmp_path):
+    log = start_up_error(package, tmp_path, url_of("postgres", site.server.port))
+    assert "the role needs CREATE on the database" in log
+
+
+def test_the_error_gives_the_reason_for_each_host(site):
+    ports = free_port(), site.server.port
+    with (
+        pytest.raises(SomaError, match=r'Connection refused; .* "absent" does not exist'),
+        connect(DatabaseUrl(url_of("absent", *ports))),
+    ):
+        pass
+
+
+def test_a_failed_read_cannot_be_caught(site, key):
+    with shut_down(site):
+        assert call(site.node, "count_or_null", key).status == 503
+        assert call(site.node, "delegated_count", key).status == 503
+    assert result(site.node, "count_or_null", key) == 0
+
+
+# --- commits --------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("cut", CUTS)
+def test_a_cut_commit_has_a_definite_outcome(site, key, cut):
+    assert result(site.node, "add_both", key) == 1
+    injected = site.proxy.injected
+    site.proxy.once(cut, commit_of(key))
+    assert result(site.node, "add_both", key) == 2
+    assert site.proxy.injected == injected + 1
+    site.proxy.wait_for_late_requests()
+    assert result(site.node, "both", key) == [2, 2]
+
+
+@pytest.mark.parametrize("applied", [False, True])
+def test_an_unknown_outcome_gives_504_and_its_retry_counts_once(site, key, applied):
+    silence = site.proxy.silence
+    site.proxy.once(before_response(silence) if applied else lambda _: silence(), commit_of(key))
+    try:
+        response = call(site.node, "add_both", key, Idempotency_Key=key)
+        assert (response.status, response.body["definite"]) == (504, False), response
+        retry = call(site.other, "add_both", key, Idempotency_Key=key)
+        assert retry.body == {"result": 1}
+        assert ("Idempotent-Replayed" in retry.headers) == applied
+    finally:
+        site.proxy.heal()
+    assert result(site.node, "both", key) == [1, int(applied)]
+
+
+@pytest.mark.parametrize("applied", [False, True])
+def test_a_node_that_dies_in_a_commit_keeps_local_memory_in_step(site, key, applied):
+    def kill(link):
+        site.node.kill()
+        link.close()
+
+    assert result(site.node, "add_both", key) == 1
+    site.proxy.once(before_response(site.node.kill) if applied else kill, commit_of(key))
+    with pytest.raises(OSError, match=r"closed|reset"):
+        call(site.node, "add_both", key, Idempotency_Key=key)
+    site.node.start()
+    site.node.wait_ready()
+    assert result(site.node, "both", key) == [1 + applied] * 2
+    assert result(site.node, "add_both", key, Idempotency_Key=key) == 2
+    assert result(site.node, "both", key) == [2, 2]

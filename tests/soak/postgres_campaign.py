@@ -1,0 +1,56 @@
+"""Three real nodes on PostgreSQL under random faults: `postgres_campaign.py MINUTES [SEED]`.
+
+The faults are those of `tests/postgres/database_faults.py`. After every few, all data is read on
+every node and the histories are checked. At the end, the checks must find each planted bug. After
+a failure, the histories and the nodes' logs remain in a directory, and the exit code is 1.
+"""
+
+from __future__ import annotations
+
+import io
+import shutil
+import sys
+import tempfile
+import time
+from collections import Counter
+from contextlib import redirect_stdout
+from pathlib import Path
+
+sys.path += [
+    str(Path(__file__).resolve().parents[1] / name)
+    for name in ("cluster", "cluster_unit", "postgres")
+]
+
+from database_faults import FAULTS, PLANTED_BUGS, build_histories, deployment, violations
+
+FAULTS_OF_A_ROUND = 4
+
+
+def main() -> int:
+    minutes = float(sys.argv[1]) if len(sys.argv) > 1 else 4
+    seed = int(sys.argv[2]) if len(sys.argv) > 2 else time.time_ns() % 10**6
+    folder, out = Path(tempfile.mkdtemp(prefix="soma-histories-")), sys.stdout
+    print(f"seed {seed}, logs in {folder}", flush=True)
+    began, calls, injected, wrong = time.monotonic(), Counter[str](), Counter[str](), list[str]()
+    package = build_histories(folder / "built")
+    with redirect_stdout(io.StringIO()), deployment(package, folder, seed) as deployed:
+        while not wrong and time.monotonic() < began + 60 * minutes:
+            faults = deployed.rng.choices(FAULTS, k=FAULTS_OF_A_ROUND)
+            load = deployed.record(faults)
+            wrong = violations(load, folder)
+            calls += load.outcomes()
+            injected.update(fault.__name__ for fault in faults)
+            seconds = time.monotonic() - began
+            print(f"{seconds:.0f} s: {dict(calls)}, faults {dict(injected)}", file=out, flush=True)
+        for name, bug in () if wrong else PLANTED_BUGS.items():
+            found = bug.find(deployed)
+            print(f"planted, {name}: {found[0][:100] if found else None!r}", file=out, flush=True)
+            wrong += [] if found else [f"the planted bug was not found: {name}"]
+    print("\n".join(wrong) or "no anomaly")
+    if not wrong:
+        shutil.rmtree(folder)
+    return int(bool(wrong))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
