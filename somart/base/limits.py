@@ -492,19 +492,24 @@ POSTGRES_KEY_LOCKS = 512
 per connection by default, shared by all.
 """
 
-POSTGRES_TURN_SECONDS = 0.05
-POSTGRES_LONGEST_TURN_SECONDS = 1.5
-"""How long other nodes wait for a turn, at first and for a call that keeps running out of time."""
+POSTGRES_TURN_SECONDS = 1.5
+POSTGRES_TURN_GRACE_SECONDS = 0.05
+"""The longest turn, and the least time for which it waits for the next of its calls to finish."""
 
-POSTGRES_CONTENDED_SECONDS = 2.0
+POSTGRES_CONTENDED_SECONDS = 5.0
 """How long a handler keeps taking turns or snapshots before it tries without them again."""
 
 POSTGRES_SNAPSHOT_ROWS = 1_000
 """Rows from which validating a read-only handler costs more than giving it a snapshot."""
 
 POSTGRES_POLL_SECONDS = 0.05
+POSTGRES_IDLE_POLL_SECONDS = 0.25
+"""Intervals at which a node reads the other nodes' events and jobs: while it has subscribers or has
+just received some, and otherwise.
+"""
+
 POSTGRES_REFRESH_SECONDS = 1.0
-"""Intervals at which a node reads the other nodes' events, and the tables' sizes and indexes."""
+"""The interval at which a node reads the tables' sizes and indexes."""
 
 POSTGRES_FEED_SECONDS = 60
 POSTGRES_FEED_ROWS = 10_000

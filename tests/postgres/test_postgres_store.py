@@ -264,7 +264,6 @@ on draw(ok: Bool) {
 def test_concurrent_handlers_share_round_trips(database_url, monkeypatch):
     async def test():
         async with node(database_url, BANK) as one:
-            monkeypatch.setattr(limits, "POSTGRES_POLL_SECONDS", 60)
             trips, runs = counted(monkeypatch, Connection, "run"), counted(
                 monkeypatch, one.store, "begin"
             )

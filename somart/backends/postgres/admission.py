@@ -4,6 +4,7 @@
 * A handler that keeps losing against other nodes waits for this node's turn (`turns.py`), and a
   call that keeps losing at all gets a turn of its own.
 * A handler that only reads gets a snapshot if it has lost or has read much (`snapshots.py`).
+* A rerun gets what the last run read in one round trip, so it leaves little time for conflicts.
 """
 
 from __future__ import annotations
@@ -13,32 +14,34 @@ from time import monotonic
 
 from ...base import limits
 from ...storage.interface import Busy, RunPlan
-from .cache import Cache
+from .cache import RISK, Cache
 from .committer import Committer
-from .local_writes import LocalBusy
+from .fetcher import Fetcher
+from .local_writes import LocalBusy, LocalWrites
 from .member import RangeBusy
-from .reader import PostgresReader, Ranges
+from .reader import PostgresReader
 from .snapshots import Snapshot, Snapshots
 from .table import PostgresTable
 from .turns import Turn
 
 _LOSSES_BEFORE_TURNS = 2
 _RUNS_BEFORE_OWN_TURN = 4
+_SOURCES_OF_SHORT_RUN = 4
 
 
 class Grant:
     """What a call was admitted with, and what its earlier runs have shown.
 
-    Rows cached after the tick `since` were read for this call or later. `ranges` are the results
-    that its next run may reuse. `stays` means that it is going to run again within its turn.
+    Rows cached after the tick `since` were read for this call or later. `reader` is that of
+    its last run. `stays` means that it lost only against a write which it can read, so it runs
+    again at once, within its turn and with the ranges that it has.
     """
 
-    __slots__ = ("lost", "ranges", "reads", "since", "snapshot", "stays", "turn")
+    __slots__ = ("lost", "reader", "since", "snapshot", "stays", "turn")
 
     def __init__(self, since: int) -> None:
         self.since = since
-        self.ranges: Ranges = {}
-        self.reads = 0
+        self.reader: PostgresReader | None = None
         self.lost: set[PostgresTable] = set()
         self.snapshot: Snapshot | None = None
         self.turn: Turn | None = None
@@ -57,15 +60,21 @@ class Admission:
         self,
         tables: Mapping[str, PostgresTable],
         cache: Cache,
+        fetcher: Fetcher,
         committer: Committer,
         snapshots: Snapshots,
+        local: LocalWrites,
     ) -> None:
         self._tables = tables
         self._cache = cache
+        self._fetcher = fetcher
         self._committer = committer
         self._snapshots = snapshots
+        self._local = local
         self._contended: dict[Hashable, tuple[float, set[PostgresTable]]] = {}
         """The handlers that take turns: until when, and on which tables."""
+        self._slow: set[Hashable] = set()
+        """The handlers whose last first run waited for many reads. Only their reruns take turns."""
         self._large: dict[Hashable, float] = {}
         """The handlers that read from a snapshot, and until when."""
 
@@ -77,7 +86,7 @@ class Admission:
         return plan.name in self._large and monotonic() < self._large[plan.name]
 
     def note_large(self, plan: RunPlan) -> None:
-        """Record that a run without writes would have been better off with a snapshot."""
+        """Record that a run without writes has read too much to validate it cheaply."""
         self._large[plan.name] = monotonic() + limits.POSTGRES_CONTENDED_SECONDS
 
     def admits(self, plan: RunPlan) -> bool:
@@ -89,13 +98,21 @@ class Admission:
         grant = plan.admission = plan.admission or Grant(self._cache.tick())
         if plan.conflict is not None:
             await self._recover(plan, grant)
+        local_commits = self._local.applied  # from before anything is read
         if plan.read_only:
-            if plan.conflict is not None and grant.reads > 1:
-                self.note_large(plan)
-            if self._wants_snapshot(plan):
+            if plan.conflicts or self._wants_snapshot(plan):
                 grant.snapshot = await self._snapshots.share()
         elif not plan.nested and (grant.turn is None or grant.turn.is_over):
             await self._take_turn(plan, grant)
+        last, snapshot = grant.reader, grant.snapshot
+        reader = PostgresReader(
+            self._fetcher if snapshot is None else snapshot.fetcher, local_commits
+        )
+        if last is not None and grant.stays:
+            reader.inherit(last)
+        elif last is not None and (plan.memory_only or snapshot is not None):
+            await reader.prefetch(last)
+        grant.reader, grant.stays = reader, False
 
     async def _recover(self, plan: RunPlan, grant: Grant) -> None:
         """Learn from the last run's conflict, and wait for what it cannot get past."""
@@ -104,7 +121,6 @@ class Admission:
             grant.lost.add(self._tables[conflict.table])
         if grant.stays:
             return
-        grant.ranges = {}
         if isinstance(conflict, LocalBusy):
             await conflict.wait()
         elif isinstance(conflict, Busy):
@@ -112,44 +128,59 @@ class Admission:
                 await self._committer.drain()
         else:
             grant.since = self._cache.tick()
-            if plan.conflicts >= _LOSSES_BEFORE_TURNS and not plan.read_only:
-                until = monotonic() + limits.POSTGRES_CONTENDED_SECONDS
-                self._contended[plan.name] = until, self._contended_tables(plan) | grant.lost
+            self._note_loss(plan, grant)
+
+    def _note_loss(self, plan: RunPlan, grant: Grant) -> None:
+        """Start taking turns after two losses, or after one if the last turns have just ended."""
+        now, period = monotonic(), limits.POSTGRES_CONTENDED_SECONDS
+        until, tables = self._contended.get(plan.name, (0, set()))
+        tables = tables if now < until + period else set()
+        if (tables or plan.conflicts >= _LOSSES_BEFORE_TURNS) and not plan.read_only:
+            self._contended[plan.name] = now + period, tables | grant.lost
+
+    def awaited_turn(self, plan: RunPlan) -> PostgresTable | None:
+        """Return a contended table if a first run should leave the commit to a rerun in a turn.
+
+        Its writes would wait for the other nodes' turns, be rejected, and take their readers along.
+        """
+        grant: Grant | None = plan.admission
+        if grant is None or grant.turn is not None or plan.runs or plan.nested:
+            return None
+        return next(iter(self._contended_tables(plan)), None) if plan.memory_only else None
 
     async def _take_turn(self, plan: RunPlan, grant: Grant) -> None:
         alone = plan.runs >= _RUNS_BEFORE_OWN_TURN and bool(grant.lost)
-        tables = self._contended_tables(plan) if plan.memory_only or alone else set()
+        is_short = plan.memory_only and (plan.runs or plan.name not in self._slow)
+        tables = self._contended_tables(plan) if is_short or alone else set()
         if alone or tables:
             turn = grant.turn = self._committer.next_turn(alone)
-            turn.join(tables | grant.lost, plan.runs)
-            grant.stays, grant.ranges = False, {}
+            turn.join(tables | grant.lost)
+            grant.stays = False
             await turn.begun.wait()
             grant.since = max(grant.since, turn.since)
 
-    def equip(self, reader: PostgresReader, plan: RunPlan) -> None:
-        """Set up the reader of a run."""
+    def reader_for(self, plan: RunPlan) -> PostgresReader:
+        """Return the reader of a run that has been admitted."""
         grant: Grant | None = plan.admission
+        reader = (grant and grant.reader) or PostgresReader(self._fetcher, self._local.applied)
         reader.plan = plan
-        if grant is not None:
-            grant.stays = False
-            if grant.snapshot is not None:
-                reader.fetcher = grant.snapshot.fetcher
-                return
-            reader.fetched_ranges = grant.ranges
-            if grant.ranges:
-                reader.sources.add(grant)
+        is_exact = reader.fetcher is not self._fetcher or (plan.read_only and plan.conflicts)
         # Other handlers could pass an outdated value on, and a reader must not lose again.
-        if plan.memory_only and not (plan.read_only and plan.conflicts):
+        if plan.memory_only and not is_exact:
             reader.cache = self._cache
             reader.since = self._cache.tick() if grant is None else grant.since
-            reader.trusting = plan.conflicts < _LOSSES_BEFORE_TURNS
+            reader.risk = RISK if plan.conflicts < _LOSSES_BEFORE_TURNS else 0.0
             reader.speculates = not (plan.read_only or (grant is not None and grant.is_alone))
+        return reader
 
     def leave(self, plan: RunPlan) -> None:
         """See `Store.leave`."""
         grant: Grant | None = plan.admission
         if grant is None:
             return
+        if grant.reader is not None and not plan.runs:
+            is_slow = len(grant.reader.sources) > _SOURCES_OF_SHORT_RUN
+            (self._slow.add if is_slow else self._slow.discard)(plan.name)
         if grant.snapshot is not None:
             grant.snapshot.release()
             grant.snapshot = None

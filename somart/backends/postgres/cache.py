@@ -13,10 +13,10 @@ RowId = tuple[PostgresTable, Key]
 
 _OVERHEAD = 300
 """The bytes that a row takes here beyond those of `size_of`."""
-_WEIGHT = 1 / 64
+_WEIGHT = 1 / 256
 """The weight of one observation in a table's `staleness`."""
-TRUSTED = 0.04
-"""The staleness up to which an occasional rerun costs less than reading every row again."""
+RISK = 0.05
+"""The chance of a rerun that a run accepts in order to read from the cache."""
 
 
 class Cached(NamedTuple):

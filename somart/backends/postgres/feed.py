@@ -97,14 +97,16 @@ class Feed:
         self._clock = clock
         self._origin = origin
         self._polled = time.monotonic()
+        self._busy = 0.0
         self.position = ""
         self.problem = ""
 
     async def run(self, hub: EventHub, tell: Callable[[str], None]) -> None:
         """Poll until cancelled. `tell` is called when the database fails and when it is back."""
         while True:
+            is_active = not self.problem and (hub.has_subscribers or time.monotonic() < self._busy)
             await trio.sleep(
-                limits.POSTGRES_RETRY_SECONDS if self.problem else limits.POSTGRES_POLL_SECONDS
+                limits.POSTGRES_POLL_SECONDS if is_active else limits.POSTGRES_IDLE_POLL_SECONDS
             )
             try:
                 await self._poll(hub)
@@ -128,6 +130,8 @@ class Feed:
             for table in self._tables.values():
                 table.notify(None)
         for _, _, changes, events in rows:
+            if changes:
+                self._busy = sent + limits.POSTGRES_REFRESH_SECONDS
             for name, keys in json.loads(changes).items() if changes else ():
                 for key in keys if name in self._tables else ():
                     self._tables[name].notify(key)

@@ -71,7 +71,7 @@ class RangeRead:
 
     def is_changed_by(self, write: Write) -> bool:
         """Return whether a write to one of `tables` may change the result."""
-        raise NotImplementedError
+        return True
 
 
 class KeyRead(RangeRead):

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from functools import partial
 from itertools import count, islice
 from random import randrange
 from typing import Any, TypeVar, cast
 
+from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
 from ...model.query import EQUAL, Columns, best_declared_index, index_columns_for, is_state
 from ...storage.index_keys import comparable, may_match, sortable
@@ -15,7 +17,7 @@ from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, 
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
 from ..tables.reader import TableReader
-from .cache import TRUSTED, Cache, RowId, observe
+from .cache import Cache, RowId, observe
 from .fetcher import Fetcher
 from .member import NEW_RECORDS
 from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
@@ -33,25 +35,26 @@ _NEXT_PAGES = 8
 class PostgresReader:
     """Reads through `fetcher`, and records each row in `reads` and each range in `ranges`.
 
-    With a `cache`, it uses the rows that were cached after the tick `since` and, if it is
-    `trusting`, older ones of tables whose cached rows are rarely outdated. If it `speculates`, it
+    With a `cache`, it uses the rows that were cached after the tick `since`, and older ones as
+    long as the chances that they are outdated add up to less than `risk`. If it `speculates`, it
     reads the writes that this node is still committing.
 
-    `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an earlier
+    `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an `EARLIER`
     run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
     an `outage` the transaction fails, even if the program has caught the error.
     """
 
-    PENDING = "pending"
+    PENDING, EARLIER = "pending", "earlier"
 
-    def __init__(self, fetcher: Fetcher, local: TableReader) -> None:
+    def __init__(self, fetcher: Fetcher, local_commits: int = 0) -> None:
         self.fetcher = fetcher
-        self.local = local
+        self.local: TableReader
         self.cache: Cache | None = None
         self.since = 0
-        self.trusting = self.speculates = False
+        self.risk = 0.0
+        self.speculates = False
         self.plan: RunPlan | None = None
-        self.local_commits = 0
+        self.local_commits = local_commits
         self.outage: SomaError | None = None
         self.reads: dict[RowId, TableEntry | None] = {}
         self.ranges: Ranges = {}
@@ -89,6 +92,22 @@ class PostgresReader:
         self._fetched.update(found.entries)
         self.fetched_ranges.update(ranges or ())
 
+    async def prefetch(self, earlier: PostgresReader) -> None:
+        """Fetch again what an earlier run has read, unless that is too much. Raises SomaError."""
+        ranges = {
+            name: copy(read)
+            for name, read in earlier.fetched_ranges.items()
+            if read.tables[0].rules.ttl is None  # its SQL contains the time
+        }
+        size = len(earlier.reads) + sum(len(read.found) for read in ranges.values())
+        if (earlier.reads or ranges) and size <= limits.POSTGRES_SNAPSHOT_ROWS:
+            await self._fetch(list(earlier.reads), ranges)
+
+    def inherit(self, earlier: PostgresReader) -> None:
+        """Reuse the ranges that an earlier run has fetched."""
+        self.fetched_ranges, self._now = earlier.fetched_ranges, earlier._now
+        self.sources.add(self.EARLIER)
+
     # --- single rows ------------------------------------------------------------------------------
 
     def get(self, table: Any, key: Key) -> TableEntry | None:
@@ -113,10 +132,11 @@ class PostgresReader:
         if cache is not None and (known := cache.rows.get(row)) is not None:
             if known.entry is fetched:
                 return fetched
-            if known.tick > self.since or (self.trusting and table.staleness < TRUSTED):
+            if known.tick > self.since or table.staleness < self.risk:
                 self.sources.add(cache)
                 cache.rows.move_to_end(row)
                 if known.tick < self.since:
+                    self.risk -= table.staleness
                     observe(table, False)  # the validation corrects this if it is wrong
                 return known.entry
         if fetched is _MISSING:

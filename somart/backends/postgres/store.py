@@ -86,7 +86,9 @@ class PostgresStore:
         self._committer = committer
         self._snapshots = Snapshots(Pool(self.url, limits.POSTGRES_SNAPSHOTS))
         self._feed = Feed(self.pool, self.tables, self.clock, committer.id)
-        admission = Admission(self.tables, cache, committer, self._snapshots)
+        admission = Admission(
+            self.tables, cache, self._fetcher, committer, self._snapshots, self._local_writes
+        )
         self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
         runs = Transactions(
             self.local, self._local_writes, cache, self._fetcher, committer, admission

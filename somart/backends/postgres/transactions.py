@@ -50,13 +50,14 @@ class Transactions:
 
     def hints(self) -> PostgresReader:
         """See `Store.hints`."""
-        return PostgresReader(self._fetcher, self._local.hints())
+        reader = PostgresReader(self._fetcher)
+        reader.local = self._local.hints()
+        return reader
 
     def begin(self, plan: RunPlan) -> PostgresReader:
         """See `Store.begin`."""
-        reader = PostgresReader(self._fetcher, TableReader(self._local.clock, ReadSet()))
-        reader.local_commits = self._local_writes.applied
-        self._admission.equip(reader, plan)
+        reader = self._admission.reader_for(plan)
+        reader.local = TableReader(self._local.clock, ReadSet())
         return reader
 
     # --- commits ----------------------------------------------------------------------------------
@@ -123,10 +124,12 @@ class Transactions:
         plan = reader.plan
         grant: Grant | None = None if plan is None else plan.admission
         is_alone = grant is not None and grant.is_alone
+        if plan and member.writes and (table := self._admission.awaited_turn(plan)):
+            raise Busy(table.name, None)
         if not is_alone:
             if (conflict := self._outdated_row(member)) is not None:
-                if plan is not None and grant is not None:
-                    grant.stays = plan.memory_only
+                if plan is not None and grant is not None and plan.memory_only:
+                    grant.stays, conflict.row = True, None  # it need not queue for the row
                 raise conflict
             if conflict := member.range_conflict(lambda table: iter(table.pending.values())):
                 raise conflict
@@ -163,8 +166,6 @@ class Transactions:
         if reader.PENDING in reader.sources:
             return self._enqueue(reader, member)
         size = len(member.reads) + sum(len(read.found) for read in member.ranges)
-        if plan.admission is not None:
-            plan.admission.reads = len(member.reads) + len(member.ranges)
         if size > limits.POSTGRES_SNAPSHOT_ROWS:
             self._admission.note_large(plan)
         return self._ticket(self._fetcher.validate(member))

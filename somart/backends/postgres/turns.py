@@ -20,32 +20,32 @@ class Turn:
     def __init__(self, alone: bool) -> None:
         self.alone = alone
         self.tables: set[PostgresTable] = set()
-        self.seconds = limits.POSTGRES_TURN_SECONDS
         self.since = 0
         self.begun = trio.Event()
         self.is_over = False
         self._calls = 0
-        self._finished = trio.Event()
+        self._began = 0.0
+        self._scope = trio.CancelScope()
 
-    def join(self, tables: set[PostgresTable], runs: int) -> None:
-        """Add a call. One that has run often is slow, and gets more time."""
+    def join(self, tables: set[PostgresTable]) -> None:
         self._calls += 1
         self.tables |= tables
-        wanted = limits.POSTGRES_TURN_SECONDS * 2 ** min(max(0, runs - 4), 8)
-        self.seconds = min(max(self.seconds, wanted), limits.POSTGRES_LONGEST_TURN_SECONDS)
 
     def leave(self) -> None:
+        """Remove a call. The others get a fraction of the time so far, so none holds up many."""
         self._calls -= 1
-        if not self._calls and self.begun.is_set():
-            self._finished.set()
+        if self.begun.is_set():
+            now = trio.current_time()
+            grace = max(limits.POSTGRES_TURN_GRACE_SECONDS, (now - self._began) / 2)
+            self._scope.deadline = now + grace if self._calls else now
 
     async def run(self, since: int) -> None:
         """Let the calls run, until they have all finished or the time is up."""
-        self.since = since
+        self.since, self._began = since, trio.current_time()
         self.begun.set()
         if self._calls:
-            with trio.move_on_after(self.seconds):
-                await self._finished.wait()
+            with trio.move_on_after(limits.POSTGRES_TURN_SECONDS), self._scope:
+                await trio.sleep_forever()
 
     def end(self) -> None:
         """Mark it as over. If it has not begun, its calls run without it."""
