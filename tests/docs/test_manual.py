@@ -77,6 +77,8 @@ def test_the_code_tour_names_files_that_exist() -> None:
         ("Cache for persistent slots", f"{runtime.CACHE_BYTES >> 20} MiB"),
         ("Pending jobs per cell", f"{runtime.STORED_CALLS:,}"),
         ("Running jobs per node", f"{runtime.CALLS_AT_ONCE}"),
+        ("Key on PostgreSQL", f"{runtime.POSTGRES_KEY_BYTES:,} bytes"),
+        ("Connections per node", f"{runtime.POSTGRES_CONNECTIONS + runtime.POSTGRES_SNAPSHOTS},"),
         ("Frame", f"{ClusterConfig().frame_bytes >> 20} MiB"),
         ("Source file", f"{compiler.FILE_CHARACTERS:,} characters"),
     ],
