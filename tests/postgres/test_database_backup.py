@@ -150,11 +150,13 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
     package = build(SOURCE.replace("SCALE", SCALES[kind]), tmp_path / "program")
     file, size = tmp_path / "backup", 1 if kind == "standalone" else 2
     with Cluster(package, tmp_path / "before") as cluster:
-        first, *_ = nodes = [started(cluster)] if size == 1 else start_cluster(cluster)
+        first, *_ = nodes = start_cluster(cluster, size=2 if kind == "eventual" else 1)
         key = first.data / "soma.key"
         post(first, "/fill")
         post(first, "/change")
-        ids = [post(nodes[n % size], f"/note/{n}", Idempotency_Key=f"k{n}") for n in range(12)]
+        ids = [
+            post(nodes[n % len(nodes)], f"/note/{n}", Idempotency_Key=f"k{n}") for n in range(12)
+        ]
         until(lambda: len(first.get("/show")["logs"][0]) == 12, "all records have arrived")
         state, jobs = state_of(first), jobs_of(first, capsys)
         until(lambda: not soma("backup", first.bus, "-o", file) and has_both_timers(file), "timers")
@@ -324,6 +326,40 @@ def test_a_failed_backup_leaves_no_file_and_shows_no_password(tmp_path, database
     assert "does not exist" in said
     assert PASSWORD not in said
     assert not list(tmp_path.iterdir())
+
+
+def test_runs_records_and_tombstones_are_converted(tmp_path, database_url):
+    def read(file):
+        header, *rows, _ = map(json.loads, file.read_bytes().splitlines())
+        return sorted([header["tables"][number][0], key, value] for number, key, value, *_ in rows)
+
+    names = ("#answers", "#answers.near", "#news", "Shop.#due", "Shop.rows", "Shop.rows#log")
+    header = {"program": "shop", "node": "n", "time": 9_000, "revision": 1, "proof": None}
+    header |= {"ids": {}, "consistency": {"Shop": "eventual"}}
+    header["tables"] = [[name, *[name.endswith("#log")] * 2, False] for name in names]
+    rows = [
+        [0, "key", "new", "string", 0, 2**50 + 1, ""],
+        [1, "key", "old", "string", 0, 2**50, ""],
+        [2, "build", "this node's", "string", 0, 0, ""],
+        [3, "Shop: every 1000ms #1", "9500", "int", 0, 0, ""],
+        [3, "run 7", "{}", "json", 0, 0, ""],
+        [4, "deleted", None, "", -1, 0, "1 0 n"],
+        [5, "0b", "second", "string", 0, 0, ""],
+        [5, "0a", "first", "string", 0, 0, ""],
+    ]
+    (file := tmp_path / "backup").write_bytes(b"".join(file_chunks(header, rows)))
+    assert soma("restore", file, "--database", database_url) == 0
+    runs = "select key from soma.rows join soma.tables on id = table_id where name = 'Shop.#runs'"
+    assert query(database_url, runs) == [(b"run 7",)]
+    assert soma("backup", "--database", database_url, "-o", file) == 0
+    assert read(file) == [
+        ["#answers.near", "key", "new"],
+        ["Shop.#due", "Shop: every 1000ms #1", "9500"],
+        ["Shop.#due", "run 7", "{}"],
+        ["Shop.#ticks", "served Shop: every 1000ms #1", "[8500]"],
+        ["Shop.rows#log", 1, "first"],
+        ["Shop.rows#log", 2, "second"],
+    ]
 
 
 def test_a_terminal_shows_the_progress_of_a_restore(embedded, database_url):

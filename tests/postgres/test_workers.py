@@ -46,9 +46,9 @@ cell Counter {
 
 
 @pytest.fixture
-def serve(tmp_path, database_url):
+def serve(tmp_path, tmp_path_factory, database_url):
     def start(*options, source=SOURCE, url=database_url, **settings):
-        program = tmp_path / "counter.cell"
+        program = tmp_path_factory.getbasetemp() / "workers.cell"  # one path is compiled once
         program.write_text(source)
         return NodeProcess(tmp_path, "web", url, *options, program=program, **settings)
 
@@ -64,6 +64,11 @@ def is_running(pid):
     with suppress(FileNotFoundError, ProcessLookupError):
         return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
     return False
+
+
+def pause(pid):
+    os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: "(stopped)" in Path(f"/proc/{pid}/status").read_text(), "it has stopped")
 
 
 def spread(node, count):
@@ -133,8 +138,7 @@ def test_a_dead_worker_is_replaced_and_its_waiting_clients_are_served(
     with serve("--workers", "2") as node:
         node.ready()
         first, second = workers_of(node)
-        os.kill(first, signal.SIGSTOP)
-        wait_until(lambda: "(stopped)" in Path(f"/proc/{first}/status").read_text(), "it stops")
+        pause(first)
         waiting = [sent(node, f"/add/{number}") for number in range(4)]
         name = database_name(database_url)
         postgres_server.execute(f"alter database {name} allow_connections false")
@@ -171,20 +175,26 @@ def test_a_stop_drops_no_response(serve, database_url):
         node.ready()
         clients = [pool.submit(add_until_refused, client) for client in range(8)]
         wait_until(lambda: node.call("size") > 50, "the clients are busy")
+        pause(node.process.pid)
+        backlog = [sent(node, f"/add/{number}") for number in range(600)]
         for pid in (node.process.pid, *workers_of(node)):  # as Ctrl-C and systemd do
             os.kill(pid, signal.SIGINT)
+        node.process.send_signal(signal.SIGCONT)
+        assert [status_of(connection) for connection in backlog] == [200] * 600
         assert node.process.wait(60) == 0
-        acknowledged = sum(client.result() for client in clients)
+        acknowledged = 600 + sum(client.result() for client in clients)
     with psycopg.connect(database_url) as connection:
         stored = connection.execute("select count(*) from soma_views.counter_rows").fetchone()
     assert stored == (acknowledged,)
 
 
-def test_a_second_signal_ends_a_worker_that_hangs(serve):
-    with serve("--workers", "2") as node:
-        node.ready()
+def test_a_second_signal_ends_the_workers_of_a_built_package(serve, tmp_path, monkeypatch):
+    package = build(SOURCE, tmp_path / "built", '[package]\nname = "nodes"\n', "vendored")
+    monkeypatch.setenv("PYTHONPATH", str(package))
+    with serve("--workers", "2", command=["-m", "nodes"]) as node:
+        assert spread(node, 4) == {"web-1": 2, "web-2": 2}
         hanging, _ = workers_of(node)
-        os.kill(hanging, signal.SIGSTOP)
+        pause(hanging)
         node.process.terminate()
         node.wait_for_log("web-2 info: stopping")
         assert node.stop() == 0
@@ -202,11 +212,3 @@ def test_workers_that_cannot_start_give_one_error(serve):
             (line,) = node.log.splitlines()
             assert "error: " in line
             assert message in line
-
-
-def test_a_built_package_has_workers(serve, tmp_path, monkeypatch):
-    package = build(SOURCE, tmp_path / "built", '[package]\nname = "nodes"\n', "vendored")
-    monkeypatch.setenv("PYTHONPATH", str(package))
-    with serve("--workers", "2", command=["-m", "nodes"]) as node:
-        assert spread(node, 4) == {"web-1": 2, "web-2": 2}
-        assert node.stop() == 0

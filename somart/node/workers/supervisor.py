@@ -64,7 +64,7 @@ class _Process:
         self.channel, self.far = socket_pair()
         self.pid = 0
         self.started = time.monotonic()
-        self.accepting = self.stopping = False
+        self.accepting = self.retiring = self.stopping = False
         self._said = b""
 
     def hear(self) -> None:
@@ -72,9 +72,7 @@ class _Process:
         with suppress(BlockingIOError):
             self._said += self.channel.recv(1 << 16)
         messages = self._said.partition(FAILED)[0]
-        self.accepting = ACCEPTING in messages
-        if RETIRING in messages:
-            self.stop()
+        self.accepting, self.retiring = ACCEPTING in messages, RETIRING in messages
 
     def stop(self) -> None:
         """Let the worker finish the connections that it has, and exit."""
@@ -153,18 +151,24 @@ class Supervisor:
     def _processes(self) -> list[_Process]:
         return [slot.process for slot in self._slots if slot.process is not None]
 
-    def _step(self, seconds: float | None) -> None:
-        """Wait at most `seconds` for a connection, a message or a signal, and handle it."""
+    def _step(self, seconds: float | None) -> bool:
+        """Wait at most `seconds` for a connection, a message or a signal, and handle it.
+
+        Return whether connections may still be waiting.
+        """
         woken, poll = self._wakeup[1], select.poll()
         channels = {process.channel.fileno(): process for process in self._processes()}
-        if self._pending:  # further connections wait in the backlog until a worker has room
+        if is_congested := bool(self._pending):  # the backlog waits until a worker has room
             seconds = _RETRY_SECONDS
-        listeners = self._listeners if self._started and not self._pending else {}
+        listeners = self._listeners if self._started and not is_congested else {}
         for descriptor in (*channels, *(sock.fileno() for sock in (woken, *listeners))):
             poll.register(descriptor, select.POLLIN)
         ready = dict(poll.poll(None if seconds is None else max(0, seconds) * 1000))
         for descriptor in ready.keys() & channels.keys():
-            channels[descriptor].hear()
+            (process := channels[descriptor]).hear()
+            # Ctrl-C and systemd signal all processes, and the backlog still needs the workers.
+            if process.retiring and not self._stopper.requests:
+                process.stop()
         if woken.fileno() in ready:
             woken.recv(4_096)
             self._reap()
@@ -176,6 +180,7 @@ class Supervisor:
         for listener in listeners:
             if listener.fileno() in ready:
                 self._accept(listener)
+        return is_congested or bool(self._pending)
 
     # --- connections ------------------------------------------------------------------------------
 
@@ -305,9 +310,8 @@ class Supervisor:
             block_new_connections(listener)
         closing = time.monotonic() + _HANDSHAKE_SECONDS
         while is_patient() and any(p.accepting and not p.stopping for p in self._processes()):
-            if not self._pending and time.monotonic() >= closing:
+            if not self._step(closing - time.monotonic()) and time.monotonic() >= closing:
                 break
-            self._step(closing - time.monotonic())
         while self._listeners:
             self._listeners.popitem()[0].close()
         for process in self._processes():
