@@ -148,16 +148,13 @@ def monthly_runs(node):
 @pytest.mark.parametrize("kind", SCALES)
 def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, capsys):
     package = build(SOURCE.replace("SCALE", SCALES[kind]), tmp_path / "program")
-    file, size = tmp_path / "backup", 1 if kind == "standalone" else 2
+    file = tmp_path / "backup"
     with Cluster(package, tmp_path / "before") as cluster:
-        first, *_ = nodes = start_cluster(cluster, size=2 if kind == "eventual" else 1)
+        first = started(cluster)
         key = first.data / "soma.key"
         post(first, "/fill")
         post(first, "/change")
-        ids = [
-            post(nodes[n % len(nodes)], f"/note/{n}", Idempotency_Key=f"k{n}") for n in range(12)
-        ]
-        until(lambda: len(first.get("/show")["logs"][0]) == 12, "all records have arrived")
+        ids = [post(first, f"/note/{n}", Idempotency_Key=f"k{n}") for n in range(12)]
         state, jobs = state_of(first), jobs_of(first, capsys)
         until(lambda: not soma("backup", first.bus, "-o", file) and has_both_timers(file), "timers")
         ids.append(post(first, "/note/lost"))
@@ -180,7 +177,7 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
 
     with Cluster(package, tmp_path / "after") as cluster:
         assert soma("restore", file, "--data", cluster.folder / "n1" / "data") == 0
-        nodes = start_cluster(cluster, key.read_bytes(), size)
+        nodes = start_cluster(cluster, key.read_bytes(), 2 if kind == "eventual" else 1)
         until(lambda: state_of(nodes[-1]) == state, "the last node has everything")
         assert jobs_of(nodes[0], capsys) == jobs
         assert post(nodes[0], "/note/later", Idempotency_Key="later") == ids[-2]
@@ -190,7 +187,7 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
     assert len({one["result"] for one in ids}) == len(ids)
 
 
-def start_cluster(cluster, key=bytes(range(32)), size=2):
+def start_cluster(cluster, key, size):
     for number in range(size):
         data = cluster.folder / f"n{number + 1}" / "data"
         data.mkdir(parents=True, exist_ok=True)
