@@ -499,6 +499,9 @@ POSTGRES_TURN_GRACE_SECONDS = 0.05
 POSTGRES_CONTENDED_SECONDS = 5.0
 """How long a handler keeps taking turns or snapshots before it tries without them again."""
 
+POSTGRES_UNINDEXED_ROWS = 100_000
+"""The largest table that queries scan while its index is being built."""
+
 POSTGRES_SNAPSHOT_ROWS = 1_000
 """Rows from which validating a read-only handler costs more than giving it a snapshot."""
 

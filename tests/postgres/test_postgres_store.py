@@ -200,6 +200,10 @@ def test_a_new_index_is_complete_although_an_older_node_keeps_writing(database_u
                 table, written = new.store.tables["Shop.rows"], []
                 assert table.layout.complete < len(table.layout.indexes)
                 assert len(await new("above", 2000)) == 9  # by a scan
+                with monkeypatch.context() as patch:
+                    patch.setattr(limits, "POSTGRES_UNINDEXED_ROWS", 2000)
+                    with pytest.raises(SomaError, match="is being built"):
+                        await new("above", 2000)
                 for one in (old, new):
                     nursery.start_soon(one.store.maintain)
                 while len(written) < 5 or table.layout.complete < len(table.layout.indexes):
@@ -374,6 +378,10 @@ def test_ids_have_no_gaps_on_one_node_and_are_unique_on_several(database_url, mo
             assert (ids, restarts) == ([2, 3, 4], [])
             ids += [await one("draw", True) for one in (a, b) * 100]
             assert len(set(ids)) == len(ids)
+            await until(lambda: a.store._feed._server)
+            reserved = sql(database_url, "select last from soma.counters")[0][0]
+            a.store._feed._check_server("another server")
+            assert await a("draw", True) == reserved + 1
 
     run(test)
 

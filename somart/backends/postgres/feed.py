@@ -32,8 +32,8 @@ _WATCHED = (OUTBOX, SINCE, operator_actions_table(""))
 """The name suffixes of tables that other nodes may watch although this one does not."""
 
 _POLL = f"""
-select soma.now(), pg_current_snapshot()::text, f.changes, f.events from soma.require_primary()
-left join (
+select soma.now(), pg_current_snapshot()::text, pg_postmaster_start_time(), f.changes, f.events
+from soma.require_primary() left join (
     select id, changes, events from soma.feed
     where (xid >= pg_snapshot_xmax($1::pg_snapshot)
             or xid = any(array(select pg_snapshot_xip($1::pg_snapshot))))
@@ -98,6 +98,7 @@ class Feed:
         self._origin = origin
         self._polled = time.monotonic()
         self._busy = 0.0
+        self._server: object = None
         self.position = ""
         self.problem = ""
 
@@ -119,17 +120,25 @@ class Feed:
                     tell(f"the database {self._pool.url} is available again")
                 self.problem = ""
 
+    def _check_server(self, started: object) -> None:
+        """A server that has been restarted, promoted or recovered may lack the latest commits."""
+        for table in self._tables.values() if self._server not in (None, started) else ():
+            if table.ids is not None:
+                table.ids.discard()
+        self._server = started
+
     async def _poll(self, hub: EventHub) -> None:
         sent = time.monotonic()
         (rows,) = await self._pool.run(Statement(_POLL, (self.position, self._origin)))
         self._clock.observe(sent, rows[0][0])
         self.position = rows[0][1]
+        self._check_server(rows[0][2])
         is_late = time.monotonic() - self._polled > limits.POSTGRES_FEED_SECONDS / 2
         self._polled = sent
         if is_late or self.problem or len(rows) == limits.POSTGRES_FEED_ROWS:
             for table in self._tables.values():
                 table.notify(None)
-        for _, _, changes, events in rows:
+        for *_, changes, events in rows:
             if changes:
                 self._busy = sent + limits.POSTGRES_REFRESH_SECONDS
             for name, keys in json.loads(changes).items() if changes else ():

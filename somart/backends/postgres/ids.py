@@ -47,6 +47,10 @@ class IdBlocks:
         self._free.extendleft(reversed(drawn[bisect_right(drawn, last) :]))
         drawn.clear()
 
+    def discard(self) -> None:
+        """Give up the reserved ids, because the database may have lost their reservation."""
+        self._free.clear()
+
     async def reserve(self) -> None:
         """Get another block, unless a concurrent call does. Raises SomaError."""
         before = self._reserved_at

@@ -212,7 +212,11 @@ class PostgresReader:
             return None
         if not table.remote:
             return self.local.query(table, query)
-        columns = _index_for(table, query)
+        try:
+            columns = _index_for(table, query)
+        except SomaError as error:
+            self.outage = error
+            raise
         if columns is None:
             return None
         limit = query.limit
@@ -315,7 +319,10 @@ class PostgresReader:
 
 
 def _index_for(table: PostgresTable, query: Query) -> Columns | None:
-    """Return the columns of the complete index that serves a query, if there is one."""
+    """Return the columns of the complete index that serves a query, if there is one.
+
+    Raises SomaError if the index is incomplete and a scan could exhaust the node's memory.
+    """
     if is_state(query.order) or not all(comparable(0, *one[1:]) for one in query.conditions):
         return None
     if any(is_state(column) and op != EQUAL for column, op, _ in query.conditions):
@@ -325,7 +332,11 @@ def _index_for(table: PostgresTable, query: Query) -> Columns | None:
         columns = index_columns_for(asked, query.order)
     else:
         columns = best_declared_index(asked, table.declared)
-    return None if table.layout.position(columns) is None else columns
+    if table.layout.position(columns) is not None:
+        return columns
+    if columns in table.layout.indexes and table.estimate > limits.POSTGRES_UNINDEXED_ROWS:
+        raise SomaError(f"an index of '{table.name}' is being built: retry later", UNAVAILABLE)
+    return None
 
 
 def _order_flags(read: ShapeRead, query: Query) -> int | None:
