@@ -20,7 +20,7 @@ from simulated_cluster import SETTLE_SECONDS
 from trio.testing import MockClock
 
 from somart import App
-from somart.backends.postgres.store import PostgresStore
+from somart.backends.postgres.feed import DatabaseClock
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
 from somart.executor.transaction_loop import TransactionLoop
@@ -175,7 +175,7 @@ class TransactionClock:
                 self._running -= 1
 
         patch.setattr(TransactionLoop, "run", counted)
-        patch.setattr(PostgresStore, "clock", self.now)
+        patch.setattr(DatabaseClock, "__call__", self.now)
         patch.setattr(clock, "_milliseconds", self.now)
 
 
