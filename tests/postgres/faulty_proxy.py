@@ -21,6 +21,8 @@ class Link:
         self.client, self.server = client, server
         self.silent = False
         """Whether all data is discarded, and neither side learns that the other has closed."""
+        self.request = b""
+        """The data at which a fault is injected."""
         self.is_late = False
         self.before_response: Callable[[], None] | None = None
         self.closed = threading.Event()
@@ -56,6 +58,12 @@ def delay_request(link: Link) -> None:
     _shut_down(link.client)
     link.before_response = link.close
     link.closed.wait(LATE_SECONDS)
+
+
+def truncate_request(link: Link) -> None:
+    """Go silent before the final COMMIT of a request, so that the server keeps its locks."""
+    link.silent = True
+    link.server.sendall(link.request[: link.request.rindex(b"commit\0")])
 
 
 def before_response(action: Callable[[], None]) -> Fault:
@@ -149,6 +157,7 @@ class Proxy:
                     fault = None if link.silent else self._choose(data)
                     self.injected += fault is not None
                 if fault is not None:
+                    link.request = data
                     fault(link)
                 if not link.silent:
                     link.server.sendall(data)

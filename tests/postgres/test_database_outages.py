@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 from database_faults import MANIFEST, start_nodes
-from faulty_proxy import CUTS, Proxy, before_response
+from faulty_proxy import CUTS, Proxy, before_response, truncate_request
 from postgres_server import (
     PASSWORD,
     USER,
@@ -255,6 +255,22 @@ def test_an_unknown_outcome_gives_504_and_its_retry_counts_once(site, key, appli
     finally:
         site.proxy.heal()
     assert result(site.node, "both", key) == [1, int(applied)]
+
+
+@pytest.mark.parametrize("waiter", ["same node", "other node"])
+def test_a_half_sent_commit_does_not_keep_its_locks(site, key, waiter):
+    def vanish(link):
+        truncate_request(link)
+        site.proxy.silence()
+
+    site.proxy.once(truncate_request if waiter == "same node" else vanish, commit_of(key))
+    try:
+        assert call(site.node, "add", key).status in (503, 504)
+        node = site.node if waiter == "same node" else site.other
+        assert result(node, "add", key) == 1
+    finally:
+        site.proxy.heal()
+    assert result(site.node, "add", key) == 2
 
 
 @pytest.mark.parametrize("applied", [False, True])

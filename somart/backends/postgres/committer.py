@@ -24,7 +24,19 @@ from .turns import Turn
 
 _LOCK = "select soma.lock($1, $2)"
 FENCE = "select soma.fence($1, $2)"
-_OUT_OF_LOCKS = "53200"
+_OUT_OF_LOCKS, _LOCK_TIMEOUT = "53200", "55P03"
+
+_END_STALLED = Statement("""
+select pg_terminate_backend(pid) from pg_stat_activity
+where datname = current_database() and usename = current_user and wait_event = 'ClientRead'
+    and state_change < now() - interval '3 s' and pid in (
+        select pid from pg_locks
+        where locktype = 'advisory' and classid::bigint >> 16 = x'534F'::int
+    )
+""")
+"""Ends the sessions of nodes that vanished with locks of `batch.py` held and a request half sent.
+The server's own timeout for idle transactions applies only between requests.
+"""
 
 Reload = Callable[[], Awaitable[None]]
 
@@ -120,8 +132,11 @@ class Committer:
                     break
                 continue
             except SomaError as error:
-                if isinstance(error, DatabaseError) and error.state == _OUT_OF_LOCKS and key_locks:
+                state = error.state if isinstance(error, DatabaseError) else ""
+                if state == _OUT_OF_LOCKS and key_locks:
                     key_locks = 0
+                    continue
+                if state == _LOCK_TIMEOUT and await self._end_stalled_sessions():
                     continue
                 await self._on_rejected(members, error)
                 break
@@ -130,6 +145,13 @@ class Committer:
                 break
             members = await self._without_outdated(batch, outdated)
         self._sending = ()
+
+    async def _end_stalled_sessions(self) -> bool:
+        """Return whether there were any."""
+        try:
+            return bool((await self._pool.run(_END_STALLED))[0])
+        except SomaError:
+            return False
 
     def _batch_of(self, members: Sequence[Member]) -> Batch:
         batch = Batch(members)
@@ -197,10 +219,13 @@ class Committer:
                     for member in batch.members:
                         reason = f"the outcome of the commit is unknown: {error.message}"
                         member.outcome.decide(SomaError(reason, UNKNOWN))
+                if batch.members[0].outcome.done:  # its own session may be in the fence's way
+                    await self._end_stalled_sessions()
             await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
         if applied:
             self._succeed(batch)
         elif batch.members[0].outcome.done or trio.current_time() >= deadline:
+            await self._end_stalled_sessions()  # it may have been waiting for one
             self._fail(batch.members, DatabaseError(self._pool.url, "the connection was lost"))
         else:
             return False
