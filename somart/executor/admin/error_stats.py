@@ -60,7 +60,9 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
         for name, tally in app.call_metrics.handlers.items()
         if not tally.ill and is_timer(app, name) and type(app.cells[name.cell]).soma_scale
     }
-    return NodeReport(build, unready, list(_error_stats(app)), well, app.operator_actions.queues())
+    return NodeReport(
+        build, unready, list(_error_stats(app)), well, tuple(app.operator_actions.queues())
+    )
 
 
 def encode_report(report: NodeReport) -> str:
@@ -80,7 +82,7 @@ def decode_report(text: str) -> NodeReport | None:
         ]
         well = {name: int(at) for name, at in sent["well"].items()}
         unready = None if sent["unready"] is None else str(sent["unready"])
-        queues = [(str(cell), str(what)) for cell, what in sent.get("queues", ())]
+        queues = tuple((str(cell), str(what)) for cell, what in sent.get("queues", ()))
         return NodeReport(str(sent["build"]), unready, troubles, well, queues)
     except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
         return None
