@@ -165,7 +165,7 @@ class PlantedBug:
     new: str
     fault: Callable[[Deployment, Load], None] = Deployment.run_without_fault
 
-    def find(self, deployed: Deployment, rounds: int = 10) -> list[str]:
+    def find(self, deployed: Deployment, rounds: int = 30) -> list[str]:
         """Run clients with the bug in place, and return the first anomalies."""
         execute = partial(deployed.database.primary.execute, database=deployed.name)
         ((correct,),) = execute(f"select pg_get_functiondef('soma.{self.function}'::regproc)")

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 from database_faults import MANIFEST, start_nodes
-from faulty_proxy import CUTS, Proxy, before_response, truncate_request
+from faulty_proxy import CUTS, Proxy, before_response, delay_request, truncate_request
 from postgres_server import (
     PASSWORD,
     USER,
@@ -35,6 +35,7 @@ cell Counters {
     scale { replicas: 3, consistency: strong, tolerance: 1 }
     on add(key: String) { counts.set(key, count(key) + 1)  count(key) }
     on count(key: String) { counts.get(key) ?? 0 }
+    on reset(key: String) { counts.set(key, 0)  0 }
     on count_or_null(key: String) { try { count(key) }.value }
     on delegated_count(key: String) { delegate("Counters", "count", key) }
     on add_both(key: String) { own.set(key, (own.get(key) ?? 0) + 1)  add(key) }
@@ -240,6 +241,14 @@ def test_a_cut_commit_has_a_definite_outcome(site, key, cut):
     assert site.proxy.injected == injected + 1
     site.proxy.wait_for_late_requests()
     assert result(site.node, "both", key) == [2, 2]
+
+
+def test_a_late_commit_is_fenced_although_it_has_read_nothing(site, key):
+    site.proxy.once(delay_request, commit_of(key))
+    result(site.node, "reset", key)
+    assert result(site.node, "add", key) == 1
+    site.proxy.wait_for_late_requests()
+    assert result(site.other, "count", key) == 1
 
 
 @pytest.mark.parametrize("applied", [False, True])
