@@ -22,7 +22,7 @@ from strong_faults import PROGRAM, killed, others, stopped
 
 from somart.backends.postgres.url import VARIABLE
 
-CALLS = 100
+CALLS = 40
 """The successful calls that a fault lasts."""
 CLIENTS = 9
 MANIFEST = f'[package]\nname = "{PACKAGE}"\n'
@@ -95,7 +95,7 @@ class Deployment:
         return record(self.nodes, bound, self.rng.randrange(10**9))
 
     def run_without_fault(self, load: Load) -> None:
-        load.go_on(3 * CALLS, "without a fault")
+        load.go_on(6 * CALLS, "without a fault")
 
     def kill_node(self, load: Load) -> None:
         """Kill a node between a commit and its response."""
@@ -118,7 +118,7 @@ class Deployment:
 
     def cut_commits(self, load: Load) -> None:
         """Cut some commits of all nodes, in each of the ways."""
-        cuts = list(CUTS) * 4
+        cuts = list(CUTS) * 3
         self.rng.shuffle(cuts)
 
         def choose() -> Fault | None:

@@ -1,4 +1,4 @@
-"""Every example with `scale` passes its own tests and its README's session on PostgreSQL."""
+"""Every example with `scale` passes its own tests on PostgreSQL, and README sessions work there."""
 
 from __future__ import annotations
 
@@ -43,29 +43,29 @@ def test_its_own_tests_pass(name, database_url):
     assert not [each for each in outcomes if each.failure], out.getvalue()
 
 
-@pytest.mark.parametrize("name", ["appointments", "jobs"])
+@pytest.mark.parametrize("name", ["appointments", pytest.param("jobs", marks=pytest.mark.soak)])
 def test_its_console_session_prints_the_same(name, database_url, tmp_path):
     """These use jobs, timers and a worker process."""
     page = tmp_path / "README.md"
     text = (ROOT / "examples" / name / "README.md").read_text("utf-8")
     served = re.sub(r"(app\.cell -p \d+).* &", rf"\1 --database {database_url} &", text)
     assert served != text
-    page.write_text(served.replace("timeout 8", "timeout 6"), "utf-8")
+    page.write_text(served, "utf-8")
     type_pages([page], tmp_path)
 
 
-@pytest.mark.parametrize("name", ["chat", "jobqueue"])
-def test_its_requests_succeed_on_two_nodes_in_turn(name, database_url, tmp_path):
-    text = (ROOT / "examples" / name / "README.md").read_text("utf-8")
+@pytest.mark.soak
+def test_the_eventual_chat_sees_the_writes_of_another_node_at_once(database_url, tmp_path):
+    text = (ROOT / "examples" / "chat" / "README.md").read_text("utf-8")
     requests = re.findall(r"^    curl (.*[^&])$", text, re.MULTILINE)
     assert len(requests) >= 3
     shell = Shell(tmp_path)
     try:
         for port in (8080, 8090):
-            shell.run(f"soma serve examples/{name}/app.cell -p {port} --database {database_url} &")
+            shell.run(f"soma serve examples/chat/app.cell -p {port} --database {database_url} &")
         for request, port in zip(requests, cycle(["8080", "8090"])):
             printed = shell.run("curl -s -w ' %{http_code}' " + request.replace("8080", port))
             assert printed.endswith(" 200"), request
-        assert re.search("tea-1|completed|confirmed", printed)
+        assert '"status": "delivered"' in printed
     finally:
         shell.stop()

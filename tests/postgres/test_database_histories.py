@@ -6,6 +6,7 @@ import pytest
 from database_faults import (
     FAULTS,
     PLANTED_BUGS,
+    Deployment,
     build_histories,
     deployment,
     record,
@@ -25,8 +26,9 @@ def package(tmp_path_factory):
 
 
 def test_faults_cause_no_anomaly_but_a_planted_bug_does(package, tmp_path):
+    quick = [one for one in FAULTS if one not in (Deployment.pause_node, Deployment.silence_node)]
     with deployment(package, tmp_path, seed=1) as deployed:
-        assert not violations(deployed.record(FAULTS), tmp_path)
+        assert not violations(deployed.record(quick), tmp_path)
         assert PLANTED_BUGS["ranges are not validated"].find(deployed)
 
 

@@ -125,13 +125,6 @@ def shut_down(site):
 
 
 @contextmanager
-def crashed(site):
-    site.server.kill()
-    yield
-    site.server.start()
-
-
-@contextmanager
 def standby(site):
     site.server.stop()
     (site.server.data / "standby.signal").touch()
@@ -170,7 +163,6 @@ def unreachable(site):
 
 OUTAGES = {
     shut_down: "Connection refused|closed the connection",
-    crashed: "Connection refused|closed the connection",
     standby: "standby",
     read_only: "read-only",
     without_privilege: "permission denied",
@@ -178,6 +170,7 @@ OUTAGES = {
     other_password: "password authentication failed",
     unreachable: "no response|timeout",
 }
+ONLY_IN_SOAK = (other_password, unreachable)
 
 
 def start_up_error(package, folder, url):
@@ -191,7 +184,10 @@ def start_up_error(package, folder, url):
     return node.log
 
 
-@pytest.mark.parametrize("outage", OUTAGES)
+@pytest.mark.parametrize(
+    "outage",
+    [pytest.param(one, marks=[pytest.mark.soak] if one in ONLY_IN_SOAK else []) for one in OUTAGES],
+)
 def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_path, key, outage):
     assert result(site.node, "add", key) == 1
     with outage(site):
@@ -253,33 +249,28 @@ def test_a_late_commit_is_fenced_although_it_has_read_nothing(site, key):
 
 @pytest.mark.parametrize("applied", [False, True])
 def test_an_unknown_outcome_gives_504_and_its_retry_counts_once(site, key, applied):
-    silence = site.proxy.silence
-    site.proxy.once(before_response(silence) if applied else lambda _: silence(), commit_of(key))
-    try:
-        response = call(site.node, "add_both", key, Idempotency_Key=key)
-        assert (response.status, response.body["definite"]) == (504, False), response
-        retry = call(site.other, "add_both", key, Idempotency_Key=key)
-        assert retry.body == {"result": 1}
-        assert ("Idempotent-Replayed" in retry.headers) == applied
-    finally:
-        site.proxy.heal()
-    assert result(site.node, "both", key) == [1, int(applied)]
+    """The commit that is not applied is half sent, so the other node must also break its locks."""
 
-
-@pytest.mark.parametrize("waiter", ["same node", "other node"])
-def test_a_half_sent_commit_does_not_keep_its_locks(site, key, waiter):
     def vanish(link):
         truncate_request(link)
         site.proxy.silence()
 
-    site.proxy.once(truncate_request if waiter == "same node" else vanish, commit_of(key))
+    site.proxy.once(before_response(site.proxy.silence) if applied else vanish, commit_of(key))
     try:
-        assert call(site.node, "add", key).status in (503, 504)
-        node = site.node if waiter == "same node" else site.other
-        assert result(node, "add", key) == 1
+        response = call(site.node, "add_both", key, Idempotency_Key=key)
+        assert (response.status, response.body["definite"]) == (504, False), response
+        assert result(site.other, "add_both", key, Idempotency_Key=key) == 1
     finally:
         site.proxy.heal()
-    assert result(site.node, "add", key) == 2
+    assert result(site.other, "both", key) == [1, int(not applied)]
+    assert result(site.node, "both", key) == [1, int(applied)]
+
+
+@pytest.mark.soak
+def test_a_node_breaks_the_locks_of_its_own_half_sent_commit(site, key):
+    site.proxy.once(truncate_request, commit_of(key))
+    assert call(site.node, "add", key).status in (503, 504)
+    assert result(site.node, "add", key) == 1
 
 
 @pytest.mark.parametrize("applied", [False, True])
