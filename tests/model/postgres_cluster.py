@@ -42,10 +42,10 @@ def _server():
 
 
 class Process:
-    """A running node. Cancelling `nursery` ends all its tasks."""
+    """A running node. Its calls run in `nursery`, and cancelling `scope` ends all its tasks."""
 
-    def __init__(self, app, proxy, nursery):
-        self.app, self.proxy, self.nursery = app, proxy, nursery
+    def __init__(self, app, proxy, nursery, scope):
+        self.app, self.proxy, self.nursery, self.scope = app, proxy, nursery, scope
         self.ended = trio.Event()
 
 
@@ -78,11 +78,11 @@ class PostgresCluster:
             size = 1 if node == 2 else 1 << 24
             settings = DatabaseSettings(url, self._folder / str(node), None, size)
             member = DatabaseNode(spec, settings, _discard, f"n{node + 1}")
-            with App(spec, member.store) as app:
+            with App(spec, member.store) as app, trio.CancelScope() as scope:
                 async with member.running(app), trio.open_nursery() as nursery:
                     nursery.start_soon(run_timers, app, _discard, member.policy)
                     nursery.start_soon(JobDispatcher(app, _discard, job_owner=member.policy).run)
-                    process = self._processes[node] = Process(app, proxy, nursery)
+                    process = self._processes[node] = Process(app, proxy, nursery, scope)
                     task_status.started()
         process.ended.set()
 
@@ -135,7 +135,7 @@ class PostgresCluster:
         """End a node without letting it reach the database again, and start another."""
         process, self._processes[node] = self._processes[node], None
         process.proxy.close()
-        process.nursery.cancel_scope.cancel()
+        process.scope.cancel()
         await process.ended.wait()
         await trio.sleep(seconds)
         with self._restarting():

@@ -15,11 +15,13 @@ from program_generator import Program
 pytestmark = pytest.mark.slow
 
 RAFT_SEEDS = (4, 12, 16, 20, 23)
+SEEDS = {"raft-3": RAFT_SEEDS, "postgres-1": [7], "postgres-3": [19], "postgres-eventual": [26]}
+"""On PostgreSQL, seeds without an outage of all nodes, which can outlast a run in real time."""
 SERVERS = {"etcd": needs_etcd, "postgres": needs_postgres}
 TRIALS = [
     pytest.param(name, seed, marks=SERVERS.get(name.partition("-")[0], ()))
     for name in BACKENDS
-    for seed in (RAFT_SEEDS if name == "raft-3" else [10])
+    for seed in SEEDS.get(name, [10])
 ]
 
 
