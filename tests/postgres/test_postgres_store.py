@@ -17,6 +17,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App, SomaError
 from somart.backends.postgres import maintenance
+from somart.backends.postgres.committer import Committer
 from somart.backends.postgres.connection import Connection, DatabaseError
 from somart.backends.postgres.index_layout import END, encode_place
 from somart.backends.postgres.reader import PostgresReader
@@ -274,6 +275,20 @@ def test_concurrent_handlers_share_round_trips(database_url, monkeypatch):
             await together((one, "add", key) for key in [*map(str, range(100)), *["hot"] * 100])
             assert (len(trips) < 20, len(runs)) == (True, 200)
             assert await one("get", "hot") == 100
+
+    run(test)
+
+
+@pytest.mark.slow
+def test_a_chain_of_commits_on_an_outdated_row_is_rejected_at_once(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BANK) as a, node(database_url, BANK) as b:
+            await a("add", "hot")
+            await b("add", "hot")
+            batches = counted(monkeypatch, Committer, "_send")
+            await together([(a, "add", "hot")] * 50)
+            assert len(batches) < 10
+            assert await b("get", "hot") == 52
 
     run(test)
 

@@ -18,7 +18,7 @@ from .cache import RISK, Cache
 from .committer import Committer
 from .fetcher import Fetcher
 from .local_writes import LocalBusy, LocalWrites
-from .member import RangeBusy
+from .member import ForeignConflict, RangeBusy
 from .reader import PostgresReader
 from .snapshots import Snapshot, Snapshots
 from .table import PostgresTable
@@ -128,7 +128,8 @@ class Admission:
                 await self._committer.drain()
         else:
             grant.since = self._cache.tick()
-            self._note_loss(plan, grant)
+            if isinstance(conflict, ForeignConflict):
+                self._note_loss(plan, grant)
 
     def _note_loss(self, plan: RunPlan, grant: Grant) -> None:
         """Start taking turns after two losses, or after one if the last turns have just ended."""

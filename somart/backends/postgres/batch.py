@@ -18,7 +18,7 @@ from ...storage.interface import Busy, Conflict
 from ...storage.rows import Key
 from .cache import RowId, version_of
 from .index_layout import array_literal
-from .member import Member, Write
+from .member import ForeignConflict, Member, Write
 from .ranges import RangeRead
 from .table import PostgresTable
 
@@ -47,37 +47,42 @@ class Reads:
 
     def __init__(self) -> None:
         self.rows: dict[tuple[RowId, int], None] = {}
-        self.ranges: list[RangeRead] = []
+        self.ranges: dict[tuple[str, bytes], list[RangeRead]] = {}
+        """The reads by their SQL and the digest of their result."""
+
+    def add_ranges(self, reads: Iterable[RangeRead]) -> None:
+        for read in reads:
+            self.ranges.setdefault((read.sql, read.digest()), []).append(read)
 
     def arguments(self) -> list[Any]:
         return [
             [row[0].id for row, _ in self.rows],
             [row[0].encode_key(row[1]) for row, _ in self.rows],
             [version for _, version in self.rows],
-            [read.sql for read in self.ranges],
-            [read.digest() for read in self.ranges],
+            [sql for sql, _ in self.ranges],
+            [digest for _, digest in self.ranges],
         ]
 
     def outdated(self, items: Sequence[int]) -> Outdated:
         """Interpret the result of `soma.outdated`."""
-        rows = list(self.rows)
-        return Outdated(
-            {rows[n - 1] for n in items if n > 0}, {self.ranges[-n - 1] for n in items if n < 0}
-        )
+        rows, ranges = list(self.rows), list(self.ranges.values())
+        lost = {read for n in items if n < 0 for read in ranges[-n - 1]}
+        return Outdated({rows[n - 1] for n in items if n > 0}, lost)
 
 
 class Outdated:
-    """The reads that the database has found to be outdated."""
+    """The reads that the database has found to be outdated. Other nodes wrote `foreign` rows."""
 
     def __init__(self, rows: set[tuple[RowId, int]], ranges: set[RangeRead]) -> None:
         self.rows = rows
+        self.foreign: set[RowId] = set()
         self._ranges = ranges
 
     def conflict_of(self, member: Member) -> Conflict | None:
         """Return the conflict if one of the reads is the member's."""
         for read in member.reads.items():
             if read in self.rows:
-                return Conflict(read[0][0].name)
+                return (ForeignConflict if read[0] in self.foreign else Conflict)(read[0][0].name)
         lost = next((read for read in member.ranges if read in self._ranges), None)
         return None if lost is None else Conflict(lost.tables[-1].name)
 
@@ -90,6 +95,7 @@ class Batch:
         self.losers: list[tuple[Member, Busy]] = []
         self.reads = Reads()
         self.writes: dict[PostgresTable, dict[Key, Write]] = {}
+        self._all_writes: dict[PostgresTable, list[Write]] = {}
         for member in members:
             if (conflict := self._conflict(member)) is None:
                 self._add(member)
@@ -98,7 +104,7 @@ class Batch:
 
     def _writes_to(self, table: PostgresTable) -> Iterator[Write]:
         """Yield all writes, since an overwritten one may have inserted or deleted its key."""
-        return (w for member in self.members for w in member.writes if w.table is table)
+        return iter(self._all_writes.get(table, ()))
 
     def _conflict(self, member: Member) -> Busy | None:
         for (table, key), version in member.reads.items():
@@ -112,9 +118,10 @@ class Batch:
         for read in member.reads.items():
             if read[0][1] not in self.writes.get(read[0][0], ()):
                 self.reads.rows[read] = None
-        self.reads.ranges += member.ranges
+        self.reads.add_ranges(member.ranges)
         for write in member.writes:
             self.writes.setdefault(write.table, {})[write.key] = write
+            self._all_writes.setdefault(write.table, []).append(write)
 
     @property
     def has_effects(self) -> bool:
@@ -124,7 +131,7 @@ class Batch:
     @property
     def size(self) -> int:
         """The number of rows that it reads and writes."""
-        ranges = sum(len(read.found) for read in self.reads.ranges)
+        ranges = sum(len(read.found) for read, *_ in self.reads.ranges.values())
         return ranges + len(self.reads.rows) + sum(map(len, self.writes.values()))
 
     def locks(self, has_turn: bool, key_locks: int) -> list[Any]:
@@ -133,7 +140,7 @@ class Batch:
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
         sizes = Counter(table for table, _ in rows)
-        whole = {table for read in self.reads.ranges for table in read.tables}
+        whole = {table for read, *_ in self.reads.ranges.values() for table in read.tables}
         whole.update(table for table in self.writes if table.log)  # its records need numbers
         for table, size in reversed(sizes.most_common()):
             if table in whole or size > key_locks:

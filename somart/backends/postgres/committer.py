@@ -13,7 +13,8 @@ import trio
 
 from ...base import limits
 from ...errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
-from .batch import CALL, Batch, take_batch, turn_lock
+from ...storage.interface import Conflict
+from .batch import CALL, Batch, Outdated, take_batch, turn_lock
 from .cache import Cache
 from .connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
 from .feed import encode_feed, notify_changes
@@ -182,11 +183,25 @@ class Committer:
                 self._fail(batch.members, error)
                 return []
             return batch.members
-        outdated, left = self._fetcher.forget(batch.reads.outdated(items)), []
-        for member in batch.members:
-            if (conflict := outdated.conflict_of(member)) is None:
+        outdated = self._fetcher.forget(batch.reads.outdated(items))
+        lost: dict[int, Conflict] = {}
+        left = self._survivors(batch.members, lost, outdated)
+        self._queue = self._survivors(self._queue, lost, Outdated(set(), set()))
+        return left
+
+    def _survivors(
+        self, members: list[Member], lost: dict[int, Conflict], outdated: Outdated
+    ) -> list[Member]:
+        """Finish the members with outdated reads, and those that have read a `lost` version."""
+        left = []
+        for member in members:
+            inherited = (
+                type(lost[one])(lost[one].table) for one in member.reads.values() if one in lost
+            )
+            if (conflict := outdated.conflict_of(member) or next(inherited, None)) is None:
                 left.append(member)
             else:
+                lost[member.version] = conflict
                 self._finish(member, conflict)
         return left
 

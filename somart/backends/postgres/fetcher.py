@@ -101,30 +101,30 @@ class Fetcher:
 
     async def _read(self, requests: list[Fetch]) -> None:
         rows = list({row: None for request in requests for row in request.rows})
-        ranges = [read for request in requests for read in request.ranges]
+        queries = list({read.sql: None for request in requests for read in request.ranges})
         keys = [table.encode_key(key) for table, key in rows]
-        params = [table.id for table, _ in rows], keys, [read.sql for read in ranges]
+        params = [table.id for table, _ in rows], keys, queries
         tick = 0 if self._cache is None else self._cache.tick()
         try:
-            found = await self._call(_READ, params, bool(ranges))
+            found = await self._call(_READ, params, bool(queries))
         except SomaError as error:
             for request in requests:
                 request.failure = error
                 request.done.set()
             return
         stored: dict[RowId, tuple[Any, ...]] = {}
-        results: dict[RangeRead, Rows] = {read: [] for read in ranges}
+        results: dict[str, Rows] = {sql: [] for sql in queries}
         for one in found:
             if one[0] > 0:
                 stored[rows[one[0] - 1]] = one
             else:
-                results[ranges[-one[0] - 1]].append(one)
+                results[queries[-one[0] - 1]].append(one)
         for request in requests:
             try:
                 for row in request.rows:
                     request.entries[row] = self._entry(row, stored.get(row), tick)
                 for read in request.ranges:
-                    read.receive(results[read])
+                    read.receive(results[read.sql])
             except SomaError as error:
                 request.failure = error
             request.done.set()
@@ -154,7 +154,7 @@ class Fetcher:
         reads = Reads()
         for member in members:
             reads.rows.update(dict.fromkeys(member.reads.items()))
-            reads.ranges += member.ranges
+            reads.add_ranges(member.ranges)
         try:
             ((items,),) = await self._call(_VALIDATE, reads.arguments(), bool(reads.ranges))
         except SomaError as error:
@@ -173,4 +173,5 @@ class Fetcher:
             if known is not None and version_of(known.entry) == version:
                 self._cache.forget(row)
                 observe(row[0], True)
+                outdated.foreign.add(row)
         return outdated

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from ...storage.interface import DURABLE, Busy
+from ...storage.interface import DURABLE, Busy, Conflict
 from ...storage.rows import Key, TableEntry
 from ...storage.table_writes import TableWrites
 from .cache import RowId
@@ -88,14 +88,15 @@ class Outcome:
 class Member:
     """A transaction's reads, by version, and its effects.
 
-    `uses` are the rows that move in their eviction order. The `local_` fields concern the tables
-    that stay on the node (`local_writes.py`).
+    `version` is that of the rows that it writes. `uses` are the rows that move in their eviction
+    order. The `local_` fields concern the tables that stay on the node (`local_writes.py`).
     """
 
     reads: dict[RowId, int]
     ranges: Sequence[RangeRead]
     outcome: Outcome
     writes: list[Write] = field(default_factory=list)
+    version: int = -1
     uses: Sequence[RowId] = ()
     events: Sequence[str] = ()
     local_reads: ReadSet | None = None
@@ -111,5 +112,9 @@ class Member:
         return None
 
 
+class ForeignConflict(Conflict):
+    """Another node has written a row that was read."""
+
+
 class RangeBusy(Busy):
-    """A pending write is within a range that was read. The rerun must wait until it is stored."""
+    """A write of this node is within a range that was read. The rerun waits until it is stored."""

@@ -143,23 +143,15 @@ class VictimRead(RangeRead):
 
 
 class ShapeRead(RangeRead):
-    """The distinct shapes of a table's rows, found by skipping through their index.
+    """The table's prefix, followed by the distinct shapes of its rows.
 
     Each has the layout's generation as its version, so a result in an unknown layout is recognized.
     """
 
     def __init__(self, table: PostgresTable) -> None:
         self.layout = table.layout
-        first, end = _literal(table.layout.prefix), _literal(table.layout.prefix + END)
-        following = f"select shape from soma.rows where shape > s.shape and shape < {end}"
-        generation = f"select layout::bigint / {GENERATION} from soma.tables where id = {table.id}"
-        super().__init__(
-            (table,),
-            f"with recursive s(shape) as (select {first} union all "
-            f"select ({following} order by shape limit 1) from s where s.shape is not null) "
-            f"select shape, ({generation}), {_NO_VALUE} from s where shape is not null "
-            f"limit {MAX_SHAPES + 2}",
-        )
+        shapes = f"soma.shapes({table.id}, {GENERATION}, {MAX_SHAPES + 2})"
+        super().__init__((table,), f"select *, {_NO_VALUE} from {shapes}")
 
     @property
     def shapes(self) -> list[bytes] | None:

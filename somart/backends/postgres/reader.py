@@ -12,7 +12,7 @@ from typing import Any, TypeVar, cast
 from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
 from ...model.query import EQUAL, Columns, best_declared_index, index_columns_for, is_state
-from ...storage.index_keys import comparable, may_match, sortable
+from ...storage.index_keys import comparable, sortable
 from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
@@ -241,12 +241,7 @@ class PostgresReader:
             states = [(read.tables[1], key) for key, _ in read.rows]
             if missing := [row for row in states if row not in self._fetched]:
                 raise NotFetched(partial(self._fetch, missing))
-        fields = [one for one in query.conditions if not is_state(one.column)]
-        for key, entry in read.rows:
-            if may_match(fields, key, entry.value, str) and (
-                query.accept is None or query.accept(key, entry)
-            ):
-                yield key, entry
+        return (row for row in read.rows if query.accept is None or query.accept(*row))
 
     # --- eviction ---------------------------------------------------------------------------------
 

@@ -122,6 +122,22 @@ begin
     end loop;
 end $$;
 
+-- Skips through the index of shapes. Each query needs this, so its plan is worth keeping.
+create function soma.shapes(of_table int, generation int, most int)
+returns table (latest bytea, of_generation bigint) language plpgsql stable as $$
+begin
+    latest := int4send(of_table);
+    of_generation := (select layout / generation from soma.tables where id = of_table);
+    for n in 1 .. most loop
+        exit when latest is null;
+        return next;
+        latest := (
+            select shape from soma.rows
+            where shape > latest and shape < int4send(of_table + 1) order by shape limit 1
+        );
+    end loop;
+end $$;
+
 -- Returns the reads whose result has changed, numbered as by soma.read.
 create function soma.outdated(
     table_ids int[], keys bytea[], versions bigint[], queries text[], digests bytea[]

@@ -21,7 +21,7 @@ from .committer import Committer
 from .feed import encode_event
 from .fetcher import Fetch, Fetcher
 from .local_writes import LocalWrites
-from .member import NEW_RECORDS, Member, Outcome, Write
+from .member import NEW_RECORDS, Member, Outcome, RangeBusy, Write
 from .reader import PostgresReader
 from .table import PostgresTable
 
@@ -84,7 +84,8 @@ class Transactions:
         if not (writes or reader.uses or reader.reads or reader.ranges):
             return self._local.commit(LocalCommit(reader.local, local_writes))
         member = self._member(reader, local_ticket)
-        member.writes, member.uses, member.local_writes = writes, reader.uses, local_writes
+        member.writes, member.version = writes, version
+        member.uses, member.local_writes = reader.uses, local_writes
         if local_writes:  # reject now what could not be stored once the database has committed
             self._local.changes(LocalCommit(reader.local, local_writes))
         if writes and transaction.events:
@@ -128,7 +129,7 @@ class Transactions:
             raise Busy(table.name, None)
         if not is_alone:
             if (conflict := self._outdated_row(member)) is not None:
-                if plan is not None and grant is not None and plan.memory_only:
+                if plan and grant and plan.memory_only and type(conflict) is Busy:
                     grant.stays, conflict.row = True, None  # it need not queue for the row
                 raise conflict
             if conflict := member.range_conflict(lambda table: iter(table.pending.values())):
@@ -141,7 +142,10 @@ class Transactions:
         for row, version in member.reads.items():
             latest = row[0].pending.get(row[1]) or cached.get(row)
             if latest is not None and version_of(latest.entry) != version:
-                return Busy(row[0].name, row)
+                is_listed = any(
+                    row[0] in one.tables and row[1] in one.seen for one in member.ranges
+                )
+                return (RangeBusy if is_listed else Busy)(row[0].name, row)
         return None
 
     def confirm(self, reader: PostgresReader) -> int:
