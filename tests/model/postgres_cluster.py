@@ -60,6 +60,7 @@ class PostgresCluster:
         self._rng = Random(seed)
         self._processes = [None] * self.size
         self._upgraded = False
+        self._calls = []
         self._one_fault = trio.Lock()
 
     async def run(self, scenario, program):
@@ -101,6 +102,7 @@ class PostgresCluster:
         if process is None:
             finished(DOWN)
         else:
+            self._calls.append(done)
             process.nursery.start_soon(run)
             await done.wait()
 
@@ -142,6 +144,9 @@ class PostgresCluster:
             await self._nursery.start(self._run_node, node)
 
     async def settle(self):
+        with trio.move_on_after(60):  # a call may outlast its client, but not the final read
+            for done in self._calls:
+                await done.wait()
         await trio.sleep(SETTLE_SECONDS if self._timed else 0)
         stores = [process.app.engine for process in self._processes]
         await until(lambda: not any(store.health_problem() for store in stores))

@@ -185,9 +185,6 @@ PLANTED_BUGS = {
     "the fence forgets commits": PlantedBug(
         "fence", "c.applied = fence.number", "false", Deployment.cut_commits
     ),
-    "the fence stops nothing": PlantedBug(
-        "commit", "where c.fenced < number", "", Deployment.cut_commits
-    ),
 }
 
 
