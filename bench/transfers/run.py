@@ -2,7 +2,7 @@
 
 Targets are those of bench/tpcc. Each reports its throughput and the CPU time of each server per
 transaction of the whole cluster, and checks that no money was made or lost. `--idle` nodes get no
-requests. `--restart` also reports how long a node takes to be ready, and its memory under load.
+requests. `--restart` reports how long a node on PostgreSQL takes to be ready, and its memory.
 """
 
 import argparse
@@ -50,6 +50,18 @@ def open_accounts(port, number):
         request(port, "/open_accounts", json.dumps(body).encode())
 
 
+def copy_accounts(target, number):
+    """Fill the table by SQL, which is faster than requests for millions of rows."""
+    script = f"""
+    insert into soma.rows (table_id, key, version, kind, value, written, expires)
+        select table_id, convert_to(n::text, 'UTF8'), version, kind, value, 0, 0
+        from soma.rows, generate_series(1, {number - 1}) n where key = '0';
+    update soma.counts set rows = {number};
+    checkpoint;"""
+    psql = [target.bin / "psql", "-qX", "-v", "ON_ERROR_STOP=1", target.dsn]
+    subprocess.run(psql, input=script, text=True, check=True)
+
+
 def restart(target):
     """Replace the last node with a new process, and return the seconds until it is ready."""
     old = target.servers.pop()
@@ -68,8 +80,11 @@ def peak_mib(server):
 
 def measure(target, options):
     target.start()
-    open_accounts(target.ports[0], options.accounts)
-    ready = restart(target) if options.restart else None
+    ready = None
+    open_accounts(target.ports[0], 1 if options.restart else options.accounts)
+    if options.restart:
+        copy_accounts(target, options.accounts)
+        ready = restart(target)
     ports = target.ports[: max(1, len(target.ports) - options.idle)]
     drive(ports, options, options.warm)
     before = target.cpu()

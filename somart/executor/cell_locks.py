@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -21,14 +19,16 @@ class CellLocks:
 
     def __init__(self) -> None:
         self._cells: dict[Cell, trio.Lock] = {}
+        self.held: dict[trio.lowlevel.Task, trio.Lock] = {}
+        """The cell lock of each task that has one, unless it is temporarily released."""
         self._running = 0
-        self._exclusive = False
+        self.exclusive = False
         self._lone: trio.lowlevel.Task | None = None
         self._parked: trio.lowlevel.ParkingLot | None = None
 
     def free(self, cell: Cell) -> bool:
         """Return whether a handler of `cell` that never suspends can run immediately."""
-        if self._exclusive:
+        if self.exclusive:
             return False
         lock = self._cells.get(cell)
         return lock is None or not lock.locked()
@@ -42,39 +42,13 @@ class CellLocks:
             lock = self._cells[cell] = trio.Lock()
         return lock
 
-    @asynccontextmanager
-    async def temporarily_released(self) -> AsyncIterator[None]:
-        """Release this task's locks for the duration of the block.
+    def temporarily_released(self) -> _Release:
+        """Return a context in which this task's locks are released.
 
-        Does nothing if the task runs exclusively or holds no cell lock.
+        It does nothing if the task runs exclusively or holds no cell lock.
         """
-        turn = self._held()
-        if turn is None:
-            yield
-            return
-        import trio
-
-        # Release both: the next holder of the cell lock may wait for exclusive access.
-        turn.release()
-        self.leave(alone=False)
-        try:
-            yield
-        finally:
-            if turn.locked() or self._exclusive:
-                with trio.CancelScope(shield=True):  # the enclosing contexts will release them
-                    await turn.acquire()
-                    await self.enter(alone=False)
-            else:  # a checkpoint with the lock held would make all that resume now queue for it
-                turn.acquire_nowait()
-                self._running += 1
-
-    def _held(self) -> trio.Lock | None:
         task = _current_task()
-        if task is self._lone:
-            return None
-        return next(
-            (lock for lock in self._cells.values() if lock.statistics().owner is task), None
-        )
+        return _Release(self, None if task is self._lone else self.held.get(task))
 
     def hold(self, cell: Cell | None, alone: bool) -> _LockContext:
         """Return a context that holds a cell's lock and the app-wide one; nothing without a
@@ -83,21 +57,21 @@ class CellLocks:
 
     async def enter(self, alone: bool) -> None:
         """Acquire the app-wide lock, without a checkpoint in the usual, uncontended case."""
-        if not alone and not self._exclusive:
+        if not alone and not self.exclusive:
             self._running += 1
             return
         parked = self._parking()
-        while self._exclusive:
+        while self.exclusive:
             await parked.park()
         if not alone:
             self._running += 1
             return
-        self._exclusive = True
+        self.exclusive = True
         try:
             while self._running:
                 await parked.park()
         except BaseException:
-            self._exclusive = False
+            self.exclusive = False
             parked.unpark_all()
             raise
         self._lone = _current_task()
@@ -105,7 +79,7 @@ class CellLocks:
     def leave(self, alone: bool) -> None:
         """Release the app-wide lock."""
         if alone:
-            self._exclusive, self._lone = False, None
+            self.exclusive, self._lone = False, None
         else:
             self._running -= 1
         if self._parked is not None:
@@ -127,6 +101,11 @@ class _LockContext:
         self._lock = lock
         self._alone = alone
 
+    @property
+    def is_free(self) -> bool:
+        """Whether entering it needs no wait."""
+        return self._lock is None or not (self._lock.locked() or self._locks.exclusive)
+
     async def __aenter__(self) -> None:
         if (lock := self._lock) is None:
             return
@@ -139,11 +118,35 @@ class _LockContext:
         except BaseException:
             lock.release()
             raise
+        self._locks.held[_current_task()] = lock
 
     async def __aexit__(self, *_: object) -> None:
         if self._lock is not None:
+            self._locks.held.pop(_current_task(), None)
             self._locks.leave(self._alone)
             self._lock.release()
+
+
+class _Release:
+    """The reverse of a `_LockContext`. Every remote read passes through one, so it is cheap."""
+
+    __slots__ = ("_context",)
+
+    def __init__(self, locks: CellLocks, lock: trio.Lock | None) -> None:
+        self._context = _LockContext(locks, lock, alone=False)
+
+    async def __aenter__(self) -> None:
+        # Release both: the next holder of the cell lock may wait for exclusive access.
+        await self._context.__aexit__()
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._context.is_free:
+            await self._context.__aenter__()
+            return
+        import trio
+
+        with trio.CancelScope(shield=True):  # the enclosing contexts will release them
+            await self._context.__aenter__()
 
 
 def _current_task() -> trio.lowlevel.Task:

@@ -140,14 +140,17 @@ class TransactionLoop:
 
     async def _execute(self, transaction: Transaction, body: Body, args: Sequence[Value]) -> Value:
         """Run a body. If it needs remote data where it cannot wait, fetch that and start over."""
+        wanted = None
         for _ in range(limits.FETCH_RESTARTS):
             try:
+                if wanted is not None:
+                    await fetch(wanted)
                 result = body(*args)
                 return await result if isawaitable(result) else result
             except NotFetched as missing:
                 transaction.restart()
                 self._metrics.count_rerun(transaction.cause)
-                await fetch(missing)
+                wanted = missing.with_traceback(None)
         raise SomaError("the handler needs other remote data each time that it runs")
 
     # --- the loop ---------------------------------------------------------------------------------

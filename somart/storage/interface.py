@@ -50,8 +50,9 @@ class Busy(Conflict):
 class NotFetched(BaseException):
     """A read needs data from elsewhere. It succeeds when it is repeated after `await fetch()`.
 
-    `fetch` raises SomaError if the data cannot be obtained. This is not an `Exception`, so that no
-    error handling between the read and the code that waits can swallow it.
+    `fetch` raises SomaError if the data cannot be obtained, or NotFetched to restart the handler.
+    This is not an `Exception`, so that no error handling between the read and the code that waits
+    can swallow it.
     """
 
     def __init__(self, fetch: Callable[[], Awaitable[None]]) -> None:

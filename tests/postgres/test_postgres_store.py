@@ -257,6 +257,10 @@ on guess(key: String) {
     let found = try { accounts.get(key) }
     seen.set(key, 1)
 }
+on look(a: String, b: String) [outside] {
+    let first = accounts.get(a) ?? 0
+    first + (accounts.get(b) ?? 0)
+}
 on draw(ok: Bool) {
     let id = next_id()
     require ok else 400 "no"
@@ -316,8 +320,9 @@ def test_nodes_take_turns_at_a_hot_row(database_url, monkeypatch):
         (("add_slowly", "hot"), lambda n: ("add", "hot")),
         (("store_size",), lambda n: ("add", f"new {n}")),
         (("audit", 20), lambda n: ("move", str(n % 20), str(n * 7 % 19))),
+        (("look", "a", "b"), lambda n: ("move", "a", "b")),
     ],
-    ids=["slow writer", "count", "report"],
+    ids=["slow writer", "count", "report", "outside"],
 )
 def test_a_stream_of_commits_on_all_nodes_starves_nobody(database_url, call, rival):
     async def stream(one, first):
@@ -329,9 +334,9 @@ def test_a_stream_of_commits_on_all_nodes_starves_nobody(database_url, call, riv
             async with trio.open_nursery() as nursery:
                 for first, one in enumerate((a, b) * 3):
                     nursery.start_soon(stream, one, first)
-                results = [await a(*call) for _ in range(3)]
+                results = {await a(*call) for _ in range(40 if call[0] == "look" else 3)}
                 nursery.cancel_scope.cancel()
-            assert results == [0 if call[0] == "audit" else None] * 3
+            assert results == {0 if call[0] in ("audit", "look") else None}
 
     run(test)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
 from typing import Any
 from zlib import crc32
@@ -16,6 +16,7 @@ from zlib import crc32
 from ...base import limits
 from ...storage.interface import Busy, Conflict
 from ...storage.rows import Key
+from .arrays import Array, bigints, bools, byteas, ints, texts
 from .cache import RowId, version_of
 from .index_layout import array_literal
 from .member import ForeignConflict, Member, Write
@@ -56,11 +57,11 @@ class Reads:
 
     def arguments(self) -> list[Any]:
         return [
-            [row[0].id for row, _ in self.rows],
-            [row[0].encode_key(row[1]) for row, _ in self.rows],
-            [version for _, version in self.rows],
-            [sql for sql, _ in self.ranges],
-            [digest for _, digest in self.ranges],
+            ints([row[0].id for row, _ in self.rows]),
+            byteas([row[0].encode_key(row[1]) for row, _ in self.rows]),
+            bigints([version for _, version in self.rows]),
+            texts([sql for sql, _ in self.ranges]),
+            byteas([digest for _, digest in self.ranges]),
         ]
 
     def outdated(self, items: Sequence[int]) -> Outdated:
@@ -154,7 +155,7 @@ class Batch:
                 lock = _KEY | crc32(table.encode_key(key), table.id)
                 locks[lock] = exclusive or locks.get(lock, False)
         order = sorted(locks)
-        return [order, [locks[lock] for lock in order]]
+        return [bigints(order), bools([locks[lock] for lock in order])]
 
     def effects(self) -> list[Any]:
         """Return the arguments from `layout_tables` to `ranks`."""
@@ -173,10 +174,12 @@ class Batch:
             if table.log and len(stored) > first:
                 logs.append(_appended(table, first, len(stored) - first))
         return [
-            [table.id for table in self.writes],
-            [table.layout.number for table in self.writes],
-            *_columns(stored, 9),
-            *_columns(deleted, 2),
+            ints([table.id for table in self.writes]),
+            ints([table.layout.number for table in self.writes]),
+            *_columns(
+                stored, ints, byteas, bigints, texts, byteas, bigints, bigints, byteas, texts
+            ),
+            *_columns(deleted, ints, byteas),
             json.dumps(logs),
             self._ranks(),
         ]
@@ -208,8 +211,9 @@ def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | 
     return {"t": table.id, "first": first, "count": number, "keep": table.rules.keep_newest}
 
 
-def _columns(rows: Sequence[tuple[Any, ...]], width: int) -> list[list[Any]]:
-    return [list(column) for column in zip(*rows, strict=True)] or [[]] * width
+def _columns(rows: Sequence[tuple[Any, ...]], *types: Callable[[Any], Array]) -> list[Array]:
+    columns = zip(*rows, strict=True) if rows else [()] * len(types)
+    return [pack(column) for pack, column in zip(types, columns, strict=True)]
 
 
 def take_batch(queue: list[Member]) -> list[Member]:

@@ -19,6 +19,7 @@ from psycopg.pq.abc import PGresult
 
 from ...base import limits
 from ...errors import STORAGE, UNAVAILABLE, SomaError
+from .arrays import Array
 from .url import EXAMPLE, DatabaseUrl
 
 Rows = list[tuple[Any, ...]]
@@ -147,14 +148,21 @@ class Connection:
             raise
 
     async def _send(self, statements: Sequence[Statement]) -> None:
-        pg, adapter = self._pg, self._adapter
+        pg = self._pg
         for sql, params in statements:
-            values = adapter.dump_sequence(params, [PyFormat.BINARY] * len(params))
-            types, formats = adapter.types, adapter.formats
+            types, values = zip(*map(self._dump, params), strict=True) if params else ((), ())
+            formats = [pq.Format.BINARY] * len(values)
             pg.send_query_params(sql.encode(), values, types, formats, pq.Format.BINARY)
         pg.pipeline_sync()
         while pg.flush():
             await trio.lowlevel.wait_writable(pg.socket)
+
+    def _dump(self, value: Any) -> tuple[int, Any]:
+        """Return a parameter's type, or 0 to let the server infer it, and its binary form."""
+        if value is None or type(value) is Array:
+            return 0, value and bytes(value)
+        dumper = self._adapter.get_dumper(value, PyFormat.BINARY)
+        return dumper.oid, dumper.dump(value)
 
     async def _receive(self) -> list[PGresult]:
         pg = self._pg

@@ -10,6 +10,7 @@ import trio
 from ...base import limits
 from ...errors import SomaError
 from ...storage.rows import TableEntry
+from .arrays import byteas, ints, texts
 from .batch import Outdated, Reads
 from .cache import Cache, RowId, observe, version_of
 from .connection import DatabaseError, Rows, Statement
@@ -44,6 +45,9 @@ class Batcher(Generic[T]):
                 await self._workers.park()
             taken, self._waiting = self._waiting, []
             await self._process(taken)
+            # Let the handlers that this has woken add their next reads to those that are waiting.
+            await trio.lowlevel.checkpoint()
+            await trio.lowlevel.checkpoint()
 
 
 class Fetch:
@@ -103,7 +107,7 @@ class Fetcher:
         rows = list({row: None for request in requests for row in request.rows})
         queries = list({read.sql: None for request in requests for read in request.ranges})
         keys = [table.encode_key(key) for table, key in rows]
-        params = [table.id for table, _ in rows], keys, queries
+        params = ints([table.id for table, _ in rows]), byteas(keys), texts(queries)
         tick = 0 if self._cache is None else self._cache.tick()
         try:
             found = await self._call(_READ, params, bool(queries))

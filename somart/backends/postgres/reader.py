@@ -9,6 +9,8 @@ from itertools import count, islice
 from random import randrange
 from typing import Any, TypeVar, cast
 
+from trio.lowlevel import checkpoint
+
 from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
 from ...model.query import EQUAL, Columns, best_declared_index, index_columns_for, is_state
@@ -16,8 +18,9 @@ from ...storage.index_keys import comparable, sortable
 from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
+from ...txn.transaction import CURRENT, ReadOnlyTransaction
 from ..tables.reader import TableReader
-from .cache import Cache, RowId, observe
+from .cache import Cache, RowId, observe, version_of
 from .fetcher import Fetcher
 from .member import NEW_RECORDS
 from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
@@ -28,6 +31,7 @@ R = TypeVar("R", bound=RangeRead)
 Ranges = dict[Hashable, RangeRead]
 
 _MISSING: Any = object()
+_REPEATED_READS = 100
 _NEXT_PAGES = 8
 """The factor by which a page grows when it has too few acceptable rows."""
 
@@ -87,10 +91,34 @@ class PostgresReader:
         return found
 
     async def _fetch(self, rows: Sequence[RowId], ranges: Ranges | None = None) -> None:
-        found = await self._wait(self.fetcher.fetch(rows, list(ranges.values()) if ranges else ()))
+        ranges = ranges or {}
+        if is_checked := self._is_unvalidated_handler():
+            rows = [*rows, *self.reads]
+            ranges = {name: copy(read) for name, read in self.ranges.items()} | ranges
+        found = await self._wait(self.fetcher.fetch(rows, list(ranges.values())))
         self.sources.add(found)
         self._fetched.update(found.entries)
-        self.fetched_ranges.update(ranges or ())
+        self.fetched_ranges.update(ranges)
+        if is_checked and not self._is_unchanged():
+            self.reads, self.ranges = {}, {}
+            self._fetched, self.fetched_ranges = found.entries, {}
+            raise NotFetched(checkpoint)  # from a wait, this restarts the handler
+
+    def _is_unvalidated_handler(self) -> bool:
+        """Return whether this serves an `[outside]` handler that can still be restarted.
+
+        Nothing validates its reads later, so each fetch repeats them in the same snapshot.
+        """
+        if self.plan is not None or len(self.reads) + len(self.ranges) > _REPEATED_READS:
+            return False
+        running = CURRENT.get(None)
+        return type(running) is ReadOnlyTransaction and running.base is self and not running.final
+
+    def _is_unchanged(self) -> bool:
+        rows, ranges = self._fetched, self.fetched_ranges
+        return all(
+            version_of(rows[row]) == version_of(old) for row, old in self.reads.items()
+        ) and all(ranges[name].found == old.found for name, old in self.ranges.items())
 
     async def prefetch(self, earlier: PostgresReader) -> None:
         """Fetch again what an earlier run has read, unless that is too much. Raises SomaError."""

@@ -9,8 +9,11 @@ import trio
 
 from ...base import limits
 from ...errors import SomaError
-from .connection import BEGIN_SNAPSHOT, COMMIT, Pool
+from .connection import BEGIN_SNAPSHOT, COMMIT, Pool, Statement
 from .fetcher import Fetcher
+
+_IDLE_TIMEOUT = Statement("set local idle_in_transaction_session_timeout = '5min'")
+"""The snapshot of a node that has vanished would keep the server from vacuuming."""
 
 
 class Snapshot:
@@ -56,7 +59,7 @@ class Snapshots:
     async def _hold(self, snapshot: Snapshot) -> None:
         try:
             async with self.pool.connection() as connection:
-                await connection.run(BEGIN_SNAPSHOT)
+                await connection.run(BEGIN_SNAPSHOT, _IDLE_TIMEOUT)
                 async with trio.open_nursery() as nursery:
                     snapshot.fetcher, snapshot.is_open = Fetcher(connection.run, None), True
                     snapshot.fetcher.start(nursery)

@@ -11,6 +11,7 @@ from ...errors import SomaError
 from ...storage.interface import DURABLE, Busy, Commit, RunPlan
 from ...storage.rows import TableEntry
 from ...storage.table_writes import TableWrites
+from ...values.numbers import I64_MAX
 from ..intents import Writes
 from ..sqlite.engine import LocalCommit, StandaloneEngine
 from ..tables.read_set import ReadSet
@@ -102,7 +103,7 @@ class Transactions:
             if (table, key) in reader.reads:
                 existed = reader.get(table, key) is not None
             if entry is not None:
-                entry = TableEntry(entry.value, entry.written, entry.expires, version)
+                entry = TableEntry(entry.value, entry.written, min(entry.expires, I64_MAX), version)
             elif table.log and key >= NEW_RECORDS:  # evicted by the transaction that added it
                 continue
             found.append(Write(table, key, entry, existed))
