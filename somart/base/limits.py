@@ -484,6 +484,9 @@ POSTGRES_ROWS_PER_SECOND = 2_000
 POSTGRES_RETRY_SECONDS = 0.2
 """The pause between attempts to reach a server that is unavailable."""
 
+POSTGRES_GATHER_SECONDS = 0.05
+"""The longest wait of a batch for handlers that are about to commit too."""
+
 POSTGRES_BATCH_BYTES = 4 * 1024 * 1024
 """The size from which further commits wait for the next batch."""
 

@@ -167,7 +167,7 @@ class TransactionLoop:
             read_only=info is not None and not info.changes,
             nested=self._calls.caller() is not None,
         )
-        plan.memory_only = quick
+        plan.args, plan.memory_only = args, quick
         interleavings, turn = 0, RowTurn(self._rows)
         try:
             while plan.conflicts < (limits.NESTED_RUNS if plan.nested else limits.COMMIT_RUNS):

@@ -198,6 +198,7 @@ class RunPlan:
     """What is known about a transaction before it runs. It is kept across the runs of one call.
 
     * `name`: identifies the handler, so that a store can learn which ones contend.
+    * `args`: the call's arguments, from which a store may predict its reads.
     * `atomic`: nothing else runs on this node between its start and its commit.
     * `memory_only`: it awaits nothing but memory, so it passes nothing on before its commit.
     * `read_only`: it is declared to write nothing, or its last run wrote nothing.
@@ -210,6 +211,7 @@ class RunPlan:
 
     __slots__ = (
         "admission",
+        "args",
         "atomic",
         "conflict",
         "conflicts",
@@ -225,6 +227,7 @@ class RunPlan:
         self, name: Hashable, atomic: bool, read_only: bool = False, nested: bool = False
     ) -> None:
         self.name = name
+        self.args: Sequence[Any] = ()
         self.atomic = self.memory_only = atomic
         self.read_only = read_only
         self.nested = nested

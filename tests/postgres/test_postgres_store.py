@@ -284,6 +284,22 @@ def test_concurrent_handlers_share_round_trips(database_url, monkeypatch):
 
 
 @pytest.mark.slow
+def test_rows_that_arguments_name_are_fetched_together(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BANK) as one:
+            fetches = counted(monkeypatch, PostgresReader, "fetch")
+            await one("move", "a", "b")
+            assert len(fetches) == 2
+            await one("move", "c", "d")
+            assert len(fetches) == 3
+            await one("move", "a", "d")
+            assert len(fetches) == 3
+            assert [await one("get", key) for key in "abcd"] == [-2, 1, -1, 2]
+
+    run(test)
+
+
+@pytest.mark.slow
 def test_a_chain_of_commits_on_an_outdated_row_is_rejected_at_once(database_url, monkeypatch):
     async def test():
         async with node(database_url, BANK) as a, node(database_url, BANK) as b:

@@ -5,6 +5,7 @@
   call that keeps losing at all gets a turn of its own.
 * A handler that only reads gets a snapshot if it has lost or has read much (`snapshots.py`).
 * A rerun gets what the last run read in one round trip, so it leaves little time for conflicts.
+  A first run gets the rows that its arguments are likely to name (`predictions.py`).
 """
 
 from __future__ import annotations
@@ -14,11 +15,12 @@ from time import monotonic
 
 from ...base import limits
 from ...storage.interface import Busy, RunPlan
-from .cache import RISK, Cache
+from .cache import RISK, Cache, RowId
 from .committer import Committer
 from .fetcher import Fetcher
 from .local_writes import LocalBusy, LocalWrites
 from .member import ForeignConflict, RangeBusy
+from .predictions import Predictions
 from .reader import PostgresReader
 from .snapshots import Snapshot, Snapshots
 from .table import PostgresTable
@@ -75,6 +77,7 @@ class Admission:
         """The handlers that take turns: until when, and on which tables."""
         self._slow: set[Hashable] = set()
         """The handlers whose last first run waited for many reads. Only their reruns take turns."""
+        self._predictions = Predictions()
         self._large: dict[Hashable, float] = {}
         """The handlers that read from a snapshot, and until when."""
 
@@ -112,7 +115,14 @@ class Admission:
             reader.inherit(last)
         elif last is not None and (plan.memory_only or snapshot is not None):
             await reader.prefetch(last)
+        elif plan.memory_only and (rows := self._uncached(self._predictions.rows_of(plan))):
+            await reader.fetch(rows)
         grant.reader, grant.stays = reader, False
+
+    def _uncached(self, rows: list[RowId]) -> list[RowId]:
+        """Return those of the rows that a first run would not take from the cache."""
+        cached, risk = self._cache.rows, RISK / (len(rows) or 1)
+        return [row for row in rows if row[0].staleness >= risk or row not in cached]
 
     async def _recover(self, plan: RunPlan, grant: Grant) -> None:
         """Learn from the last run's conflict, and wait for what it cannot get past."""
@@ -182,6 +192,8 @@ class Admission:
         if grant.reader is not None and not plan.runs:
             is_slow = len(grant.reader.sources) > _SOURCES_OF_SHORT_RUN
             (self._slow.add if is_slow else self._slow.discard)(plan.name)
+            if grant.reader.has_missed:
+                self._predictions.learn(plan, grant.reader.reads)
         if grant.snapshot is not None:
             grant.snapshot.release()
             grant.snapshot = None

@@ -62,6 +62,7 @@ class Committer:
         self._local = local
         self._reload = reload
         self._number = 0
+        self._last_seconds = 0.0
         self._queue: list[Member] = []
         self._sending: Sequence[Member] = ()
         self._turns: deque[Turn] = deque()
@@ -95,12 +96,25 @@ class Committer:
                 await self._wake.wait()
                 self._wake = trio.Event()
                 while self._queue or self._turns:
-                    await self._commit(take_batch(self._queue))
+                    await self._gather_and_commit()
                     if self._turns:
                         await self._take_turn(self._turns[0])
         finally:
             self._fail(self._sending, SomaError("the node stopped during the commit", UNKNOWN))
             self._fail_queue(SomaError("the node has stopped", UNAVAILABLE))
+
+    async def _gather_and_commit(self) -> None:
+        """Commit a batch, after a short wait for handlers that are still reading.
+
+        A round trip costs the node and the server as much as several transactions. The wait is no
+        longer than the last one took, so it at most doubles the latency of a commit.
+        """
+        if self._queue and not self._turns:
+            with trio.move_on_after(min(self._last_seconds, limits.POSTGRES_GATHER_SECONDS)):
+                await self._fetcher.wait_idle()
+        began = trio.current_time()
+        await self._commit(take_batch(self._queue))
+        self._last_seconds = trio.current_time() - began
 
     async def _take_turn(self, turn: Turn) -> None:
         try:

@@ -32,16 +32,23 @@ class Batcher(Generic[T]):
         self._process = process
         self._waiting: list[T] = []
         self._workers = trio.lowlevel.ParkingLot()
+        self._idlers = trio.lowlevel.ParkingLot()
 
     def add(self, item: T) -> None:
         self._waiting.append(item)
         if len(self._waiting) == 1:
             self._workers.unpark()
 
+    async def wait_idle(self) -> None:
+        """Wait until a worker has nothing to do."""
+        if not self._workers:
+            await self._idlers.park()
+
     async def run(self) -> None:
         """Work until cancelled. Several tasks may do so."""
         while True:
             while not self._waiting:
+                self._idlers.unpark_all()
                 await self._workers.park()
             taken, self._waiting = self._waiting, []
             await self._process(taken)
@@ -91,6 +98,10 @@ class Fetcher:
         if request.failure is not None:
             raise SomaError(request.failure.message, request.failure.kind)
         return request
+
+    async def wait_idle(self) -> None:
+        """Wait until no handler is waiting for a single row."""
+        await self._points.wait_idle()
 
     async def _call(self, sql: str, params: Sequence[Any], has_ranges: bool) -> Rows:
         seconds = limits.POSTGRES_SCAN_SECONDS if has_ranges else limits.POSTGRES_SECONDS

@@ -41,7 +41,7 @@ class PostgresReader:
 
     With a `cache`, it uses the rows that were cached after the tick `since`, and older ones as
     long as the chances that they are outdated add up to less than `risk`. If it `speculates`, it
-    reads the writes that this node is still committing.
+    reads the writes that this node is still committing. `has_missed`: a `get` has had to wait.
 
     `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an `EARLIER`
     run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
@@ -56,7 +56,7 @@ class PostgresReader:
         self.cache: Cache | None = None
         self.since = 0
         self.risk = 0.0
-        self.speculates = False
+        self.speculates = self.has_missed = False
         self.plan: RunPlan | None = None
         self.local_commits = local_commits
         self.outage: SomaError | None = None
@@ -90,7 +90,8 @@ class PostgresReader:
             raise NotFetched(lambda: self._wait(ids.reserve()))
         return found
 
-    async def _fetch(self, rows: Sequence[RowId], ranges: Ranges | None = None) -> None:
+    async def fetch(self, rows: Sequence[RowId], ranges: Ranges | None = None) -> None:
+        """Get rows and ranges for later reads. Raises SomaError."""
         ranges = ranges or {}
         if is_checked := self._is_unvalidated_handler():
             rows = [*rows, *self.reads]
@@ -129,7 +130,7 @@ class PostgresReader:
         }
         size = len(earlier.reads) + sum(len(read.found) for read in ranges.values())
         if (earlier.reads or ranges) and size <= limits.POSTGRES_SNAPSHOT_ROWS:
-            await self._fetch(list(earlier.reads), ranges)
+            await self.fetch(list(earlier.reads), ranges)
 
     def inherit(self, earlier: PostgresReader) -> None:
         """Reuse the ranges that an earlier run has fetched."""
@@ -168,7 +169,8 @@ class PostgresReader:
                     observe(table, False)  # the validation corrects this if it is wrong
                 return known.entry
         if fetched is _MISSING:
-            raise NotFetched(partial(self._fetch, [row]))
+            self.has_missed = True
+            raise NotFetched(partial(self.fetch, [row]))
         return fetched
 
     # --- ranges -----------------------------------------------------------------------------------
@@ -185,7 +187,7 @@ class PostgresReader:
             wanted: Ranges = {name: make()}
             if shapes is not None:
                 wanted["shapes", name] = ShapeRead(shapes)
-            raise NotFetched(partial(self._fetch, (), wanted))
+            raise NotFetched(partial(self.fetch, (), wanted))
         return cast("R", found)
 
     def _recorded(self, name: Hashable, make: Callable[[], R]) -> R:
@@ -268,7 +270,7 @@ class PostgresReader:
         if len(read.tables) > 1:  # the caller is going to test the states again, one by one
             states = [(read.tables[1], key) for key, _ in read.rows]
             if missing := [row for row in states if row not in self._fetched]:
-                raise NotFetched(partial(self._fetch, missing))
+                raise NotFetched(partial(self.fetch, missing))
         return (row for row in read.rows if query.accept is None or query.accept(*row))
 
     # --- eviction ---------------------------------------------------------------------------------
