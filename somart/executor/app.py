@@ -308,6 +308,13 @@ class App:
         """
         return self.start(self._resolve(cell, handler, args), args, by)
 
+    def prefetch(
+        self, ready: BoundHandler, args: Sequence[Value], then: Callable[[], None]
+    ) -> bool:
+        """Return whether `start` should wait for `then`, because its data is being fetched."""
+        store, runs = self.loop.prefetcher, self.loop.local_runs.get(ready.method, 0)
+        return bool(store and runs >= limits.NEAR_RUNS and store.prefetch(ready.plan, args, then))
+
     def start(self, ready: BoundHandler, args: Sequence[Value], by: str) -> Ended | None:
         """Do what `begin` does for a resolved handler, with an argument for each parameter."""
         owner, info, method, at_once, plan = ready

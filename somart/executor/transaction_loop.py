@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
 from ..errors import CONFLICT, NO_QUORUM, SomaError, as_soma_error
-from ..storage.interface import DURABLE, Busy, Conflict, NotFetched, RunPlan, Store
+from ..storage.interface import DURABLE, Busy, Conflict, NotFetched, Prefetching, RunPlan, Store
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, handler_info
 from ..txn.host import Host
@@ -59,6 +59,12 @@ class TransactionLoop:
         self._rows = RowQueues()
         self.local_runs: dict[Body, int] = {}
         """How often each handler has run, of those that have never needed remote data."""
+        self.prefetcher = store if isinstance(store, Prefetching) else None
+
+    def _note_wait(self, body: Body) -> None:
+        """Stop running a body inline: for good, or until the store has learned to prefetch."""
+        if self.local_runs.pop(body, None) is not None and self.prefetcher is not None:
+            self.local_runs[body] = 0
 
     # --- one run ----------------------------------------------------------------------------------
 
@@ -96,7 +102,7 @@ class TransactionLoop:
                 result = drive(body(*args), "a handler of memory alone")
             except (NotFetched, NeedsTask):
                 transaction.abort()
-                self.local_runs.pop(body, None)
+                self._note_wait(body)
                 self._metrics.count_rerun(cause)
                 return None
             except Exception as error:
@@ -134,7 +140,7 @@ class TransactionLoop:
             CURRENT.reset(token)
             self._calls.ended(transaction)
             if transaction.has_fetched:
-                self.local_runs.pop(body, None)
+                self._note_wait(body)
             elif body in self.local_runs:
                 self.local_runs[body] += 1
 

@@ -60,7 +60,7 @@ from .static_files import StaticFolder
 from .trusted_proxies import TrustedProxies
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ..executor.app import App, BoundHandler
     from ..executor.transaction_loop import Ended
     from ..txn.cell import Cell
 
@@ -81,6 +81,8 @@ TOKEN_HEADER = "Soma-Token"
 _TOKEN = TOKEN_HEADER.lower().encode()
 
 AccessCheck = Callable[[int | None], Awaitable[bool]]
+
+Postpone = Callable[["BoundHandler", Sequence["Value"]], bool]
 
 
 class NodeStatusSource(Protocol):
@@ -420,11 +422,13 @@ class Site:
             self.gate.sign(response, session.data, request, sender)
         return response
 
-    def attempt(self, request: Request, sender: str = "") -> Ended | None:
+    def attempt(
+        self, request: Request, sender: str = "", postpone: Postpone | None = None
+    ) -> Ended | None:
         """Run a request's handler up to its commit, if that requires no waiting.
 
         Once the commit is durable, `answer` builds the response. If the result is None, use
-        `respond` instead.
+        `respond` instead, unless `postpone` has returned True: then attempt it again later.
         """
         if not self._opened.is_set() or self.log.verbose:
             return None
@@ -432,7 +436,9 @@ class Site:
         try:
             if not known.is_open and not self._allows_fast_path(known, request, sender):
                 return None
-            if known.contract is not None and known.ready is not None:
+            if known.ready is not None and isinstance(request.route, HandlerCall):
+                ready, args = known.ready, request.route.args
+            elif known.contract is not None and known.ready is not None:
                 ready, args = known.ready, self._router.arguments(known.contract, (), request)
                 request.route = known
             else:
@@ -440,9 +446,14 @@ class Site:
                 if not isinstance(route, HandlerCall):
                     return None
                 ready, args = self.app.ready(route.cell or self.cell, route.handler), route.args
-            if known.is_traced or self._is_tracing():
-                self._trace(request)
-            return self.app.start(ready, args, known.by)
+            ended = None
+            if postpone is None or not postpone(ready, args):
+                if known.is_traced or self._is_tracing():
+                    self._trace(request)
+                ended = self.app.start(ready, args, known.by)
+            if ended is None and request.route is known:  # it need not be parsed again
+                request.route = HandlerCall(ready.info.name, args)
+            return ended
         except (RequestRejected, ValidationError, SomaError):
             return None
         finally:  # the next callback in this context serves another request

@@ -18,7 +18,11 @@ from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pip
 from .sse import LAST_ID, EventStream
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from ..executor.app import BoundHandler
     from ..executor.transaction_loop import Ended
+    from ..values import Value
     from .server import HttpServer
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
@@ -43,6 +47,7 @@ class HttpConnection:
         "_done",
         "_ended",
         "_fault",
+        "_fetching",
         "_fresh",
         "_parser",
         "_pipe",
@@ -62,6 +67,7 @@ class HttpConnection:
         self._fault: Exception | None = None
         self._fresh = True  # no request has been received yet
         self._running: tuple[Request, Ended, float] | None = None
+        self._fetching = 0.0  # when the request began, while its data is being fetched
         self._done: Answered | None = None
         self._unsent = b""
         self.scope = trio.CancelScope()
@@ -81,10 +87,11 @@ class HttpConnection:
         except* Disconnected:
             pass  # a normal close, also from the tasks of an event stream
         finally:
-            self._running = None
+            self._running, self._fetching = None, 0.0
 
     async def _end(self) -> None:
         """After a deadline or at shutdown, respond to the requests that have fully arrived."""
+        self._fetching = 0.0
         if self._parser.receiving:
             await self._reject(408, "the request took too long")
         elif self._fresh and self._server.stopping:
@@ -168,15 +175,16 @@ class HttpConnection:
             self.deadline = self._server.now + self._server.limits.request_seconds
         return LEAVE if parser.expects_continue else MORE
 
-    def _begin(self, request: Request) -> int:
-        """Run the handler inline if that requires no waiting."""
+    def _begin(self, request: Request, started: float = 0.0) -> int:
+        """Run the handler inline if that requires no waiting. It has `started` if postponed."""
         server = self._server
         if not request.keep_alive or server.stopping:
             return LEAVE
-        started, alone = time.perf_counter(), server.commit_waiter.is_alone(self)
-        ended = server.site.attempt(request, self._pipe.address)
+        postpone = None if started or server.site.app.loop.prefetcher is None else self._postpone
+        started, alone = started or time.perf_counter(), server.commit_waiter.is_alone(self)
+        ended = server.site.attempt(request, self._pipe.address, postpone)
         if ended is None:
-            return LEAVE
+            return HOLD if self._fetching else LEAVE
         self._parser.requests.clear()
         ticket = ended[2]
         settled, failure = ticket == DURABLE, None
@@ -188,6 +196,22 @@ class HttpConnection:
         self._running = (request, ended, started)
         server.commit_waiter.add(ticket, self)
         return HOLD
+
+    def _postpone(self, ready: BoundHandler, args: Sequence[Value]) -> bool:
+        if self._server.site.app.prefetch(ready, args, self._on_fetched):
+            self._fetching = time.perf_counter()
+        return bool(self._fetching)
+
+    def _on_fetched(self) -> None:
+        started, self._fetching = self._fetching, 0.0
+        if not started:
+            return  # the connection has closed
+        try:
+            step = self._begin(self._parser.requests[0], started)
+        except Exception as error:
+            self._fault, step = error, LEAVE
+        if step is not HOLD:
+            self._pipe.release(step)
 
     def settled(self, failure: Exception | None) -> None:
         """Send the pending response, now that its commit is durable or has failed."""

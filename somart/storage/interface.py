@@ -12,7 +12,7 @@ specification.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
 from ..model.query import Columns, QueryCondition
 from ..model.slot_properties import SlotRules
@@ -235,6 +235,17 @@ class RunPlan:
         self.runs = self.conflicts = 0
         self.conflict: Conflict | None = None
         self.admission: Any = None
+
+
+@runtime_checkable
+class Prefetching(Protocol):
+    """A `Store` that can get a call's data ready, so that the call runs inline without waiting."""
+
+    def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
+        """Fetch what a call is likely to read, or return False if there is nothing to fetch.
+
+        `then` is called afterwards, also if that has failed. A run that it begins has the data.
+        """
 
 
 class Store(Protocol):

@@ -10,14 +10,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from time import monotonic
+from typing import Any
 
 from ...base import limits
 from ...storage.interface import Busy, RunPlan
 from .cache import RISK, Cache, RowId
 from .committer import Committer
-from .fetcher import Fetcher
+from .fetcher import Fetch, Fetcher
 from .local_writes import LocalBusy, LocalWrites
 from .member import ForeignConflict, RangeBusy
 from .predictions import Predictions
@@ -78,6 +79,8 @@ class Admission:
         self._slow: set[Hashable] = set()
         """The handlers whose last first run waited for many reads. Only their reruns take turns."""
         self._predictions = Predictions()
+        self._prefetched: tuple[Fetch, int] | None = None
+        """For the inline run that is about to begin: its rows, and the tick before their fetch."""
         self._large: dict[Hashable, float] = {}
         """The handlers that read from a snapshot, and until when."""
 
@@ -115,12 +118,29 @@ class Admission:
             reader.inherit(last)
         elif last is not None and (plan.memory_only or snapshot is not None):
             await reader.prefetch(last)
-        elif plan.memory_only and (rows := self._uncached(self._predictions.rows_of(plan))):
+        elif plan.memory_only and (rows := self._to_fetch(plan, plan.args)):
             await reader.fetch(rows)
         grant.reader, grant.stays = reader, False
 
-    def _uncached(self, rows: list[RowId]) -> list[RowId]:
-        """Return those of the rows that a first run would not take from the cache."""
+    def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
+        """See `Prefetching.prefetch`."""
+        if not (rows := self._to_fetch(plan, args)) or not self.admits(plan):
+            return False
+
+        def done() -> None:
+            self._prefetched = request, since
+            try:
+                then()
+            finally:
+                self._prefetched = None
+
+        since = self._cache.tick()
+        self._fetcher.submit(request := Fetch(rows, (), done))
+        return True
+
+    def _to_fetch(self, plan: RunPlan, args: Sequence[Any]) -> list[RowId]:
+        """Return the predicted rows that a first run would not take from the cache."""
+        rows = self._predictions.rows_of(plan.name, args)
         cached, risk = self._cache.rows, RISK / (len(rows) or 1)
         return [row for row in rows if row[0].staleness >= risk or row not in cached]
 
@@ -180,6 +200,9 @@ class Admission:
         if plan.memory_only and not is_exact:
             reader.cache = self._cache
             reader.since = self._cache.tick() if grant is None else grant.since
+            if self._prefetched is not None:
+                (request, reader.since), self._prefetched = self._prefetched, None
+                reader.receive(request)
             reader.risk = RISK if plan.conflicts < _LOSSES_BEFORE_TURNS else 0.0
             reader.speculates = not (plan.read_only or (grant is not None and grant.is_alone))
         return reader

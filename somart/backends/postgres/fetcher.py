@@ -58,16 +58,18 @@ class Batcher(Generic[T]):
 
 
 class Fetch:
-    """A request for rows and ranges, which are read from one snapshot."""
+    """A request for rows and ranges, which are read from one snapshot before `done` is called."""
 
     __slots__ = ("done", "entries", "failure", "ranges", "rows")
 
-    def __init__(self, rows: Sequence[RowId], ranges: Sequence[RangeRead]) -> None:
+    def __init__(
+        self, rows: Sequence[RowId], ranges: Sequence[RangeRead], done: Callable[[], None]
+    ) -> None:
         self.rows = rows
         self.ranges = ranges
+        self.done = done
         self.entries: dict[RowId, TableEntry | None] = {}
         self.failure: SomaError | None = None
-        self.done = trio.Event()
 
 
 class Fetcher:
@@ -90,11 +92,15 @@ class Fetcher:
             for batcher in (self._ranges, self._ranges, self._point_checks, self._range_checks):
                 nursery.start_soon(batcher.run)
 
+    def submit(self, request: Fetch) -> None:
+        """Add a request to the next batch."""
+        (self._ranges if request.ranges else self._points).add(request)
+
     async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> Fetch:
         """Read rows, and fill in ranges. Raises SomaError."""
-        request = Fetch(rows, ranges)
-        (self._ranges if ranges else self._points).add(request)
-        await request.done.wait()
+        done = trio.Event()
+        self.submit(request := Fetch(rows, ranges, done.set))
+        await done.wait()
         if request.failure is not None:
             raise SomaError(request.failure.message, request.failure.kind)
         return request
@@ -125,7 +131,7 @@ class Fetcher:
         except SomaError as error:
             for request in requests:
                 request.failure = error
-                request.done.set()
+                request.done()
             return
         stored: dict[RowId, tuple[Any, ...]] = {}
         results: dict[str, Rows] = {sql: [] for sql in queries}
@@ -142,7 +148,7 @@ class Fetcher:
                     read.receive(results[read.sql])
             except SomaError as error:
                 request.failure = error
-            request.done.set()
+            request.done()
 
     def _entry(self, row: RowId, stored: tuple[Any, ...] | None, tick: int) -> TableEntry | None:
         """Decode a row, unless the cache has this version of it."""

@@ -5,7 +5,7 @@ A wrong prediction costs only the fetch of a row that is not used.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Sequence
 
 from ...storage.interface import RunPlan
 from .cache import RowId
@@ -28,12 +28,11 @@ class Predictions:
             if len(known) < _MOST:
                 known.update((table, position) for position in positions.get(key, ()))
 
-    def rows_of(self, plan: RunPlan) -> list[RowId]:
+    def rows_of(self, name: Hashable, args: Sequence[object]) -> list[RowId]:
         """Return the rows that a call is likely to read."""
-        args = plan.args
         return [
             (table, str(args[position]))
-            for table, position in self._known.get(plan.name, ())
+            for table, position in self._known.get(name, ())
             if position < len(args) and _is_key(args[position])
         ]
 

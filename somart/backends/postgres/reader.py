@@ -21,7 +21,7 @@ from ...storage.table_writes import TableWrites
 from ...txn.transaction import CURRENT, ReadOnlyTransaction
 from ..tables.reader import TableReader
 from .cache import Cache, RowId, observe, version_of
-from .fetcher import Fetcher
+from .fetcher import Fetch, Fetcher
 from .member import NEW_RECORDS
 from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
 from .table import PostgresTable
@@ -97,13 +97,17 @@ class PostgresReader:
             rows = [*rows, *self.reads]
             ranges = {name: copy(read) for name, read in self.ranges.items()} | ranges
         found = await self._wait(self.fetcher.fetch(rows, list(ranges.values())))
-        self.sources.add(found)
-        self._fetched.update(found.entries)
+        self.receive(found)
         self.fetched_ranges.update(ranges)
         if is_checked and not self._is_unchanged():
             self.reads, self.ranges = {}, {}
             self._fetched, self.fetched_ranges = found.entries, {}
             raise NotFetched(checkpoint)  # from a wait, this restarts the handler
+
+    def receive(self, found: Fetch) -> None:
+        """Take the rows of a finished fetch."""
+        self.sources.add(found)
+        self._fetched.update(found.entries)
 
     def _is_unvalidated_handler(self) -> bool:
         """Return whether this serves an `[outside]` handler that can still be restarted.

@@ -90,6 +90,7 @@ class PostgresStore:
             self.tables, cache, self._fetcher, committer, self._snapshots, self._local_writes
         )
         self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
+        self.prefetch = admission.prefetch
         runs = Transactions(
             self.local, self._local_writes, cache, self._fetcher, committer, admission
         )
