@@ -52,6 +52,7 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
 	$(BIN)/python bench/tpcc/run.py --target soma-plain,soma-1,soma-3 --clients 64
+	$(BIN)/python bench/transfers/run.py
 
 soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, faults (SECONDS, KILLS, FACTOR, SEEDS, KEYS, MINUTES)
 	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)

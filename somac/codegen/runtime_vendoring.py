@@ -139,6 +139,7 @@ FEATURES = (
         boundary={
             "jobs.state_timeouts": ("StateTimeout",),
             "backends.history.entity_records": ("EntityRecords",),
+            "backends.history.history_rows": (),
             "backends.postgres.entities": ("PostgresEntities",),
             "backends.history.write_buffer": ("HistoryBuffer",),
         },

@@ -14,6 +14,7 @@ from postgres_server import PASSWORD, wait_until
 from wsproto import ConnectionType, WSConnection, events
 
 from somac.cli import run_command
+from somart.base import limits
 
 pytestmark = pytest.mark.slow
 
@@ -209,3 +210,26 @@ def test_job_commands_need_the_database_to_change_anything(nodes, url, capsys):
     assert run_command(["calls", "retry", b.address, "--all", "--database", url]) == 0
     assert capsys.readouterr().out == "1 call dropped\n1 call tried again\n"
     wait_until(lambda: b.call("count", name="shipped retried") == 1, "the job has run")
+
+
+def test_calls_on_uncached_rows_run_once_also_when_they_run_inline(tmp_path, database_url):
+    program = tmp_path / "bank.cell"
+    program.write_text("""cell Bank {
+        memory { accounts: Map<String, Int> [persistent] }
+        scale { replicas: 1 }
+        on move(a: Int, b: Int) {
+            print("run")
+            accounts.set("{a}", (accounts.get("{a}") ?? 0) - 1)
+            accounts.set("{b}", (accounts.get("{b}") ?? 0) + 1)
+        }
+        on balances() { accounts.values }
+    }""")
+    calls = 3 * limits.NEAR_RUNS
+    with NodeProcess(tmp_path, "a", database_url, program=program) as node:
+        node.ready()
+        for number in range(calls):
+            node.call("move", a=number, b=1000 + number)
+        assert sorted(node.call("balances")) == [-1] * calls + [1] * calls
+        node.process.terminate()
+        node.process.wait(60)
+        assert node.log.count("run\n") == calls
