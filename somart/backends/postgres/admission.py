@@ -79,8 +79,10 @@ class Admission:
         self._slow: set[Hashable] = set()
         """The handlers whose last first run waited for many reads. Only their reruns take turns."""
         self._predictions = Predictions()
-        self._prefetched: tuple[Fetch, int] | None = None
-        """For the inline run that is about to begin: its rows, and the tick before their fetch."""
+        self._prefetched: tuple[Fetch, int, int] | None = None
+        """For the inline run that is about to begin: its rows, and from before their fetch the tick
+        and the number of local commits.
+        """
         self._large: dict[Hashable, float] = {}
         """The handlers that read from a snapshot, and until when."""
 
@@ -128,13 +130,13 @@ class Admission:
             return False
 
         def done() -> None:
-            self._prefetched = request, since
+            self._prefetched = request, since, local_commits
             try:
                 then()
             finally:
                 self._prefetched = None
 
-        since = self._cache.tick()
+        since, local_commits = self._cache.tick(), self._local.applied
         self._fetcher.submit(request := Fetch(rows, (), done))
         return True
 
@@ -201,7 +203,8 @@ class Admission:
             reader.cache = self._cache
             reader.since = self._cache.tick() if grant is None else grant.since
             if self._prefetched is not None:
-                (request, reader.since), self._prefetched = self._prefetched, None
+                request, reader.since, reader.local_commits = self._prefetched
+                self._prefetched = None
                 reader.receive(request)
             reader.risk = RISK if plan.conflicts < _LOSSES_BEFORE_TURNS else 0.0
             reader.speculates = not (plan.read_only or (grant is not None and grant.is_alone))
