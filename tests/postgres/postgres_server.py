@@ -106,14 +106,14 @@ def server_directory() -> Path:
 class Daemon:
     """A server process that ends with this process, even if this one is killed."""
 
-    def __init__(self, command: list[str | Path], log: Path) -> None:
+    def __init__(self, command: list[str | Path], log: Path, fatal: str = "QUIT") -> None:
         with log.open("ab") as output:
             self.process = subprocess.Popen(
                 command, cwd="/", stdout=output, stderr=output, start_new_session=True, **_account()
             )
         pid = self.process.pid
         self._watchdog = subprocess.Popen(
-            ["sh", "-c", f"read line; kill -CONT {pid}; kill -QUIT {pid}"],
+            ["sh", "-c", f"read line; kill -CONT {pid}; kill -{fatal} {pid}"],
             stdin=subprocess.PIPE,
             start_new_session=True,
         )

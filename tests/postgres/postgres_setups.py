@@ -84,12 +84,13 @@ max_client_conn = 500
         assert daemon.process.poll() is None, (directory / "log").read_text()
         return False
 
-    daemon = Daemon([PGBOUNCER, directory / "pgbouncer.ini"], directory / "log")
+    # It has no handler for SIGQUIT, which a background job of a shell inherits as ignored.
+    daemon = Daemon([PGBOUNCER, directory / "pgbouncer.ini"], directory / "log", "KILL")
     try:
         wait_until(accepts, "PgBouncer accepts connections")
         yield port
     finally:
-        daemon.end(signal.SIGQUIT)
+        daemon.end(signal.SIGKILL)
 
 
 def require_tls(server: PostgresServer, folder: Path) -> str:
