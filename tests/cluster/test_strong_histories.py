@@ -81,7 +81,7 @@ def test_a_leader_without_space_on_its_disk(
     cluster: Cluster, disk: MakeDisk, tmp_path: Path
 ) -> None:
     nodes = [cluster.add() for _ in range(3)]
-    disk(nodes[0].data, 2)
+    disk(nodes[0].data, 16)  # room to catch up on all that the clients write meanwhile
     start_all(nodes)
     assert leader_of(nodes) is nodes[0]
     with judged(nodes, tmp_path) as load, full(nodes[0].data):
