@@ -321,6 +321,9 @@ CALLS_AT_ONCE = 256
 """Maximum concurrent jobs per node. Each may hold a connection, and a process has 1024 descriptors.
 """
 
+CANCEL_GRACE_SECONDS = 1.0
+"""How long a cancelled job may still run, so that a request in flight usually gets its result."""
+
 CALL_RETRY_SECONDS = 1.0
 """Delay before a job rechecks whether the node can commit. This is not a failure of the job."""
 

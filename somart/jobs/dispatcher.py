@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING, Any, Protocol
 from ..base import limits
 from ..context import trace_context
 from ..context.call_context import LATER, call_scope
+from ..context.job_context import ATTEMPT, Attempt
 from ..errors import SomaError, no_handler
 from ..executor.operator_actions import QUEUE
 from ..model.retry_policy import FAILED
 from ..storage.rows import Key, TableEntry
 from ..txn.job_outbox import (
     CALL,
-    CALL_KEY,
     CANCELLED_LATE,
     Job,
     decode_job,
@@ -277,7 +277,7 @@ class JobDispatcher:
     # --- One attempt ------------------------------------------------------------------------------
 
     async def _run_job(self, ref: JobRef) -> None:
-        token = CALL_KEY.set(job_id_of(ref.key))
+        token = ATTEMPT.set(Attempt(job_id_of(ref.key), 1))
         try:
             entry = await self._confirmed_entry(ref)
             job = self.job_of(ref, entry)
@@ -289,7 +289,7 @@ class JobDispatcher:
             self._log(f"[later] {ref.key}: {error}")
             await _backoff()
         finally:
-            CALL_KEY.reset(token)
+            ATTEMPT.reset(token)
             self._queue.finished(ref)
             self._on_row_change(*ref)
 
@@ -342,10 +342,10 @@ class JobDispatcher:
 
     async def _call_outside(self, ref: JobRef, job: Job, found: Handler) -> Value:
         """Return the result of an `[outside]` handler, or a Map with an `error` if it fails."""
-        import trio
-
         info, method = found
-        with trio.move_on_after(job.policy.timeout / 1000) as scope:
+        attempt = Attempt(job_id_of(ref.key), job.tried + 1, job.policy.timeout / 1000)
+        ATTEMPT.set(attempt)
+        with attempt.scope as scope:
             self._attempts[ref] = job, scope
             try:
                 info.check_count(len(job.args))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..txn.job_outbox import CALL_KEY
+from ..context.job_context import ATTEMPT
 from ..values.value_types import Value
 
 
@@ -11,4 +11,5 @@ def call_key(*_: Value) -> Value:
 
     Sent as an `Idempotency-Key`, it lets the receiver recognize a retry.
     """
-    return CALL_KEY.get()
+    attempt = ATTEMPT.get()
+    return None if attempt is None else attempt.key

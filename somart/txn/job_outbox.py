@@ -8,7 +8,6 @@ the result, or updates it for the next attempt.
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
-from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from math import isfinite
@@ -28,8 +27,6 @@ if TYPE_CHECKING:
     from .transaction import Transaction
 
 OUTBOX = "#outbox"
-CALL_KEY: ContextVar[str | None] = ContextVar("somart_call_key", default=None)
-"""The idempotency key of the running job."""
 
 CALL, ANSWER, FAILURE = "call", "answer", "failure"
 """The stages of a job: run its handler, then report the result or the permanent failure."""
@@ -63,6 +60,8 @@ class Job:
     * `node`: the cluster node that enqueued it, or empty if one node must enforce its limits across
       the cluster.
     * `trace`: the `traceparent` of the request that enqueued it (`trace_context.py`).
+    * `unique`: the key under which its status is kept, if any.
+    * `fair`: the key by which it takes turns with the other jobs under its limits.
     """
 
     cell: str
@@ -80,6 +79,8 @@ class Job:
     cancelled: int = 0
     node: str = ""
     trace: str = ""
+    unique: str = ""
+    fair: str = ""
 
     @property
     def runs(self) -> str:

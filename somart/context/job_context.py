@@ -1,0 +1,108 @@
+"""The running attempt of a job, as the code that it runs sees it (decision 061).
+
+The attempt has one deadline, which HTTP calls and Python handlers inherit. It counts only the time
+in which the job works: waiting for one of the node's threads, processes or connections extends it.
+Except where noted, an attempt is used only on the event loop.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any
+
+from ..base import limits
+
+if TYPE_CHECKING:
+    import trio
+
+
+class Attempt:
+    """One attempt of a job. The dispatcher runs the job's handler inside `scope`.
+
+    * `key`: the job's idempotency key. `number` counts its attempts, from 1.
+    * `stop_requested`: the result is no longer wanted. Any thread may read this.
+    * `on_stop`: called once, when `stop_requested` is set.
+    * `retry_after`: the delay in ms that the last HTTP response demanded, or 0.
+    * `response_bodies`: the Maps that were the bodies of its successful HTTP responses. They are
+      data even if they have an `error`.
+    * `on_idle`: called with True when it begins to wait in `queued(idle=True)`, and False after.
+    """
+
+    def __init__(self, key: str, number: int, seconds: float = math.inf) -> None:
+        import trio
+
+        self.key = key
+        self.number = number
+        self.scope: trio.CancelScope = trio.CancelScope(deadline=trio.current_time() + seconds)
+        self.stop_requested = False
+        self.on_stop: list[Callable[[], None]] = []
+        self.retry_after = 0
+        self.response_bodies: list[Any] = []
+        self.on_idle: Callable[[bool], None] = lambda idle: None
+        self._holds: list[trio.Event] = []
+
+    def seconds_left(self) -> float:
+        """Return the time until the deadline."""
+        import trio
+
+        return max(0.0, self.scope.deadline - trio.current_time())
+
+    @contextmanager
+    def queued(self, idle: bool = False) -> Iterator[None]:
+        """Stop the clock during a wait for a resource of this node.
+
+        With `idle`, the node may also run another job of the same handler meanwhile.
+        """
+        import trio
+
+        left = self.seconds_left()
+        if self.stop_requested:
+            self.scope.cancel()
+        self.scope.deadline = math.inf
+        if idle:
+            self.on_idle(True)
+        try:
+            yield
+        finally:
+            self.scope.deadline = min(self.scope.deadline, trio.current_time() + left)
+            if idle:
+                self.on_idle(False)
+
+    def request_stop(self) -> None:
+        """Ask the work to stop. It has a moment to return its result, and is then interrupted."""
+        import trio
+
+        if not self.stop_requested:
+            self.stop_requested = True
+            last = trio.current_time() + limits.CANCEL_GRACE_SECONDS
+            self.scope.deadline = min(self.scope.deadline, last)
+            for stop in self.on_stop:
+                stop()
+
+    def hold(self) -> Callable[[], None]:
+        """Note work that cannot be interrupted, such as a thread. Call the result when it ends.
+
+        Until then the job keeps its concurrency slot, and its next attempt does not begin.
+        """
+        import trio
+
+        self._holds.append(trio.Event())
+        return self._holds[-1].set
+
+    @property
+    def is_held(self) -> bool:
+        """Whether work that was passed to `hold` is still running."""
+        return not all(ended.is_set() for ended in self._holds)
+
+    async def wait_until_released(self) -> None:
+        """Wait until all work that was passed to `hold` has ended."""
+        for ended in self._holds:
+            await ended.wait()
+
+
+ATTEMPT: ContextVar[Attempt | None] = ContextVar("somart_attempt", default=None)
+"""The attempt of the running job, or None outside a job. Only an `[outside]` handler's has a
+deadline."""
