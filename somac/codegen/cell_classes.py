@@ -13,7 +13,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.operators import COMPARISONS
 from ..frontend.printer import expr_text, params_text, type_text
-from ..frontend.program import handlers_of, sections
+from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
 from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
@@ -319,7 +319,7 @@ class CellLowering:
     def _handler_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
         """Return the keywords of `@handler`: its response, who may call it and how it runs."""
         returns = self._module.answers.value(routine)
-        access = access_of(handler)
+        access, function = access_of(handler), python_of(handler)
         return {
             "returns": None if returns is None else type_text(returns),
             "answers": self._module.answers.of(routine),
@@ -330,6 +330,7 @@ class CellLowering:
             "record": "record" in handler.annotations,
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,
+            "python": function and ("process" if function.process else "thread"),
         }
 
     def _specialization(self, public: str, routine: Routine, span: Span) -> Specialization | None:

@@ -95,6 +95,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from ..base import limits
 from ..errors import wrong_arity
 
 if TYPE_CHECKING:
@@ -164,6 +165,7 @@ class HandlerInfo:
     * `access`: the requirements for external callers.
     * `outside`: whether it runs outside any transaction.
     * `inner`: whether only jobs run it, so that it is not externally reachable.
+    * `python`: for a handler that is a Python function, `thread` or `process`.
     """
 
     name: str
@@ -182,6 +184,14 @@ class HandlerInfo:
     access: AccessPolicy | None = None
     outside: bool = False
     inner: bool = False
+    python: str = ""
+
+    @property
+    def capacity(self) -> int | None:
+        """How many of its calls one node runs at a time, or None if it has no limit of its own."""
+        if self.python == "process":
+            return os.cpu_count() or 1
+        return limits.PYTHON_THREADS if self.python else None
 
     @property
     def least(self) -> int:

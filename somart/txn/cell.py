@@ -68,6 +68,7 @@ def handler(
     changes: bool = True,
     outside: bool = False,
     inner: bool = False,
+    python: str = "",
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
@@ -101,6 +102,7 @@ def handler(
         changes=changes,
         outside=outside,
         inner=inner,
+        python=python,
     )
     return _declare(info)
 
