@@ -9,6 +9,10 @@ _CHARGE = (
     " on charge(id: String) [outside]"
     ' { http_post("http://a.example/", map("id", id, "key", call_key())) }'
 )
+_SLOW_CHARGE = (
+    ' on charge(id: String) [outside] { http_request("POST", "http://a.example/",'
+    ' map("json", call_key(), "timeout", 5min)) }'
+)
 _DONE = " on charge_done(id: String, answer: Map) { paid.set(id, 1) }"
 _TOLD = f"{_DONE} on charge_failed(id: String, error: Map) {{ paid.delete(id) }}"
 _PAY = " on pay(id: String) { later charge(id) }"
@@ -32,8 +36,9 @@ CODES: tuple[CodeInfo, ...] = (
         "E251",
         "Invalid job option",
         "The options of `later f(…)` are `in 3d` or `at due`, `tries 5`, `pause 2s..10min`,"
-        " `timeout 10s`, `at_once 5`, `rate 100 per 1min`, `by customer` and `priority 5`. `in`,"
-        " `at` and `by` accept expressions; the others take literals.",
+        " `timeout 10s`, `at_once 5`, `rate 100 per 1min`, `by customer`, `priority 5`,"
+        " `fair tenant` and `unique id`. `in`, `at`, `by`, `fair` and `unique` accept expressions;"
+        " the others take literals.",
         _shop(_SLOT, _CHARGE, _TOLD, " on pay(id: String) { later charge(id) [retry 5] }"),
         _shop(_SLOT, _CHARGE, _TOLD, " on pay(id: String) { later charge(id) [tries 5] }"),
     ),
@@ -80,6 +85,17 @@ CODES: tuple[CodeInfo, ...] = (
         " arguments, followed by the result or the error. Declare their parameters accordingly.",
         _shop(_SLOT, _CHARGE, _PAY, " on charge_done(id: String) { paid.set(id, 1) }"),
         _shop(_SLOT, _CHARGE, _PAY, _TOLD),
+    ),
+    CodeInfo(
+        "W256",
+        "Job timeout is shorter than a timeout inside the job",
+        "An attempt ends at the job's `timeout`: by default 30 s, or the `timeout(…)` that the"
+        " job's handler declares. A longer timeout of an `http_request` or of a called Python"
+        " handler is never reached. Give the job the longer timeout.",
+        _shop(_SLOT, _SLOW_CHARGE, _TOLD, _PAY),
+        _shop(
+            _SLOT, _SLOW_CHARGE, _TOLD, " on pay(id: String) { later charge(id) [timeout 5min] }"
+        ),
     ),
     CodeInfo(
         "A330",

@@ -39,4 +39,13 @@ CODES: tuple[CodeInfo, ...] = (
         'cell A { state o { open -> paid } after 3d in open { transition(_id, "paid") } }',
         'cell A { state o { new -> open -> paid } after 3d in open { transition(_id, "paid") } }',
     ),
+    CodeInfo(
+        "W294",
+        "Mixed units of time",
+        "Durations such as `2s` and instants from `now_ms()` and `parse_time` are milliseconds, but"
+        " `now()` returns seconds, so `now() + 2s` is 33 minutes ahead. Use `now_ms()`. In `later`,"
+        " `in` takes a duration and `at` an instant.",
+        "cell A { on deadline() { now() + 2s } }",
+        "cell A { on deadline() { now_ms() + 2s } }",
+    ),
 )

@@ -230,6 +230,8 @@ _OPTIONS: dict[str, tuple[Callable[[n.Option], bool], str]] = {
     "rate": (_is_rate, "rate 100 per 1min"),
     "by": (_is_computed, "by customer"),
     "priority": (_is_count, "priority 5"),
+    "fair": (_is_computed, "fair tenant"),
+    "unique": (_is_computed, "unique id"),
 }
 
 

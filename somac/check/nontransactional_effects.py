@@ -55,9 +55,7 @@ def _first_external_effect(found: Sequence[tuple[str, n.Node]]) -> tuple[str, n.
 
 def _without_key(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
     found = [
-        site
-        for part in _reachable_bodies(body, graph)
-        for site in _builtins(part, graph.resolution)
+        site for part in reachable_bodies(body, graph) for site in _builtins(part, graph.resolution)
     ]
     sent = _first_external_effect(found)
     if sent is not None and all(name != KEY for name, _ in found):
@@ -71,7 +69,7 @@ def _without_key(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
 
 
 def _in_transaction(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
-    parts = [part for part in _reachable_bodies(body, graph) if not is_outside(part)]
+    parts = [part for part in reachable_bodies(body, graph) if not is_outside(part)]
     if any(consistency_of(part.cell) == "strong" for part in parts):
         return  # covered by the more specific A311
     resolution = graph.resolution
@@ -96,7 +94,7 @@ def effect_hint(node: n.Node) -> str:
     return "say `pure` if it does nothing outside; else " if isinstance(node, n.PythonCall) else ""
 
 
-def _reachable_bodies(body: Body, graph: CallGraph) -> list[Body]:
+def reachable_bodies(body: Body, graph: CallGraph) -> list[Body]:
     """Return `body` and all bodies that it may run in its transaction.
 
     A `delegate` with a computed name is skipped, because it could run any handler.

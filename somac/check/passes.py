@@ -19,6 +19,7 @@ from .foreign_operators import check_confusable_syntax
 from .html_escaping import check_markup
 from .interior import check_interior
 from .interpolations import check_interpolations
+from .job_timeouts import check_job_timeouts
 from .jobs import advise_later, check_later
 from .literal_types import check_values
 from .memory_budget import check_budget
@@ -36,6 +37,7 @@ from .schedules import check_times
 from .slot_properties import check_slots
 from .state_comparisons import check_state_comparisons
 from .sum_types import check_sum_types
+from .time_units import check_time_units
 from .transitions import check_state_machines
 from .type_mismatches import check_type_misuse
 from .unauthenticated_writes import check_unauthenticated_writes
@@ -94,6 +96,8 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_state_machines,
     check_requires,
     check_times,
+    check_time_units,
+    check_job_timeouts,
     advise,
     check_durability,
     check_irrevocable,

@@ -44,9 +44,18 @@ def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_of_t
 
 
 def _print(call: Mapping[str, Any]) -> None:
-    due = datetime.fromtimestamp(call["due"] / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    when = "" if call["state"] != "waiting" else f", due {due}"
+    when = "" if call["state"] != "waiting" else f", due {_due_time(call['due'])}"
     tried = f", {call['tried']} failed" if call["tried"] else ""
     print_stdout(f"{call['key']}  {call['state']}{when}{tried}  {printable(call['call'])}")
     if call["error"]:
         print_stdout(f"    {printable(call['error'])}")
+
+
+def _due_time(milliseconds: int) -> str:
+    """Format a due time. Version 0.1 stored any number, also beyond the calendar."""
+    if milliseconds <= 0:
+        return "now"
+    try:
+        return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    except (OverflowError, ValueError, OSError):
+        return "after the year 9999"

@@ -664,7 +664,7 @@ class RoutineLowering:
             return self.deliver(self.after(values, self.fail(_unknown(node))), DROP)
         path = ".".join(self.routines.names.of(callee.cell).path)
         args = [string(path), string(callee.name), *(v.text for v in values[: len(node.args)])]
-        args += [f"{name}={value:_}" for name, value in policy_of(node).items()]
+        args += [f"{name}={value:_}" for name, value in policy_of(node, callee).items()]
         moments = [o.word for o in node.options if o.word in _WHEN]
         for word, value in zip(moments, values[len(node.args) :], strict=True):
             args.append(f"{_WHEN[word]}={value.text}")
@@ -1815,7 +1815,7 @@ def _unknown(node: n.Later) -> str:
     return f"undefined_function({string(node.name)})"
 
 
-_WHEN = {"in": "after", "at": "at", "by": "by"}
+_WHEN = {"in": "after", "at": "at", "by": "by", "fair": "fair", "unique": "unique"}
 """The runtime keyword for each `later` option whose value is computed at run time."""
 
 

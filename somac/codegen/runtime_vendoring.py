@@ -114,8 +114,9 @@ FEATURES = (
         boundary={
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.outbox_feed": ("JobRef",),
+            "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
-                *("Job", "cancel", "decode_job", "due_at"),
+                *("Job", "cancel", "decode_job"),
                 *("enqueue_job", "failed_jobs", "job_entry", "job_id_of"),
             ),
         },

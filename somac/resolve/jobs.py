@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program, handlers_of
+from ..frontend.program import Program, handlers_of, python_of
 from .access_control import PUBLIC, access_of
 from .bodies import Body
 from .name_resolution import Resolution, resolve
@@ -15,6 +15,9 @@ DONE, FAILED = "_done", "_failed"
 """The name suffixes of the callbacks that receive a job's result and its final error. They are
 duplicated from `somart/model/retry_policy.py`, which `check` does not load.
 """
+
+DEFAULT_TIMEOUT_MS = 30_000
+"""The default timeout of a job, also duplicated from there."""
 
 OUTSIDE = "outside"
 """The annotation of handlers that run outside any transaction."""
@@ -64,13 +67,17 @@ def _job_call(resolution: Resolution, body: Body, node: n.Later) -> JobCall:
     return JobCall(body, node, callee, done, failed)
 
 
-def policy_of(node: n.Later) -> dict[str, int]:
+def policy_of(node: n.Later, callee: Body | None = None) -> dict[str, int]:
     """Return a job's retry and limit options under the runtime's names, with durations in ms.
 
-    Jobs that have a concurrency key (`by`) but no explicit limit run one at a time.
+    Jobs that have a concurrency key (`by`) but no explicit limit run one at a time. The default
+    timeout is the one that `callee`, the job's handler, declares.
     """
     words = {option.word for option in node.options}
     policy = {"at_once": 1} if "by" in words and words.isdisjoint(("at_once", "rate")) else {}
+    python = python_of(callee.handler) if callee and callee.handler else None
+    if python is not None and python.timeout is not None and not isinstance(node, n.Cancel):
+        policy["timeout"] = python.timeout
     for option in node.options:
         names = _NUMBERS.get(option.word, ())
         values = (option.value, option.until or option.value)

@@ -336,6 +336,9 @@ CLOCK_BACK_MS = 1_000
 GRACE_SECONDS = 30.0
 """How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
 
+JOB_DUE_YEARS = 300
+"""How far from now a job's due time may be. A more distant one comes from a wrong unit."""
+
 CALLS_SHOWN = 1_000
 """Maximum jobs that a node lists for an operator. The rest appear once these are resolved."""
 

@@ -32,7 +32,8 @@ from ..storage.value_codec import storable
 from ..values import Value, text
 from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
-from .job_outbox import Job, cancel, due_at, enqueue_job
+from .job_due_time import due_at
+from .job_outbox import Job, cancel, enqueue_job
 from .slot import SlotDecl
 from .transaction import CURRENT, Mark, fetched
 
@@ -285,6 +286,8 @@ class Cell:
         after: Value = None,
         at: Value = None,
         by: Value = None,
+        fair: Value = None,
+        unique: Value = None,
         **policy: int,
     ) -> None:
         """Enqueue a job that calls a handler after the commit (decision 023).
@@ -302,6 +305,8 @@ class Cell:
             by=f"{cell}.{handler}" if by is None else text(by),
             node="" if how.counted or outbox.remote else self.app.node,
             trace=trace_context.outgoing_traceparent() or "",
+            unique="" if unique is None else text(unique),
+            fair="" if fair is None else text(fair),
         )
         enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
 

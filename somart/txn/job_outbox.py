@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import blake2b
-from math import isfinite
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
-from ..errors import SomaError, type_error
+from ..errors import SomaError
 from ..model.query import EQUAL, QueryCondition
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
 from ..storage.interface import KeyRange, Query, Reader, TableHandle
@@ -271,18 +270,3 @@ def _candidates(
         found = transaction.query(table, Query([QueryCondition(_MATCH, EQUAL, match)]))
         rows = transaction.stream(table) if found is None else found.rows
         yield from (row for row in rows if row[1].value.get(_MATCH) == match)
-
-
-def due_at(now: int, delay: Value, instant: Value) -> int:
-    """Return a job's due time in Unix milliseconds. Raises SomaError for a non-numeric option.
-
-    `delay` is in milliseconds, and `instant` in seconds like `now()`. With neither, the result is 0
-    rather than `now`, because the clocks of other nodes may differ.
-    """
-    for value, option in ((delay, "in"), (instant, "at")):
-        finite = type(value) is int or (type(value) is float and isfinite(value * 1000))
-        if value is not None and not finite:
-            raise type_error(f"later: `{option}` takes a number, got {text(value)}")
-    if instant is not None:
-        return int(instant * 1000)
-    return 0 if delay is None else now + max(0, int(delay))

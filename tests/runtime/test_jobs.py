@@ -16,6 +16,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
+from somart.base import limits
 from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher, JobOwnership
 from somart.jobs.job_admin import list_jobs, retry_jobs
@@ -451,8 +452,9 @@ def test_a_handler_of_the_program_runs_when_its_time_has_come() -> None:
 
 
 @pytest.mark.slow
-def test_a_time_that_never_comes_is_harmless() -> None:
+def test_a_time_that_never_comes_is_harmless(monkeypatch) -> None:
     """No Float is that large, and such a call is there again at each start."""
+    monkeypatch.setattr(limits, "JOB_DUE_YEARS", 10**400)  # version 0.1 had no limit
 
     async def body(shop: Shop) -> None:
         await shop.call("remind", "a", 10**400)

@@ -1,0 +1,39 @@
+"""The due time of a job, from the `in` and `at` options of `later`."""
+
+from __future__ import annotations
+
+from ..base import limits
+from ..errors import type_error
+from ..values import Value, text
+
+_YEAR_MS = 31_556_952_000
+
+_SECONDS_BELOW = 253_402_300_800
+"""A smaller `at` is in seconds, as version 0.1 required. This is the year 10000 in seconds and 1978
+in milliseconds, so no plausible date is ambiguous."""
+
+
+def due_at(now: int, delay: Value, instant: Value) -> int:
+    """Return a job's due time in Unix milliseconds. Raises SomaError for an implausible option.
+
+    With neither option, the result is 0 rather than `now`, because other nodes' clocks may differ.
+    """
+    for value, option in ((delay, "in"), (instant, "at")):
+        if value is not None and (type(value) not in (int, float) or value != value):
+            raise type_error(f"later: `{option}` takes a number, got {text(value)}")
+    if instant is not None:
+        due = instant * 1000 if abs(instant) < _SECONDS_BELOW else instant
+        _check_distance(due - now, "at", instant, "an instant, such as `now_ms() + 3d`")
+        return max(0, int(due))
+    if delay is None:
+        return 0
+    _check_distance(delay, "in", delay, "a duration, such as `3d`")
+    return now + max(0, int(delay))
+
+
+def _check_distance(distance: float, option: str, given: Value, wanted: str) -> None:
+    if abs(distance) > limits.JOB_DUE_YEARS * _YEAR_MS:
+        raise type_error(
+            f"later: `{option} {text(given)[: limits.ARGUMENT_SHOWN]}` is more than"
+            f" {limits.JOB_DUE_YEARS} years from now: `{option}` takes {wanted}, in milliseconds"
+        )
