@@ -46,7 +46,7 @@ EVENT_HISTORY = 1_000
 
 HTTP_TIMEOUT_MS = 30_000
 """Default timeout of `http_request` for the whole response, so that a handler cannot hang on a peer
-that never responds.
+that never responds. In an `[outside]` job, the attempt's deadline applies instead.
 """
 
 HTTP_BODY = 10 * 1024 * 1024
@@ -59,6 +59,14 @@ HTTP_REDIRECTS = 5
 
 HTTP_CONNECTIONS = 1_000
 """Maximum concurrent outgoing HTTP connections: more than jobs can use. Further requests wait."""
+
+HTTP_HOST_CONNECTIONS = 200
+"""Maximum concurrent connections to one host and port. It is below the jobs that one handler may
+run, so a host that hangs leaves room for that handler's requests to others.
+"""
+
+HTTP_BODIES_NOTED = 64
+"""Recent response bodies with an `error` key that an attempt recognizes as data."""
 
 HTTP_IDLE_CONNECTIONS = 100
 """Connections kept open for reuse. The pool's work per request grows with their number."""

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 from ..base import limits
 from ..txn.transaction import waiting
 from .client_sockets import reason
+from .http_attempts import default_timeout_ms, note_status
+from .http_connection_limits import connection_limits
 from .http_decoding import Decompressor
 from .http_multipart import Part
 from .http_pool import client, port_of, ready
@@ -20,6 +22,7 @@ from .url_credentials import redacted, without_userinfo
 
 if TYPE_CHECKING:
     import httpx
+    import trio
 
 _MAX_HEADER_BYTES = 64 * 1024
 _HEADERS_FOR_ANY_ORIGIN = frozenset(
@@ -42,7 +45,8 @@ class ClientRequest:
     body: bytes | None = None
     fields: Mapping[str, list[str]] = field(default_factory=dict)
     files: Sequence[Part] = ()
-    timeout_ms: int = limits.HTTP_TIMEOUT_MS
+    timeout_ms: int | None = None
+    """None selects `default_timeout_ms`."""
     connect_seconds: float | None = None
     redirects: int = limits.HTTP_REDIRECTS
     max_bytes: int = limits.HTTP_BODY
@@ -91,11 +95,12 @@ async def send(request: ClientRequest) -> ClientResponse:
         await ready()
         import httpx
 
+        timeout_ms = request.timeout_ms or default_timeout_ms()
         try:
-            with trio.fail_after(request.timeout_ms / 1000):
-                return await _follow_redirects(request)
+            with trio.fail_after(timeout_ms / 1000) as timer:
+                return await _follow_redirects(request, timer)
         except trio.TooSlowError:
-            raise HTTPFailure(Cause.TIMEOUT, f"no answer within {request.timeout_ms} ms") from None
+            raise HTTPFailure(Cause.TIMEOUT, f"no answer within {timeout_ms} ms") from None
         except (httpx.HTTPError, httpx.InvalidURL, BodyTooLarge, OSError, ValueError) as error:
             raise _failure(error) from None
 
@@ -122,7 +127,7 @@ def _failure(error: Exception) -> HTTPFailure:
     return HTTPFailure(Cause.NETWORK, detail)
 
 
-async def _follow_redirects(request: ClientRequest) -> ClientResponse:
+async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> ClientResponse:
     import httpx
 
     url = _parse_url(request.url)
@@ -141,13 +146,14 @@ async def _follow_redirects(request: ClientRequest) -> ClientResponse:
         url = outgoing.url
         _check_target(url)
         proxy = proxy_for(url.scheme, url.host, port_of(url), os.environ)
-        response = await client(proxy).send(outgoing, stream=True, follow_redirects=False)
-        try:
-            if response.next_request is None or not request.redirects:
-                return await _read_response(response, request, hops > 0)
-            outgoing = response.next_request
-        finally:
-            await response.aclose()
+        async with connection_limits().admit((url.host, port_of(url)), timer):
+            response = await client(proxy).send(outgoing, stream=True, follow_redirects=False)
+            try:
+                if response.next_request is None or not request.redirects:
+                    return await _read_response(response, request, hops > 0)
+                outgoing = response.next_request
+            finally:
+                await response.aclose()
         if not _keeps_credentials(url, outgoing.url):
             for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
                 del outgoing.headers[name]
@@ -189,7 +195,9 @@ async def _read_response(
 
     if sum(len(name) + len(value) for name, value in response.headers.raw) > _MAX_HEADER_BYTES:
         raise HTTPFailure(Cause.HEADERS, "response headers too large")
-    decompressor = Decompressor(response.headers.get("content-encoding", ""))
+    headers = {name.lower(): value for name, value in response.headers.items()}
+    note_status(response.status_code, headers)
+    decompressor = Decompressor(headers.get("content-encoding", ""))
     path = request.file if response.is_success else None
     async with BodySink(request.max_bytes, path, request.truncate) as body:
         with trio.CancelScope() as reading:  # httpx closes its generators only if they raise
@@ -199,6 +207,5 @@ async def _read_response(
         body.check()
         if not body.truncated:
             decompressor.finish()
-    headers = {name.lower(): value for name, value in response.headers.items()}
     url = without_userinfo(str(response.url))
     return ClientResponse(response.status_code, headers, url, redirected, body)

@@ -9,6 +9,7 @@ from ..values.json_codec import json_or_text, parse_if_json
 from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .client_sockets import CONNECT_SECONDS
+from .http_attempts import note_body
 from .http_client import Cause, ClientRequest, HTTPFailure, send
 from .http_decoding import body_text
 from .url_credentials import redacted
@@ -35,7 +36,8 @@ async def http_get(*args: Value) -> Value:
     options = args[1] if len(args) > 1 else None
     timeout_ms, max_bytes = _option(options, "timeout"), _option(options, "max_bytes")
     body = await _fetch(args[0], None, timeout_ms, max_bytes)
-    return parse_if_json(body) if type(body) is str and body.startswith(("{", "[")) else body
+    is_json = type(body) is str and body.startswith(("{", "["))
+    return note_body(parse_if_json(body)) if is_json else body
 
 
 async def http_post(*args: Value) -> Value:
@@ -44,7 +46,7 @@ async def http_post(*args: Value) -> Value:
     if len(args) < 2 or type(args[0]) is not str:
         raise type_error("http_post(url, body)")
     body = await _fetch(args[0], json_or_text(args[1]).encode())
-    return parse_if_json(body) if type(body) is str else body
+    return note_body(parse_if_json(body)) if type(body) is str else body
 
 
 def _option(options: Value, name: str) -> int | None:
@@ -68,7 +70,7 @@ async def _fetch(
         url.translate(_IGNORED_IN_URLS).lstrip(),
         headers,
         body=body,
-        timeout_ms=timeout_ms or limits.HTTP_TIMEOUT_MS,
+        timeout_ms=timeout_ms,
         connect_seconds=CONNECT_SECONDS,
         max_bytes=max_bytes or limits.HTTP_BODY,
         truncate=max_bytes is not None,

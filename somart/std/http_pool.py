@@ -63,7 +63,7 @@ def _new_client(proxy: str | None) -> httpx.AsyncClient:
         cookies=CookieJar(nobody),
         timeout=None,  # `send` times the whole exchange
         limits=httpx.Limits(
-            max_connections=limits.HTTP_CONNECTIONS,
+            max_connections=None,  # see `http_connection_limits`
             max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
             keepalive_expiry=limits.HTTP_KEPT_SECONDS,
         ),

@@ -17,6 +17,7 @@ from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import parse_if_json, to_json
 from ..values.string_format import text
 from ..values.value_types import Value
+from .http_attempts import note_body
 from .http_client import Cause, ClientRequest, HTTPFailure, send
 from .http_decoding import body_text, media_type
 from .http_multipart import parts_of
@@ -66,7 +67,10 @@ async def http_request(*args: Value) -> Value:
     head = {"status": response.status, "headers": response.headers, "url": response.url}
     if body.path is not None:
         return {**head, "body": None, "file": body.path, "bytes": body.size}
-    return {**head, **body_of(bytes(body.data), response.headers.get("content-type", ""))}
+    content = body_of(bytes(body.data), response.headers.get("content-type", ""))
+    if response.status < 400:
+        note_body(content["body"])
+    return {**head, **content}
 
 
 def body_of(data: bytes, content_type: str) -> dict[str, Value]:
@@ -109,7 +113,7 @@ def _request(method: str, url: str, given: Value) -> ClientRequest:
         _body(given, kinds[0]) if kinds and not files else None,
         _fields(given) if files else {},
         files,
-        timeout_ms=_number(given, "timeout", limits.HTTP_TIMEOUT_MS, 1),
+        timeout_ms=_number(given, "timeout", 0, 1) if "timeout" in given else None,
         redirects=_number(given, "redirects", limits.HTTP_REDIRECTS, 0),
         max_bytes=_number(given, "max_bytes", most, 1),
         file=file,

@@ -1,0 +1,205 @@
+"""The HTTP client inside the attempt of a job: deadlines, connection limits and `Retry-After`."""
+
+from __future__ import annotations
+
+import math
+from contextlib import asynccontextmanager, contextmanager, suppress
+from functools import partial
+
+import pytest
+import trio
+import trio.testing
+
+from somart import std
+from somart.base import limits
+from somart.context.job_context import ATTEMPT, Attempt
+from somart.std.http_attempts import retry_after_ms
+from somart.std.http_pool import ready
+
+BUILTINS = {
+    "http_get": std.http_get,
+    "http_post": lambda url: std.http_post(url, {}),
+    "http_request": partial(std.http_request, "GET"),
+}
+every_builtin = pytest.mark.parametrize("call", BUILTINS.values(), ids=BUILTINS)
+
+
+@pytest.fixture(autouse=True)
+def no_proxy(monkeypatch):
+    monkeypatch.setenv("NO_PROXY", "*")
+
+
+class Provider:
+    """Sends `response` to each request once `responds` is set."""
+
+    def __init__(self, status, body, headers):
+        head = f"HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nConnection: close\r\n"
+        self.response = f"{head}{headers}\r\n{body}".encode()
+        self.responds = trio.Event()
+        self.requests = 0
+        self.url = ""
+
+    async def serve(self, stream):
+        with suppress(trio.BrokenResourceError):
+            await stream.receive_some()
+            self.requests += 1
+            await self.responds.wait()
+            await stream.send_all(self.response)
+            await stream.send_eof()
+            async for _ in stream:
+                pass
+
+
+@asynccontextmanager
+async def serving(handler):
+    await ready()
+    async with trio.open_nursery() as nursery:
+        (listener,) = await nursery.start(partial(trio.serve_tcp, handler, 0, host="127.0.0.1"))
+        with trio.fail_after(60):
+            yield f"http://127.0.0.1:{listener.socket.getsockname()[1]}/"
+        nursery.cancel_scope.cancel()
+
+
+@asynccontextmanager
+async def provider(status=200, body="{}", headers="", hangs=False):
+    made = Provider(status, body, headers)
+    if not hangs:
+        made.responds.set()
+    async with serving(made.serve) as made.url:
+        yield made
+
+
+@contextmanager
+def attempt_of(seconds=60.0):
+    attempt = Attempt("key", 1, seconds)
+    token = ATTEMPT.set(attempt)
+    with attempt.scope:
+        yield attempt
+    ATTEMPT.reset(token)
+
+
+async def until(condition):
+    while not condition():  # noqa: ASYNC110
+        await trio.sleep(0.005)
+
+
+@every_builtin
+def test_a_request_inherits_the_deadline_of_its_attempt(call, monkeypatch):
+    monkeypatch.setattr(limits, "HTTP_TIMEOUT_MS", 1)
+
+    async def main():
+        async with provider(hangs=True) as slow:
+            with attempt_of(0.1) as attempt:
+                await call(slow.url)
+            assert attempt.scope.cancelled_caught
+            with attempt_of(math.inf):
+                assert "error" in await call(slow.url)
+
+    trio.run(main)
+
+
+def test_an_explicit_timeout_applies_in_a_job():
+    async def main():
+        async with provider(hangs=True) as slow:
+            with attempt_of():
+                return await std.http_request("GET", slow.url, {"timeout": 20})
+
+    assert trio.run(main)["error"].endswith("no answer within 20 ms")
+
+
+def test_a_host_that_hangs_delays_no_other_and_waiting_for_it_is_free(monkeypatch):
+    monkeypatch.setattr(limits, "HTTP_CONNECTIONS", 4)
+    results, idle, waiters = [], [], []
+
+    async def job(url):
+        with attempt_of() as attempt:
+            attempt.on_idle = lambda is_idle: (idle.append(is_idle), waiters.append(attempt))
+            results.append(await std.http_request("GET", url))
+
+    async def impatient(url):
+        with attempt_of():
+            results.append(await std.http_request("GET", url, {"timeout": 5_000}))
+
+    async def main():
+        async with provider(hangs=True) as slow, provider() as healthy, trio.open_nursery() as jobs:
+            for _ in range(6):
+                jobs.start_soon(job, slow.url)
+            await until(lambda: slow.requests == 2)
+            jobs.start_soon(impatient, slow.url)
+            assert await std.http_get(healthy.url) == {}
+            assert (slow.requests, idle) == (2, [True] * 4)
+            assert {attempt.scope.deadline for attempt in waiters} == {math.inf}
+            clock.jump(10)
+            await trio.lowlevel.checkpoint()
+            slow.responds.set()
+
+    clock = trio.testing.MockClock(rate=1)
+    trio.run(main, clock=clock)
+    assert [result["status"] for result in results] == [200] * 7
+    assert idle == [True] * 4 + [False] * 4
+
+
+@every_builtin
+@pytest.mark.parametrize("status", [200, 400])
+def test_only_a_successful_body_with_an_error_key_is_noted_as_data(call, status):
+    async def main():
+        async with provider(status, '{"error": []}') as server:
+            with attempt_of() as attempt:
+                result = await call(server.url)
+        body = result.get("body", result)
+        return [noted is body for noted in attempt.response_bodies]
+
+    assert trio.run(main) == ([True] if status == 200 else [])
+
+
+@every_builtin
+def test_the_last_failing_response_sets_the_delay(call):
+    async def main():
+        delays = []
+        with attempt_of() as attempt:
+            for status, seconds in [(429, 8), (200, 3), (503, "soon")]:
+                async with provider(status, headers=f"Retry-After: {seconds}\r\n") as server:
+                    await call(server.url)
+                delays.append(attempt.retry_after)
+        return delays
+
+    assert trio.run(main) == [8000, 8000, 0]
+
+
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [
+        (" 120 ", 120_000),
+        ("Tue, 03 Mar 2026 10:00:07 GMT", 7000),
+        ("Tuesday, 03-Mar-26 10:00:07 GMT", 7000),
+        ("Tue Mar  3 10:00:07 2026", 7000),
+        ("Tue, 03 Mar 2026 09:00:00 GMT", 0),
+        *((bad, 0) for bad in ["", "-1", "1.5", "²", "9" * 5000, "Tue, 33 Mar 2026 10:00:07 GMT"]),
+    ],
+    ids=lambda value: str(value)[:32],
+)
+def test_retry_after_is_seconds_or_a_date_on_the_clock_of_the_server(value, expected):
+    headers = {"retry-after": value, "date": "Tue, 03 Mar 2026 10:00:00 GMT"}
+    assert retry_after_ms(headers) == expected
+
+
+@pytest.mark.parametrize("sent", [b"", b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf"])
+def test_a_cancelled_attempt_closes_its_connection(sent):
+    async def main():
+        closed = trio.Event()
+
+        async def stall(stream):
+            await stream.receive_some()
+            await stream.send_all(sent)
+            await trio.testing.wait_all_tasks_blocked()
+            attempt.scope.cancel()
+            assert await stream.receive_some() == b""
+            closed.set()
+
+        async with serving(stall) as url:
+            with attempt_of() as attempt:
+                await std.http_request("GET", url)
+            await closed.wait()
+        return attempt.scope.cancelled_caught
+
+    assert trio.run(main)
