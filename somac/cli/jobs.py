@@ -1,4 +1,4 @@
-"""The job administration commands `calls list`, `calls retry` and `calls drop`."""
+"""The job administration commands: `calls list`, `retry`, `drop`, `pause` and `resume`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from .terminal import print_error, print_stdout
 
 def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the jobs of a running node."""
-    from somart.jobs.job_admin import LIST
+    from somart.executor.job_switch import ALL, JobSwitch
+    from somart.jobs.job_commands import LIST
     from somart.protocols.wire.messages import Command, Status
 
     answers: list[Status] = []
@@ -28,6 +29,8 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
         return 0
     found = json.loads(answers[0].json)
     print_stdout(f"{found['stopped']} for a person, {found['waiting']} on their way")
+    if reason := JobSwitch(found.get("role", ALL), found.get("paused", False)).idle_reason:
+        print_stdout(reason)
     for call in found["calls"]:
         _print(call)
     return 0
@@ -35,12 +38,19 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
 
 def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_of_them: bool) -> int:
     """Retry or drop one job, or all jobs in the dead-letter queue."""
-    from somart.jobs.job_admin import DROP, RETRY
+    from somart.jobs.job_commands import DROP, RETRY
 
     if (key is None) != all_of_them:
         print_error("name one KEY of `soma calls list`, or say --all")
         return MISUSE
     return run_admin_command(endpoint, RETRY if action == "retry" else DROP, key or "")
+
+
+def pause_or_resume(endpoint: NodeEndpoint, pause: bool) -> int:
+    """Stop a node from starting jobs, or let it start them again."""
+    from somart.jobs.job_commands import PAUSE, RESUME
+
+    return run_admin_command(endpoint, PAUSE if pause else RESUME)
 
 
 def _print(call: Mapping[str, Any]) -> None:

@@ -148,7 +148,25 @@ def calls_drop(
         bool, typer.Option("--all", help="The whole dead-letter queue.")
     ] = False,
 ) -> None:
-    """Delete a job from the dead-letter queue."""
+    """Delete a job that is waiting or in the dead-letter queue."""
     from .jobs import retry_or_drop
 
     _done(retry_or_drop(endpoint, "drop", key, all_of_them))
+
+
+@calls.command("pause")
+@connects_to_node
+def calls_pause(endpoint: NodeEndpoint) -> None:
+    """Stop one node from starting jobs. Running jobs finish."""
+    from .jobs import pause_or_resume
+
+    _done(pause_or_resume(endpoint, pause=True))
+
+
+@calls.command("resume")
+@connects_to_node
+def calls_resume(endpoint: NodeEndpoint) -> None:
+    """Let a paused node start jobs again."""
+    from .jobs import pause_or_resume
+
+    _done(pause_or_resume(endpoint, pause=False))

@@ -113,7 +113,7 @@ FEATURES = (
         markers=("soma_stores",),
         boundary={
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
-            "jobs.outbox_feed": ("JobRef",),
+            "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job"),

@@ -344,6 +344,9 @@ CLOCK_BACK_MS = 1_000
 GRACE_SECONDS = 30.0
 """How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
 
+JOB_SWITCH_SECONDS = 0.1
+"""How soon a worker notices that an operator has paused or resumed jobs through another."""
+
 JOB_DUE_YEARS = 300
 """How far from now a job's due time may be. A more distant one comes from a wrong unit."""
 

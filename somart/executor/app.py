@@ -33,6 +33,7 @@ from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
 from .each_runner import run_batches
+from .job_switch import JobSwitch
 from .node_events import NodeEvents
 from .operator_actions import OperatorActions
 from .reentrant_calls import ReentrantCalls
@@ -93,6 +94,9 @@ class App:
         """The job table of each cell that enqueues jobs."""
         self.calls_running: Container[tuple[TableHandle, Key]] = ()
         """The jobs that are running on this node, by table and key."""
+        self.runs_jobs = True
+        """Whether this node may start jobs. `operator_actions.on_change` announces a change."""
+        self.job_switch = JobSwitch()
         self.at_close: list[Callable[[], None]] = []
         """Callbacks to run when the app closes."""
         self.node = ""

@@ -15,6 +15,7 @@ from ..context import trace_context
 from ..context.call_context import call_scope
 from ..errors import UNAVAILABLE, SomaError, as_soma_error
 from ..executor import reentrant_calls
+from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
 from ..model.error_location import locate
 from ..model.program_spec import HandlerInfo
@@ -71,6 +72,7 @@ _PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})
 JOIN_SECONDS = 5.0
 """How long requests, timers and `on init` wait for the node to join its cluster."""
 
+_ONLY_JOBS = "this node only runs jobs (--role jobs): send requests to another node"
 _NOT_ONE = (
     "an Idempotency-Key holds for one transaction, and this handler has an `each`, which is many:"
     " send the request without it, and go on after an error from the number of items it says"
@@ -141,10 +143,11 @@ class Site:
     ) -> None:
         self.app = app
         self.cell = cell.soma_name
-        self.has_socket = "ws" in cell.soma_handlers
+        self.has_socket = "ws" in cell.soma_handlers and app.job_switch.role != JOBS
         self.limits = options.limits
         self.log = log
         self.ready = False
+        self._only_jobs = app.job_switch.role == JOBS
         self._node = node
         self._answers = answers
         self._causal = node if node is not None and node.causal else None
@@ -214,6 +217,8 @@ class Site:
         try:
             reentrant_calls.accept_call_chain(request.headers.get(_CALL_HEADER))
             self.origins.check(request)
+            if self._only_jobs and request.path.split("/")[:2] != ["", "__soma"]:
+                raise RequestRejected(503, _ONLY_JOBS, closes=False)
             known = request.route
             route = known if isinstance(known, HandlerCall) else self._router.route(request)
             request.route = route
@@ -472,6 +477,7 @@ class Site:
             headers = request.headers
             fast_path.is_open = not (
                 request.method == "HEAD"
+                or self._only_jobs
                 or self.origins.is_cross_origin(request)
                 or _CALL_HEADER in headers
                 or HEADER in headers

@@ -1,9 +1,9 @@
-"""Operator commands that list a node's jobs, and retry or drop those in the dead-letter queue."""
+"""Lists, retries and drops jobs for an operator."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Iterator
+from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -11,10 +11,8 @@ from typing import TYPE_CHECKING, Any
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
-from ..errors import SomaError
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
-from ..protocols.wire.messages import Command, Done, Status
 from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs, job_entry, job_id_of
 from ..txn.transaction import CURRENT
 from ..values import text
@@ -25,24 +23,10 @@ from .transactions import transact
 if TYPE_CHECKING:
     from ..executor.app import App
     from ..storage.interface import Reader, TableHandle
-    from ..storage.rows import Key
+    from ..storage.rows import Item, Key
     from ..txn.cell import Cell
 
-LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
-"""The names of the admin commands."""
-JOB_COMMANDS = (LIST, RETRY, DROP)
-
-
-async def run_job_command(app: App, wanted: Command) -> Done | Status:
-    """Execute one of `JOB_COMMANDS`."""
-    try:
-        if wanted.name == LIST:
-            return Status(json.dumps(await list_jobs(app)))
-        change, done = (retry_jobs, "tried again") if wanted.name == RETRY else (drop, "dropped")
-        count = await change(app, wanted.member)
-    except SomaError as error:
-        return Done(str(error), True)
-    return Done(f"{count} {'call' if count == 1 else 'calls'} {done}", not count)
+    _Change = Callable[[Job], Job | None]
 
 
 async def list_jobs(app: App) -> dict[str, Any]:
@@ -54,8 +38,7 @@ async def list_jobs(app: App) -> dict[str, Any]:
     total = stopped = 0
     for table in app.outboxes.values():
         for is_stopped in (True, False):
-            wanted = [QueryCondition("stopped", EQUAL, is_stopped)]
-            rows = await first_rows(app.engine, table, wanted, "due", limits.CALLS_SHOWN)
+            rows = await _listed(app, table, is_stopped)
             found += [(JobRef(table, key), decode_job(entry.value)) for key, entry in rows]
         stopped += len(await _dead_letters(app, table))
         total += await hinted(app.engine, partial(_count, table))
@@ -65,6 +48,11 @@ async def list_jobs(app: App) -> dict[str, Any]:
         "waiting": max(0, total - stopped),
         "calls": [_describe_job(app, ref, job) for ref, job in found[: limits.CALLS_SHOWN]],
     }
+
+
+async def _listed(app: App, table: TableHandle, stopped: bool) -> list[Item]:
+    wanted = [QueryCondition("stopped", EQUAL, stopped)]
+    return await first_rows(app.engine, table, wanted, "due", limits.CALLS_SHOWN)
 
 
 def _count(table: TableHandle, reader: Reader) -> int:
@@ -99,30 +87,57 @@ async def drop(app: App, mark: str, by: str = OPERATOR) -> int:
     return await _update_jobs(app, mark, lambda job: None, DROPPED, by)
 
 
-async def _update_jobs(
-    app: App, mark: str, change: Callable[[Job], Job | None], action: str, by: str
-) -> int:
+async def drop_pending(app: App, mark: str) -> int:
+    """Delete the job `mark`, whatever its state. Return the number of jobs.
+
+    No index has the id, so the jobs that `list_jobs` shows are searched before all others.
+    """
+    async with aclosing(_listed_then_all(app)) as found:
+        async for owner, table, rows in found:
+            for key in (key for key, _ in rows if job_id_of(key) == mark):
+                update = partial(_update, app, owner, JobRef(table, key), lambda job: None, DROPPED)
+                return int(await transact(app, owner, partial(update, OPERATOR, only_dead=False)))
+    return 0
+
+
+async def _listed_then_all(app: App) -> AsyncGenerator[tuple[Cell, TableHandle, list[Item]]]:
+    for owner, table in app.outboxes.items():
+        yield owner, table, await _listed(app, table, stopped=False)
+    for owner, table in app.outboxes.items():
+        async for page in pages(app.engine, table):
+            yield owner, table, page
+
+
+async def _update_jobs(app: App, mark: str, change: _Change, action: str, by: str) -> int:
     """Change each matching job that is still dead-lettered, and return their number."""
-
-    def update(owner: Cell, ref: JobRef) -> bool:
-        transaction = CURRENT.get()
-        entry = transaction.get(*ref)
-        job = None if entry is None else decode_job(entry.value)
-        if job is None or not job.stopped:
-            return False
-        changed = change(job)
-        transaction.write(
-            ref.table, ref.key, None if changed is None else job_entry(ref.key, changed)
-        )
-        app.operator_actions.note(owner, QUEUE, f"{job.cell}.{job.handler}", action, by)
-        return True
-
     count = 0
     for owner, table in app.outboxes.items():
         for key in await _dead_letters(app, table):
             if mark in ("", job_id_of(key)):
-                count += await transact(app, owner, partial(update, owner, JobRef(table, key)))
+                update = partial(_update, app, owner, JobRef(table, key), change, action, by)
+                count += await transact(app, owner, update)
     return count
+
+
+def _update(
+    app: App,
+    owner: Cell,
+    ref: JobRef,
+    change: _Change,
+    action: str,
+    by: str,
+    only_dead: bool = True,
+) -> bool:
+    """Change a job in the current transaction, and return whether it was there."""
+    transaction = CURRENT.get()
+    entry = transaction.get(*ref)
+    job = None if entry is None else decode_job(entry.value)
+    if job is None or (only_dead and not job.stopped):
+        return False
+    changed = change(job)
+    transaction.write(*ref, None if changed is None else job_entry(ref.key, changed))
+    app.operator_actions.note(owner, QUEUE, f"{job.cell}.{job.handler}", action, by)
+    return True
 
 
 def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from ..executor.node_events import build_of
 from ..http.auth.credentials import Credentials, credentials_of, needs_sessions
 from ..http.dashboard.signed_commands import SignedCommands
 from ..http.idempotency import IdempotencyStore
-from ..jobs.job_admin import JOB_COMMANDS, run_job_command
+from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..jobs.lease_policy import LeasePolicy
 from ..protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..protocols.wire.messages import Command, Done, Status

@@ -23,7 +23,7 @@ from ..executor.admin.error_stats import TROUBLES
 from ..http.application import JOIN_SECONDS, NodeStatusSource, Site
 from ..http.auth.credentials import Credentials, credentials_of
 from ..http.idempotency import IdempotencyStore
-from ..jobs.job_admin import JOB_COMMANDS, run_job_command
+from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..protocols.wire.clocks import SystemClock
 from ..protocols.wire.cluster_options import BUS_OFFSET
 from ..protocols.wire.handshake import Hello

@@ -17,6 +17,7 @@ from ..base import limits
 from ..base.build_certificate import mismatch
 from ..errors import SomaError
 from ..executor.app import App
+from ..executor.job_switch import JobSwitch
 from ..http.log_format import split_level
 from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
@@ -112,6 +113,12 @@ async def _run_jobs(app: App, wanted: bool, owner: JobOwnership | None) -> Async
     if not (wanted and app.outboxes):
         yield
         return
+    try:
+        JobSwitch.of(os.environ).apply(app)
+    except ValueError as error:
+        raise SomaError(str(error)) from None
+    if not app.runs_jobs:
+        LOG.warning("%s", app.job_switch.idle_reason)
     grace = app.spec.manifest.serve.grace
     grace = limits.GRACE_SECONDS if grace is None else grace
     calls = JobDispatcher(app, LOG.error, grace, job_owner=owner)

@@ -8,10 +8,12 @@ import socket
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from ..executor.job_switch import JOBS
 from .backend_interface import StartupError
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
+    from .options import ServeOptions
 
 BACKLOG = 1024
 
@@ -53,6 +55,8 @@ def _listen(host: str, port: int) -> list[socket.socket]:
     return sockets
 
 
-def websocket_port(cell: type[Cell], http_port: int) -> int | None:
-    """Return the port to request for WebSocket clients, or None if the cell serves none."""
-    return (http_port and http_port + 1) if "ws" in cell.soma_handlers else None
+def websocket_port(cell: type[Cell], options: ServeOptions) -> int | None:
+    """Return the port to request for WebSocket clients, or None if the node serves none."""
+    if "ws" not in cell.soma_handlers or options.jobs.role == JOBS:
+        return None
+    return options.port and options.port + 1

@@ -14,6 +14,7 @@ from ..backends.postgres.url import VARIABLE, DatabaseUrl
 from ..base import limits
 from ..base.byte_sizes import EXAMPLE, bytes_of
 from ..base.log_escaping import printable
+from ..executor.job_switch import ALL, ROLES, JobSwitch
 from ..http.limits import DEFAULT_LIMITS, ServeLimits
 from ..http.log_format import FORMATS, TEXT
 from ..model.program_spec import ManifestSpec, ServeSpec
@@ -57,6 +58,7 @@ class ServeOptions:
     key_file: Path | None = None
     """The key of the [encrypted] slots in `database`."""
     workers: int = 1
+    jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)
 
 
 def _port(word: str) -> int:
@@ -130,9 +132,24 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
         metavar="FILE",
         help="log to FILE instead of stderr; SIGHUP and SIGUSR1 reopen it",
     )
+    _add_job_arguments(parser)
     _add_database_arguments(parser)
     add_cluster_arguments(parser)
     return parser
+
+
+def _add_job_arguments(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("Background jobs").add_argument
+    add(
+        "--role",
+        choices=ROLES,
+        help=f"web runs no jobs, and jobs serves only /__soma/ (default $SOMA_ROLE, or {ALL})",
+    )
+    add(
+        "--pause-jobs",
+        action="store_true",
+        help="start no jobs until `soma calls resume` (also SOMA_PAUSE_JOBS=1)",
+    )
 
 
 def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
@@ -191,6 +208,7 @@ def options_of(
         database=database,
         key_file=None if database is None else key_file_of(found.key_file),
         workers=found.workers,
+        jobs=_job_switch(parser, found),
     )
 
 
@@ -238,6 +256,13 @@ def _database(
             f"{source} cannot be combined with etcd: remove it from [cluster] in soma.toml"
         )
     return database
+
+
+def _job_switch(parser: argparse.ArgumentParser, found: argparse.Namespace) -> JobSwitch:
+    try:
+        return JobSwitch.of(os.environ, found.role, found.pause_jobs)
+    except ValueError as error:
+        parser.error(str(error))
 
 
 def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOptions | None:

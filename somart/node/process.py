@@ -229,6 +229,7 @@ class ServerNode:
             self._backend = self._make_backend(stopper)
             with await self._open_app(self._backend.store, stopper) as app:
                 app.calls.ports.add(self.http_port)
+                self._options.jobs.apply(app)
                 await self._serve(app, http_listeners, stopper)
         except BaseExceptionGroup as group:
             error = ungrouped(group)
@@ -277,6 +278,7 @@ class ServerNode:
                         if self._worker is not None:
                             site.exposed_metrics = self._worker.metrics.combined
                             serving.start_soon(self._worker.run, site.metrics)
+                            serving.start_soon(app.job_switch.follow, app)
                         await self._initialise(app)
                         for address in self._spec.manifest.peers.values():
                             app.links.keep(address)
@@ -354,7 +356,7 @@ class ServerNode:
         return listeners, port_of(listeners)
 
     async def _listen_for_sockets(self) -> ServerListeners:
-        port = websocket_port(self._cell, self._options.port)
+        port = websocket_port(self._cell, self._options)
         if port is None:
             return []
         if port > MAX_PORT:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..executor.job_switch import ALL, WEB
 from ..http.log_format import INFO, WARNING
 from ..txn.entity_state_machine import volatile_machines
 
@@ -45,4 +46,17 @@ def banner(
     if forgotten := " and ".join(f"'{name}'" for name in volatile):
         text = f"the states of {forgotten} are gone at a restart: no slot is [persistent]"
         log.record(WARNING, text)
+    _describe_jobs(log, app)
     line("---")
+
+
+def _describe_jobs(log: ServerLog, app: App) -> None:
+    switch = app.job_switch
+    if switch.role != ALL:
+        log.record(INFO, f"role: {switch.role}")
+    if switch.role == WEB:
+        for cell in (cell for cell in app.outboxes if cell.soma_scale is None):
+            text = f"no node runs the jobs that '{cell.soma_path}' enqueues here: it has no `scale`"
+            log.record(WARNING, text)
+    elif switch.paused:
+        log.record(WARNING, switch.idle_reason)

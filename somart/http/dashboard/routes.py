@@ -22,7 +22,8 @@ from ...executor.admin.error_stats import encode_report, report_of
 from ...executor.admin.node_overview import machine_summaries, read_briefly, state_of
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
-from ...jobs.job_admin import DROP, RETRY, drop, retry_jobs
+from ...jobs.job_admin import drop, retry_jobs
+from ...jobs.job_commands import JOB_CHANGES
 from ...model.program_spec import AccessPolicy, HandlerInfo
 from ...protocols.wire.messages import Done
 from ...values.json_codec import to_json
@@ -190,7 +191,7 @@ class Dashboard:
             raise RequestRejected(404, "this node takes commands on its bus", closes=False)
         wanted = command_of(request)
         if not await self.commands.is_signed(request):
-            if wanted.name in (RETRY, DROP):
+            if wanted.name in JOB_CHANGES:
                 raise RequestRejected(403, "this command must be signed", closes=False)
             self._authorize(COMMAND, request, local, sender)
         if wanted.name == STATUS:
@@ -243,7 +244,7 @@ class Dashboard:
     async def _review_job(self, key: str, again: bool, by: str) -> str:
         """Retry or drop one job in the dead-letter queue."""
         change, state = (retry_jobs, AGAIN) if again else (drop, DROPPED)
-        if not key or not await change(self._app, key, by):
+        if not (key and self._app.outboxes) or not await change(self._app, key, by):
             return "No such job is in the dead-letter queue."
         return f"The job was {state}." if not again else "The job will be retried."
 

@@ -121,7 +121,7 @@ class Supervisor:
         self._serve = serve
         self._listeners = dict.fromkeys(listen(options.host, options.port), HTTP)
         cell = served_cell(spec)
-        if cell and (port := websocket_port(cell, options.port)) is not None and port <= MAX_PORT:
+        if cell and (port := websocket_port(cell, options)) is not None and port <= MAX_PORT:
             self._listeners.update(dict.fromkeys(listen(options.host, port), WEBSOCKET))
         self._ports = {tag: sock.getsockname()[1] for sock, tag in self._listeners.items()}
         log.node = options.node_id or advertised_address(options, self._ports[HTTP])

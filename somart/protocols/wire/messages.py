@@ -487,7 +487,7 @@ class Command(_Message, frozen=True, tag="CLUSTER COMMAND"):
 
     The commands are `remove` (a member), `leave` (permanently), `recover` (without the lost members
     listed in `member`, separated by commas), `backup` (send the next chunk), and the job commands
-    (`jobs/job_admin.py`), for which `member` is a job's key or empty for all.
+    (`jobs/job_commands.py`), for which `member` is a job's key or empty for all.
     """
 
     name: Name
