@@ -5,7 +5,8 @@ See docs/reference/language.md for the rules. Each operator tests its common cas
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextvars import ContextVar
 from typing import Final, NoReturn
 
 from .errors import (
@@ -293,9 +294,18 @@ def uncallable(f: Value, name: str, got: int, meant: str | None = None) -> SomaE
     return undefined_function(name, meant)
 
 
+PROPAGATES: ContextVar[Callable[[dict[str, Value]], bool] | None] = ContextVar(
+    "somart_propagates", default=None
+)
+"""Decides about a Map with an `error` in a job, which knows the responses that were successful."""
+
+
 def propagates(v: Value) -> bool:
     """Return whether `v?` returns from the handler: `v` is a Map whose `error` is not `()`."""
-    return type(v) is dict and v.get("error") is not None
+    if type(v) is not dict or v.get("error") is None:
+        return False
+    rule = PROPAGATES.get()
+    return rule is None or rule(v)
 
 
 def unwrap(v: Value) -> Value:

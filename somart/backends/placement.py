@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..txn.entity_state_machine import SINCE, timed_states
-from ..txn.job_outbox import OUTBOX
+from ..txn.job_outbox import ATTEMPTS, OUTBOX
 from ..txn.sessions import REVOCATIONS, revokes_sessions
 from .history.history_rows import HISTORY
 
@@ -60,12 +60,14 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
     if not found:
         return frozenset()
     strong_revocations = revokes_sessions(spec) and REVOCATIONS not in placements_of(spec)
-    return frozenset({*found, ANSWERS, COMMITS, *([REVOCATIONS] if strong_revocations else [])})
+    return frozenset(
+        {*found, ANSWERS, ATTEMPTS, COMMITS, *([REVOCATIONS] if strong_revocations else [])}
+    )
 
 
 def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
     """Return the tables that PostgreSQL holds: all that any consistency level replicates."""
-    found = {ANSWERS, REVOCATIONS, *counters_of(spec)}
+    found = {ANSWERS, ATTEMPTS, REVOCATIONS, *counters_of(spec)}
     for cell in spec.all_cells:
         if cell.soma_scale is not None:
             found.update(_placements_of(cell, replace(cell.soma_scale, consistency=STRONG)))

@@ -314,6 +314,12 @@ KEY_WINDOW = 64
 holds up to twice as many, and leaves the others in the store.
 """
 
+FAMILY_WINDOW = 10_000
+FAMILY_TURN_MS = 10_000
+"""Due jobs of one handler with different keys that the dispatcher holds. If more keys have jobs and
+none of these can start, it moves on to the next keys after that time.
+"""
+
 HINTS_PER_TURN = 256
 """Rows that background work reads before it lets other tasks run: a few milliseconds."""
 
@@ -325,9 +331,57 @@ FAILED_JOBS_COUNTED = 5_000
 cell.
 """
 
-CALLS_AT_ONCE = 256
+CALLS_AT_ONCE = 384
 """Maximum concurrent jobs per node. Each may hold a connection, and a process has 1024 descriptors.
+One handler gets at most two thirds of what the others leave.
 """
+
+JOBS_PER_KEY = 192
+"""Maximum concurrent jobs of one concurrency key per node, so that other keys get their turn."""
+
+IDLE_JOBS = 512
+"""Jobs that may wait for a connection to a busy host without counting towards those limits."""
+
+JOB_CRASHES = 5
+"""Crashes of its node in a row after which a job is given up, however many attempts it has left."""
+
+ISOLATION_SECONDS = 2.0
+"""How long a job that was running at a crash keeps other such jobs waiting. Each further crash
+quadruples it.
+"""
+
+RETRY_DELAY_MS = 86_400_000
+"""The longest backoff that a handler or a `Retry-After` header can demand."""
+
+STEAL_MS = 500
+STEAL_STEPS = 4
+"""How long a due job is left to each node that is offered it earlier, and for how many of them. It
+exceeds the time in which an idle node on PostgreSQL hears of the job.
+"""
+
+KEY_TURN_MS = 1_000
+"""How long one node starts the jobs of a concurrency key, before the next node does."""
+
+SLOT_RECHECK_MS = 50
+"""The wait after finding that another node has just taken a key's last concurrency slot."""
+
+RATE_BUCKETS = 64
+"""Distinct start times that are stored for a rate limit."""
+
+RATE_KEPT_MS = 60_000
+"""How long they are kept after their period, for nodes whose clocks are behind."""
+
+JOB_DUTY_SECONDS = 0.25
+"""How often a node checks its lease, the other nodes' leases, and which jobs it owns."""
+
+CHALLENGE_MS = 2_000
+"""The part of a lease in which a silent node can still respond to a challenge."""
+
+IDLE_RUNNER_MS = 10_000
+"""How long a node without jobs may be silent while others run jobs, before it is challenged."""
+
+RELEASE_SECONDS = 2.0
+"""How long a stopping node tries to give back its interrupted jobs, which else count as crashed."""
 
 CANCEL_GRACE_SECONDS = 1.0
 """How long a cancelled job may still run, so that a request in flight usually gets its result."""
@@ -356,9 +410,6 @@ CALLS_SHOWN = 1_000
 ARGUMENT_SHOWN = 80
 """Characters of each argument shown in that list."""
 
-DUTY_SECONDS = 0.5
-"""How soon a cluster node notices that it has become the owner of other nodes' jobs."""
-
 ERRORS_KEPT = 200
 """Distinct error locations that are tracked; beyond this, the least recently seen are dropped."""
 
@@ -383,8 +434,8 @@ OVERVIEW_SECONDS = 2.0
 HEARTBEAT_MS = 1_000
 LEASE_MS = 5_000
 LEASE_MARGIN_MS = 1_000
-"""On PostgreSQL: how often a node reports that it is alive, and for how long that and the leader's
-lease then hold. A leader stops the margin early, which is more than `DUTY_SECONDS`.
+"""How often a node renews its lease on its jobs, and on PostgreSQL on the leadership, and how long
+it then holds. The node stops the margin early, which is more than `JOB_DUTY_SECONDS`.
 """
 
 INDEXED_ROWS = 256

@@ -1,23 +1,23 @@
-"""Decides which node of a cluster runs which jobs (decision 023).
+"""Decides which node of a cluster may run which jobs (decisions 023, 061).
 
-Jobs of strong cells run on the Raft leader, and their results go through the log. Jobs of other
-cells with `scale` run on the node that enqueued them or, if it is down, on the live node with the
-lowest id. Jobs of cells without `scale` are stored and run on one node only.
+Every node may claim the jobs of strong cells. Jobs of cells without `scale` are stored and run on
+one node only. Those of other cells cannot be claimed, because their memory is merged. They run on
+the node that enqueued them or, if that is down or runs no jobs, on the first of the other nodes.
 
-A job with a limit (`at_once`, `rate`) is enqueued without a node. The live node with the lowest id
-runs all such jobs, so it can count them. After ownership moves, the new owner waits briefly while
-the old one cancels its running jobs.
+Such a job is enqueued without a node if it has a limit (`at_once`, `rate`). The first node runs all
+of these, so it can count them. A new first node waits briefly while the old one stops its jobs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import TYPE_CHECKING
 
 from ..backends.cluster_engine import ClusterEngine
 from ..backends.placement import STRONG
 from ..base import limits
 from .replication.core import ClusterCore
+from .replication.version_vector import member_of
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
@@ -29,10 +29,8 @@ class ClusterJobOwnership:
     def __init__(self, core: ClusterCore, engine: ClusterEngine) -> None:
         self._core = core
         self._engine = engine
-        self._leads_since: dict[bool, int] = {}
-        """The Unix time in ms since which this node has owned the jobs of strong cells (key True)
-        or the limited jobs of other cells (key False). No entry means that it does not.
-        """
+        self._first_since: dict[Cell, int] = {}
+        """The Unix time in ms since which this node has been the first for a cell, if it is."""
 
     @property
     def me(self) -> str:
@@ -41,45 +39,55 @@ class ClusterJobOwnership:
 
     def view(self) -> Hashable:
         """Return a value that changes whenever job ownership may have changed."""
+        core = self._core
+        return (
+            core.schedules.leads,
+            core.membership.live(),
+            self._is_caught_up(),
+            self._engine.halted,
+        )
+
+    def leader(self) -> str:
+        """Return the id of the node that orders strong transactions, or "" if none is known."""
         fence = self._engine.order.fence()
-        leads = fence is not None and fence.leads
-        for strong, chosen in ((True, leads), (False, self._core.schedules.leads)):
-            if chosen:
-                self._leads_since.setdefault(strong, self._engine.clock())
-            else:
-                self._leads_since.pop(strong, None)
-        return leads, self._core.membership.live(), self._is_caught_up(), self._engine.halted
+        return "" if fence is None else member_of(fence.leader)
 
-    def may_own(self, owner: Cell) -> bool:
-        """Return True, because a member has the rows of all jobs at hand anyway."""
-        return True
-
-    def owns_job(self, owner: Cell, stored_by: str) -> bool:
-        """Return whether this node should run a job of cell `owner` enqueued by `stored_by`."""
+    def owns_job(self, owner: Cell, stored_by: str, is_paused: Callable[[str], bool]) -> bool:
+        """Return whether this node may run a job of cell `owner` enqueued by `stored_by`."""
         if self._engine.halted:
             return False  # it could not store the outcome, and others take its jobs over
-        scale = type(owner).soma_scale
-        if scale is None:
+        if not self.is_convergent(owner):
             return True
-        if scale.consistency == STRONG:
-            fence = self._engine.order.fence()
-            return fence is not None and fence.leads
         live = self._core.membership.live()
-        mine = stored_by == self.me or (stored_by not in live and self._core.schedules.leads)
+        is_orphan = stored_by not in live or is_paused(stored_by)
+        is_first = self._is_first(owner, is_paused)
+        mine = stored_by == self.me or (is_orphan and is_first)
         return mine and self._is_caught_up()
+
+    def _is_first(self, owner: Cell, is_paused: Callable[[str], bool]) -> bool:
+        """Return whether this node has the lowest id among the live ones that run jobs."""
+        membership = self._core.membership
+        if is_paused(membership.lowest_live()):
+            running = (node for node in sorted(membership.live()) if not is_paused(node))
+            is_first = next(running, None) == self.me
+        else:
+            is_first = self._core.schedules.leads
+        if is_first:
+            self._first_since.setdefault(owner, self._engine.clock())
+        else:
+            self._first_since.pop(owner, None)
+        return is_first
 
     def limits_start_at(self, owner: Cell) -> int:
         """Return the Unix time in ms from which this node may start jobs that have limits.
 
         By then the previous owner has stopped running them.
         """
-        scale = type(owner).soma_scale
-        if scale is None or len(self._core.membership.ring.ids) < 2:
+        if not self.is_convergent(owner) or len(self._core.membership.ring.ids) < 2:
             return 0
-        since = self._leads_since.get(scale.consistency == STRONG, 0)
         service = self._engine.log.service
         election = 0 if service is None else service.raft.config.election_ms
-        return since + max(limits.TAKE_OVER_MS, 4 * election)
+        return self._first_since.get(owner, 0) + max(limits.TAKE_OVER_MS, 4 * election)
 
     def is_convergent(self, owner: Cell) -> bool:
         """Return whether a cell's memory is merged, so a write could resurrect a deleted job."""

@@ -57,7 +57,10 @@ class TimerLeadership:
 
     def resumes(self, cell: Cell, node: str) -> bool:
         """Return whether this node should finish a run whose last step was made by `node`."""
-        return self._jobs.owns_job(cell, node)
+        scale = cell.soma_scale
+        if scale is not None and scale.consistency == "strong" and not self._is_leader(scale):
+            return False
+        return self._jobs.owns_job(cell, node, lambda _: False)
 
     def _is_leader(self, scale: ScaleSpec) -> bool:
         """Return whether this node runs state timeouts, which are stored per entity.

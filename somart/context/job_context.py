@@ -14,6 +14,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from ..base import limits
+from ..ops import PROPAGATES
 
 if TYPE_CHECKING:
     import trio
@@ -29,6 +30,7 @@ class Attempt:
     * `response_bodies`: the Maps that were the bodies of its successful HTTP responses. They are
       data even if they have an `error`.
     * `on_idle`: called with True when it begins to wait in `queued(idle=True)`, and False after.
+    * `compute_seconds`: how long a transactional job may compute.
     """
 
     def __init__(self, key: str, number: int, seconds: float = math.inf) -> None:
@@ -42,7 +44,38 @@ class Attempt:
         self.retry_after = 0
         self.response_bodies: list[Any] = []
         self.on_idle: Callable[[bool], None] = lambda idle: None
+        self.compute_seconds = math.inf
         self._holds: list[trio.Event] = []
+        self._propagated: object = None
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Make this the current attempt."""
+        token, rule = ATTEMPT.set(self), PROPAGATES.set(self._propagates)
+        try:
+            yield
+        finally:
+            PROPAGATES.reset(rule)
+            ATTEMPT.reset(token)
+
+    def is_error(self, result: dict[str, Any]) -> bool:
+        """Return whether a handler that returns this Map has failed because of its `error`.
+
+        It has if `?` has cut the handler short. Otherwise the body of a successful response is
+        data, and so is an `error` that says that there is none, such as `false` or `[]`.
+        """
+        if result is self._propagated:
+            return True
+        return _names_error(result) and not self._is_response(result)
+
+    def _propagates(self, value: dict[str, Any]) -> bool:
+        if self._is_response(value) and not _names_error(value):
+            return False
+        self._propagated = value
+        return True
+
+    def _is_response(self, value: dict[str, Any]) -> bool:
+        return any(value is body for body in self.response_bodies)
 
     def seconds_left(self) -> float:
         """Return the time until the deadline."""
@@ -101,6 +134,11 @@ class Attempt:
         """Wait until all work that was passed to `hold` has ended."""
         for ended in self._holds:
             await ended.wait()
+
+
+def _names_error(value: dict[str, Any]) -> bool:
+    error = value.get("error")
+    return type(error) is str or bool(error)
 
 
 ATTEMPT: ContextVar[Attempt | None] = ContextVar("somart_attempt", default=None)

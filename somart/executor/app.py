@@ -26,7 +26,7 @@ from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
-from ..txn.job_outbox import OUTBOX, OUTBOX_INDEXES
+from ..txn.job_outbox import ATTEMPTS, OUTBOX, OUTBOX_INDEXES, OWN_ATTEMPTS
 from ..txn.program import ProgramSpec
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
@@ -92,6 +92,8 @@ class App:
         """Every cell by its path."""
         self.outboxes: dict[Cell, TableHandle] = {}
         """The job table of each cell that enqueues jobs."""
+        self.attempt_tables: dict[TableHandle, TableHandle] = {}
+        """The table that records the running attempts of each outbox."""
         self.calls_running: Container[tuple[TableHandle, Key]] = ()
         """The jobs that are running on this node, by table and key."""
         self.runs_jobs = True
@@ -124,11 +126,21 @@ class App:
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
                 self.engine.index(outbox, OUTBOX_INDEXES)
+        self._declare_attempt_tables()
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:
             self.only_machine = machines
         create_timer_tables(self)
         self.engine.open()
+
+    def _declare_attempt_tables(self) -> None:
+        """An attempt commits together with its job, so it is stored where that is."""
+        sealed = any(outbox.rules.encrypted for outbox in self.outboxes.values())
+        # Only the rows of rate limits expire, each at its own time.
+        rules = SlotRules(persistent=self.persistent, encrypted=sealed, ttl=limits.RATE_KEPT_MS)
+        for outbox in self.outboxes.values():
+            name = ATTEMPTS if outbox.strong or outbox.remote else OWN_ATTEMPTS
+            self.attempt_tables[outbox] = self.engine.table(name, rules)
 
     def _every_cell(self, cells: Sequence[Cell]) -> Iterator[Cell]:
         for cell in cells:

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 PAUSED, RUNNING, AGAIN, DROPPED = "paused", "running", "tried again", "cancelled"
 TIMER, QUEUE = "timer", "calls"
+NODE = "node"
+"""Marks a node that runs no jobs, so that the others take over those of convergent cells."""
 
 _KEPT = 20
 """The number of history lines kept for each timer and queue."""
@@ -95,7 +97,7 @@ class OperatorActions:
         for cell, table in self.tables.items():
             for key, entry in (hints or self._app.engine.hints()).scan(table):
                 kind, _, what = str(key).partition(" ")
-                for step in parse_history_row(entry.value):
+                for step in parse_history_row(entry.value) if kind != NODE else ():
                     yield OperatorAction(cell.soma_path, kind, what, step)
 
     def note(self, cell: Cell, kind: str, what: str, state: str, by: str) -> None:

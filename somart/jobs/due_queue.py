@@ -1,25 +1,35 @@
-"""The queue that decides which jobs the dispatcher starts next. It performs no I/O."""
+"""The queue that decides which jobs a node claims next. It performs no I/O.
+
+It counts the limits of its own jobs only. The claim checks them for the whole cluster, and a job
+that it rejects is put back.
+"""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Hashable, Iterable
+from collections import Counter
+from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import Generic, NamedTuple, TypeVar
 
-Place = TypeVar("Place", bound=Hashable)
+from ..base import limits
+from .rate_window import RateWindow
+
+Place = TypeVar("Place")
 
 _VOID = 1_000
-"""The heap is rebuilt when its stale entries outnumber the live ones by more than this."""
+"""A heap is rebuilt when its stale entries outnumber the live ones by more than this."""
 
 
 class JobSchedule(NamedTuple):
-    """A job's due time in ms, its limits and its priority.
+    """When a job may start. Times are in ms, and a limit of 0 means none.
 
-    Of the jobs that share a concurrency key (`concurrency_key`), at most `at_once` run at a time
-    and at most `rate` start within `per` ms; 0 means no limit. Jobs start in order of descending
-    `priority`, then of due time.
+    * `concurrency_key`: of the jobs that share it, at most `at_once` run at a time and at most
+      `rate` start within `per`. They take turns by `fair`, and so do the keys among themselves.
+    * `priority`: higher ones start first.
+    * `pool`: the jobs that share it get only a part of the node's capacity, at most `capacity`.
+    * `delay`: how long the job is left to other nodes once it is due.
+    * `version`: identifies the state of the job that this was computed from.
     """
 
     due: int
@@ -28,181 +38,299 @@ class JobSchedule(NamedTuple):
     rate: int = 0
     per: int = 0
     priority: int = 0
+    fair: str = ""
+    pool: Hashable = None
+    capacity: int = 0
+    delay: int = 0
+    version: Hashable = None
 
 
-Rank = tuple[int, int, int]
-"""A sort key, smallest first: the negated priority, the due time and the insertion order."""
+class _Rank(NamedTuple):
+    """A sort key, smallest first. `number` counts the jobs as they become due."""
+
+    negated_priority: int
+    is_foreign: bool
+    turn: int
+    number: int
 
 
 @dataclass(slots=True)
-class _ConcurrencyGroup(Generic[Place]):
-    """The due jobs of one concurrency key, its running count and its starts in the last `per` ms.
+class _Entry:
+    """A job in the queue. `rank` is set once it is due, and `pool` while it is counted in one."""
+
+    schedule: JobSchedule
+    number: int
+    rank: _Rank | None = None
+    pool: Hashable = None
+
+
+@dataclass(slots=True)
+class _Group(Generic[Place]):
+    """The due jobs of one concurrency key, or those of one pool that have no key.
 
     `offered` is the group's current rank in `JobQueue._open`, or None if it is not listed there.
     """
 
-    ready: list[tuple[Rank, Place]] = field(default_factory=list)
+    ready: list[tuple[_Rank, Place]] = field(default_factory=list)
     running: int = 0
-    begun: deque[int] = field(default_factory=deque)
-    per: int = 0
-    offered: Rank | None = None
+    window: RateWindow | None = None
+    turns: dict[str, int] = field(default_factory=dict)
+    """The turn of the last job of each fairness key."""
+    last_start: int = 0
+    blocked_until: int = 0
+    recheck: int | None = None
+    offered: _Rank | None = None
 
     def free_at(self, wanted: JobSchedule, now: int) -> int | None:
         """Return when another job may start, or None if a running one must finish first."""
-        if wanted.at_once and self.running >= wanted.at_once:
+        most = min(wanted.at_once or limits.JOBS_PER_KEY, limits.JOBS_PER_KEY)
+        if wanted.concurrency_key is not None and self.running >= most:
             return None
-        self.per = max(self.per, wanted.per)  # several handlers may share a concurrency key
-        self.forget(now)
-        if not wanted.rate or len(self.begun) < wanted.rate:
-            return now
-        return max(now, self.begun[-wanted.rate] + wanted.per)
+        if not wanted.rate:
+            return max(now, self.blocked_until)
+        self.window = self.window or RateWindow()
+        return max(self.window.free_at(wanted.rate, wanted.per, now), self.blocked_until)
 
-    def forget(self, now: int) -> None:
-        """Drop starts that are older than `per`, or in the future after a clock rewind."""
-        while self.begun and not now - self.per < self.begun[0] <= now:
-            self.begun.popleft()
+    def turn_of(self, fair: str) -> int:
+        """Return the turn of a new job: after those with its key, and not before the next."""
+        if not self.ready:
+            self.turns.clear()
+        current = self.ready[0][0].turn if self.ready else 0
+        if not fair:
+            return current
+        if len(self.turns) > 2 * len(self.ready) + _VOID:
+            self.turns = {key: turn for key, turn in self.turns.items() if turn >= current}
+        turn = self.turns[fair] = max(current, self.turns.get(fair, -1) + 1)
+        return turn
+
+
+def _group_of(schedule: JobSchedule) -> Hashable:
+    key = schedule.concurrency_key
+    return (schedule.pool,) if key is None else key
 
 
 class JobQueue(Generic[Place]):
-    """A priority queue of jobs that enforces concurrency and rate limits.
+    """A priority queue of jobs that enforces their limits and shares a node's capacity.
 
     A job is queued at most once, and is not taken again until `finished` is called for it.
+    `turn_at(job, key, now)` returns when this node may next start the jobs of a concurrency key.
     """
 
-    def __init__(self) -> None:
-        self._wanted: dict[Place, tuple[JobSchedule, int]] = {}
+    def __init__(self, turn_at: Callable[[Place, Hashable, int], int] | None = None) -> None:
+        self._turn_at = turn_at
+        self._waiting: dict[Place, _Entry] = {}
         self._future: list[tuple[int, int, Place]] = []
-        self._concurrency_keys: dict[Hashable, _ConcurrencyGroup[Place]] = {}
-        self._open: list[tuple[Rank, int, Hashable]] = []
-        """A heap of the groups that may have a job to start, by the rank of their first job."""
+        self._groups: dict[Hashable, _Group[Place]] = {}
+        self._open: dict[Hashable, list[tuple[_Rank, int, Hashable]]] = {}
+        """For each pool, a heap of the groups that may have a job to start."""
         self._later: list[tuple[int, int, Hashable]] = []
-        """A heap of the times at which to recheck a group because a start leaves its window."""
+        """A heap of the times at which to recheck groups."""
         self._count = 0
-        self.running: dict[Place, Hashable] = {}
-        """The concurrency key of each job that has been taken."""
+        self._pools: Counter[Hashable] = Counter()
+        self._capacities: dict[Hashable, int] = {}
+        self._idle: set[Place] = set()
+        self.running: dict[Place, _Entry] = {}
 
-    def note(self, place: Place, wanted: JobSchedule | None) -> None:
+    def _next_number(self) -> int:
+        self._count += 1
+        return self._count
+
+    # --- Waiting jobs -----------------------------------------------------------------------------
+
+    def note(self, place: Place, wanted: JobSchedule | None, now: int = 0) -> None:
         """Set or replace a job's schedule, or remove the job if `wanted` is None.
 
         This has no effect on a running job: call it again after `finished`.
         """
-        if place in self.running:
+        known = self._waiting.get(place)
+        if place in self.running or wanted == (None if known is None else known.schedule):
             return
+        self._waiting.pop(place, None)
+        if known is not None and known.rank is not None:
+            self._drop_ready(known)
         if wanted is None:
-            self._wanted.pop(place, None)
-        elif place not in self._wanted or self._wanted[place][0] != wanted:
-            self._count += 1
-            self._wanted[place] = (wanted, self._count)
-            heappush(self._future, (wanted.due, self._count, place))
-            if len(self._future) > 2 * len(self._wanted) + _VOID:  # left by cancelled jobs
-                self._future = [one for one in self._future if self._is_current(one[2], one[1])]
-                heapify(self._future)
+            return
+        entry = self._waiting[place] = _Entry(wanted, self._next_number())
+        due = max(wanted.due, now) + wanted.delay if wanted.delay else wanted.due
+        heappush(self._future, (due, entry.number, place))
+        if len(self._future) > 2 * len(self._waiting) + _VOID:  # left by cancelled jobs
+            self._future = [one for one in self._future if self._is_future(one)]
+            heapify(self._future)
 
-    def queued(self) -> Iterable[Place]:
+    def _drop_ready(self, entry: _Entry) -> None:
+        name = _group_of(entry.schedule)
+        group = self._groups[name]
+        if len(group.ready) > 2 * len(self._waiting) + _VOID:
+            group.ready = [one for one in group.ready if self._is_ready(one)]
+            heapify(group.ready)
+        self._offer(name)
+
+    def queued(self) -> Collection[Place]:
         """Return the jobs that wait to be taken."""
-        return self._wanted.keys()
+        return self._waiting.keys()
+
+    def next_due(self) -> int | None:
+        """Return the earliest time at which `take` may return a job, given free capacity."""
+        return 0 if any(self._open.values()) else self.next_wakeup()
+
+    def next_wakeup(self) -> int | None:
+        """Return the next time at which a job becomes due or a limit ends."""
+        future, later = self._future, self._later
+        while future and not self._is_future(future[0]):
+            heappop(future)
+        return min((heap[0][0] for heap in (future, later) if heap), default=None)
+
+    def _is_future(self, item: tuple[int, int, Place]) -> bool:
+        entry = self._waiting.get(item[2])
+        return entry is not None and entry.number == item[1]
+
+    def _is_ready(self, item: tuple[_Rank, Place]) -> bool:
+        entry = self._waiting.get(item[1])
+        return entry is not None and entry.rank == item[0]
+
+    # --- Taking jobs ------------------------------------------------------------------------------
 
     def take(self, now: int, most: int) -> list[Place]:
         """Take the jobs that may start now, so that at most `most` are running in total."""
         self._make_ready(now)
         found: list[Place] = []
-        while self._open and len(self.running) < most:
-            rank, _, concurrency_key = heappop(self._open)
-            row = self._concurrency_keys.get(concurrency_key)
-            if row is None or row.offered != rank:
+        while heap := self._best_heap(most - len(self.running) + len(self._idle)):
+            rank, _, name = heappop(heap)
+            group = self._groups.get(name)
+            if group is None or group.offered != rank:
                 continue  # stale: the group was offered again
-            row.offered = None
-            first = self._first(concurrency_key)
-            if first is None:
-                continue
-            wanted = self._wanted[first[1]][0]
-            free = row.free_at(wanted, now)
+            group.offered = None
+            place = group.ready[0][1]
+            wanted = self._waiting[place].schedule
+            free = group.free_at(wanted, now)
+            if free == now and wanted.concurrency_key is not None and self._turn_at:
+                free = self._turn_at(place, name, now)
             if free == now:
-                self._begin(first[1], row, wanted, now)
-                found.append(first[1])
-                self._offer(concurrency_key)
+                self._start(place, group, now)
+                found.append(place)
+                self._offer(name)
             elif free is not None:
-                self._recheck_at(concurrency_key, free)
+                self._recheck_at(name, group, free)
         return found
 
-    def _begin(
-        self, place: Place, row: _ConcurrencyGroup[Place], wanted: JobSchedule, now: int
-    ) -> None:
-        heappop(row.ready)
-        del self._wanted[place]
-        row.running += 1
-        self.running[place] = wanted.concurrency_key
-        if wanted.rate:
-            row.begun.append(now)
-            self._recheck_at(wanted.concurrency_key, now + row.per)
+    def _best_heap(self, free: int) -> list[tuple[_Rank, int, Hashable]] | None:
+        """Return the heap with the best offer among the pools that have room.
 
-    def _recheck_at(self, concurrency_key: Hashable, then: int) -> None:
-        self._count += 1
-        heappush(self._later, (then, self._count, concurrency_key))
+        A pool grows only while it has less than twice what is free, so it leaves a third of that.
+        """
+        best = None
+        for pool, heap in self._open.items() if free > 0 else ():
+            room = min(2 * free, self._capacities[pool] or 2 * free)
+            if heap and (pool is None or self._pools[pool] < room):
+                best = heap if best is None or heap[0] < best[0] else best
+        return best
 
-    def on_clock_rewind(self) -> None:
-        """Recheck all groups now, since their recheck times came from the old clock."""
-        for concurrency_key in self._concurrency_keys:
-            self._recheck_at(concurrency_key, 0)
-
-    def finished(self, place: Place) -> None:
-        """Mark a job as no longer running, so that it can be queued again."""
-        concurrency_key = self.running.pop(place, None)
-        row = self._concurrency_keys.get(concurrency_key)
-        if row is not None:
-            row.running -= 1
-            self._offer(concurrency_key)
-
-    def next_due(self) -> int | None:
-        """Return the earliest time at which `take` may return a job, given free capacity."""
-        future, later = self._future, self._later
-        while future and not self._is_current(future[0][2], future[0][1]):
-            heappop(future)
-        times = [heap[0][0] for heap in (future, later) if heap]
-        if self._open:
-            times.append(0)
-        return min(times, default=None)
+    def _start(self, place: Place, group: _Group[Place], now: int) -> None:
+        heappop(group.ready)
+        entry = self.running[place] = self._waiting.pop(place)
+        entry.pool = entry.schedule.pool
+        self._pools[entry.pool] += 1
+        group.running += 1
+        if entry.schedule.concurrency_key is not None:
+            group.last_start = self._next_number()
+        if entry.schedule.rate and group.window is not None:
+            group.window.add(now)
 
     def _make_ready(self, now: int) -> None:
         """Move due jobs into their groups, and offer the groups that are due for a recheck."""
         while self._future and self._future[0][0] <= now:
-            due, count, place = heappop(self._future)
-            if self._is_current(place, count):
-                wanted = self._wanted[place][0]
-                rank = (-wanted.priority, due, count)
-                heappush(
-                    self._concurrency_keys.setdefault(
-                        wanted.concurrency_key, _ConcurrencyGroup()
-                    ).ready,
-                    (rank, place),
-                )
-                self._offer(wanted.concurrency_key)
+            if self._is_future(item := heappop(self._future)):
+                entry = self._waiting[item[2]]
+                wanted, name = entry.schedule, _group_of(entry.schedule)
+                group = self._groups.get(name) or self._groups.setdefault(name, _Group())
+                turn, number = group.turn_of(wanted.fair), self._next_number()
+                entry.rank = _Rank(-wanted.priority, wanted.delay > 0, turn, number)
+                heappush(group.ready, (entry.rank, item[2]))
+                self._offer(name)
         while self._later and self._later[0][0] <= now:
-            concurrency_key = heappop(self._later)[2]
-            if concurrency_key in self._concurrency_keys:
-                self._concurrency_keys[concurrency_key].forget(now)
-                self._offer(concurrency_key)
+            then, _, name = heappop(self._later)
+            if (due := self._groups.get(name)) is not None and due.recheck == then:
+                due.recheck = None
+                if due.window is not None:
+                    due.window.advance(now)
+                self._offer(name)
 
-    def _first(self, concurrency_key: Hashable) -> tuple[Rank, Place] | None:
-        """Return a group's first due job. Delete the group if it has no jobs or recent starts."""
-        row = self._concurrency_keys.get(concurrency_key)
-        if row is None:
-            return None
-        while row.ready and not self._is_current(row.ready[0][1], row.ready[0][0][2]):
-            heappop(row.ready)
-        if row.ready:
-            return row.ready[0]
-        if not row.running and not row.begun:
-            del self._concurrency_keys[concurrency_key]
-        return None
+    def _offer(self, name: Hashable) -> None:
+        """List a group under the pool of its first job. Delete it once it has no more use."""
+        group = self._groups[name]
+        while group.ready and not self._is_ready(group.ready[0]):
+            heappop(group.ready)
+        if group.ready:
+            first, place = group.ready[0]
+            rank = _Rank(*first[:2], 0, max(first.number, group.last_start))
+            if group.offered != rank:
+                wanted, group.offered = self._waiting[place].schedule, rank
+                self._capacities[wanted.pool] = wanted.capacity
+                heappush(self._open.setdefault(wanted.pool, []), (rank, self._next_number(), name))
+            return
+        group.offered = None
+        if group.window is not None and group.window.starts:
+            self._recheck_at(name, group, group.window.starts[-1][0] + group.window.per)
+        elif not group.running:
+            del self._groups[name]
 
-    def _offer(self, concurrency_key: Hashable) -> None:
-        first = self._first(concurrency_key)
-        if first is not None and self._concurrency_keys[concurrency_key].offered != first[0]:
-            self._concurrency_keys[concurrency_key].offered = first[0]
-            self._count += 1
-            heappush(self._open, (first[0], self._count, concurrency_key))
+    def _recheck_at(self, name: Hashable, group: _Group[Place], then: int) -> None:
+        if group.recheck is None or then < group.recheck:
+            group.recheck = then
+            heappush(self._later, (then, self._next_number(), name))
 
-    def _is_current(self, place: Place, count: int) -> bool:
-        """Return whether a heap entry is still the job's latest schedule."""
-        return place in self._wanted and self._wanted[place][1] == count
+    def unblock(self, concurrency_key: Hashable) -> None:
+        """Recheck a key now, because one of its jobs has ended on another node."""
+        if (group := self._groups.get(concurrency_key)) is not None:
+            group.blocked_until = 0
+            self._offer(concurrency_key)
+
+    def recheck_all(self) -> None:
+        """Recheck all groups, because the clock was set back or the nodes have changed."""
+        for name, group in self._groups.items():
+            group.blocked_until = 0
+            self._recheck_at(name, group, 0)
+
+    # --- Running jobs -----------------------------------------------------------------------------
+
+    def move(self, place: Place, pool: Hashable) -> None:
+        """Count a running job in another pool."""
+        entry = self.running[place]
+        if place not in self._idle:
+            self._pools[entry.pool] -= 1
+            self._pools[pool] += 1
+        entry.pool = pool
+
+    def set_idle(self, place: Place, is_idle: bool) -> None:
+        """Stop counting a running job against the node's capacity, or count it again."""
+        if is_idle and place not in self._idle and len(self._idle) < limits.IDLE_JOBS:
+            self._idle.add(place)
+            self._pools[self.running[place].pool] -= 1
+        elif not is_idle and place in self._idle:
+            self._idle.remove(place)
+            self._pools[self.running[place].pool] += 1
+
+    def finished(self, place: Place) -> None:
+        """Mark a job as no longer running, so that it can be queued again."""
+        self._offer(self._stop(place))
+
+    def put_back(self, place: Place, until: int) -> None:
+        """Return a job that was taken but has not started, and block its key until a time."""
+        entry = self.running[place]
+        name = self._stop(place)
+        group = self._groups[name]
+        group.blocked_until = until
+        if entry.schedule.rate and group.window is not None:
+            group.window.remove_last()
+        assert entry.rank is not None
+        self._waiting[place] = entry
+        heappush(group.ready, (entry.rank, place))
+        self._offer(name)
+
+    def _stop(self, place: Place) -> Hashable:
+        self.set_idle(place, False)
+        entry = self.running.pop(place)
+        self._pools[entry.pool] -= 1
+        name = _group_of(entry.schedule)
+        self._groups[name].running -= 1
+        return name

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from ..base import limits
 from ..storage.rows import Key
-from ..txn.job_ranks import MANY_KEYS, ONE_KEY, due_of, lane_of
+from ..txn.job_ranks import MANY_KEYS, ONE_KEY, due_of, family_of, lane_of
 
 
 @dataclass(slots=True)
@@ -23,6 +24,19 @@ class Lane:
     frontier: str | None = None
 
 
+@dataclass(slots=True)
+class Overflow:
+    """A family with more lanes than fit. They are read in a circle, starting after `cursor`.
+
+    `wraps` says that lanes before the cursor have jobs. `since` is when it last moved.
+    """
+
+    family: str
+    cursor: str
+    since: int
+    wraps: bool = False
+
+
 class JobWindow:
     """The lanes that have jobs for this node. Each holds between half and twice its size."""
 
@@ -33,11 +47,39 @@ class JobWindow:
         """The lanes that have more jobs in the store and few in memory."""
         self._mixed: dict[str, Lane] = {}
         """The lanes of kind MANY_KEYS that have more jobs in the store."""
+        self._held: Counter[str] = Counter()
+        """The number of jobs in each family."""
+        self.overflows: dict[str, Overflow] = {}
 
     def is_beyond(self, rank: str) -> bool:
         """Return whether a job with this rank is to be left in the store for now."""
         lane = self._lanes.get(lane_of(rank))
         return lane is not None and lane.frontier is not None and rank > lane.frontier
+
+    def overflows_with(self, rank: str, now: int) -> bool:
+        """Return whether a job has to wait in the store until its lane has its turn."""
+        lane, family = lane_of(rank), family_of(rank)
+        if not lane.startswith(ONE_KEY) or lane in self._lanes:
+            return False
+        if family not in self.overflows and self._held[family] >= limits.FAMILY_WINDOW:
+            self.overflows[family] = Overflow(family, lane, now)
+        overflow = self.overflows.get(family)
+        if overflow is not None and lane < overflow.cursor:
+            overflow.wraps = True
+        return overflow is not None
+
+    def has_room(self, overflow: Overflow) -> bool:
+        """Return whether another page of a family fits."""
+        return self._held[overflow.family] + limits.HINTS_PER_TURN <= limits.FAMILY_WINDOW
+
+    def drop_family(self, overflow: Overflow) -> list[Key]:
+        """Make room for a family's next lanes, and return the jobs that were in the window."""
+        lanes = [lane for name, lane in self._lanes.items() if name.startswith(overflow.family)]
+        keys = [key for lane in lanes for key in lane.jobs]
+        for lane in lanes:
+            self.extend(lane, None)
+        overflow.wraps = True
+        return keys
 
     def add(self, key: Key, rank: str) -> list[Key]:
         """Add or move a job. Return the jobs that no longer fit, which may include this one."""
@@ -51,6 +93,7 @@ class JobWindow:
             lane = self._lanes[name] = Lane(name, size)
         lane.jobs[key] = rank
         self._lane_of[key] = lane
+        self._held[family_of(name)] += 1
         if len(lane.jobs) <= 2 * lane.size:
             return []
         ordered = sorted(lane.jobs, key=lane.jobs.__getitem__)
@@ -64,11 +107,13 @@ class JobWindow:
         lane = self._lane_of.pop(key, None)
         if lane is not None:
             del lane.jobs[key]
+            self._held[family_of(lane.name)] -= 1
             self._review(lane)
 
-    def to_refill(self, now: int) -> Iterator[Lane]:
-        """Yield the lanes whose next jobs should be read from the store."""
-        for lane in list(self._mixed.values()):
+    def to_refill(self, now: int, queued: int) -> Iterator[Lane]:
+        """Yield the lanes whose next jobs should be read, given the length of the queue."""
+        has_room = queued - len(self._lane_of) < 2 * limits.FAMILY_WINDOW
+        for lane in list(self._mixed.values()) if has_room else ():
             if lane.jobs and due_of(max(lane.jobs.values())) <= now:
                 for key in list(lane.jobs):  # they may wait for their keys, and later jobs need not
                     self.discard(key)
@@ -80,8 +125,8 @@ class JobWindow:
 
     @property
     def is_low(self) -> bool:
-        """Whether `to_refill` may yield a lane."""
-        return bool(self._low)
+        """Whether `to_refill` may yield a lane, or a family that has overflowed has room."""
+        return bool(self._low) or any(map(self.has_room, self.overflows.values()))
 
     def extend(self, lane: Lane, frontier: str | None) -> None:
         """Move a lane's frontier forward, before the jobs up to it are added."""

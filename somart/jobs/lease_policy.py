@@ -1,4 +1,4 @@
-"""Decides which timers and jobs a node on PostgreSQL runs.
+"""Decides which timers a node on PostgreSQL runs.
 
 The holder of the lease runs those of all cells with `scale`, and the other nodes read nothing for
 them. Each node runs those of the other cells, whose memory is its own.
@@ -6,11 +6,10 @@ them. Each node runs those of the other cells, whose memory is its own.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..base import limits
 from .leader_schedule import decide_every
 from .timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 
@@ -21,13 +20,11 @@ if TYPE_CHECKING:
 
 
 class LeasePolicy:
-    """A `TimerGate` and a `JobOwnership`. `clock` returns the database's time."""
+    """A `TimerGate`. `clock` returns the database's time."""
 
     def __init__(self, leadership: Leadership, clock: Callable[[], int]) -> None:
         self._leadership = leadership
         self._clock = clock
-
-    # --- timers -----------------------------------------------------------------------------------
 
     async def wait_for_turn(self, cell: Cell) -> None:
         if cell.soma_scale is not None:
@@ -53,24 +50,4 @@ class LeasePolicy:
         """Do nothing, because the block's own transaction has recorded its run."""
 
     def resumes(self, cell: Cell, node: str) -> bool:
-        return self.may_own(cell)
-
-    # --- jobs -------------------------------------------------------------------------------------
-
-    def view(self) -> Hashable:
-        return self._leadership.held
-
-    def may_own(self, owner: Cell) -> bool:
-        return owner.soma_scale is None or self._leadership.held is not None
-
-    def owns_job(self, owner: Cell, stored_by: str) -> bool:
-        return self.may_own(owner)
-
-    def limits_start_at(self, owner: Cell) -> int:
-        lease = self._leadership.held
-        if owner.soma_scale is None or lease is None or lease.acquired == lease.epoch:
-            return 0
-        return lease.acquired + limits.TAKE_OVER_MS
-
-    def is_convergent(self, owner: Cell) -> bool:
-        return False
+        return cell.soma_scale is None or self._leadership.held is not None

@@ -6,7 +6,7 @@ in `update`, a bounded number between checkpoints, so a backlog does not stall t
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 from ..base import limits
@@ -14,10 +14,10 @@ from ..model.query import EQUAL, QueryCondition
 from ..storage.interface import Query, Store, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import Job
-from ..txn.job_ranks import RANK, lane_end, lane_of
+from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of
 from .due_queue import JobQueue, JobSchedule
 from .hints import checkpoint, first_rows, hinted, read_changed, scan_page
-from .job_window import JobWindow, Lane
+from .job_window import JobWindow, Lane, Overflow
 
 
 class JobRef(NamedTuple):
@@ -33,14 +33,21 @@ class JobPolicy(Protocol):
     def job_of(self, ref: JobRef, entry: TableEntry | None) -> Job | None:
         """Return the job in a row, or None if there is none that this version can read."""
 
-    async def runs_here(self, ref: JobRef, job: Job) -> bool:
-        """Return whether this node may run a job. The result is the same for its whole lane."""
+    async def runs_here(self, job: Job) -> bool:
+        """Return whether this node may run a job. The result is the same for its whole family."""
 
     def schedule_of(self, ref: JobRef, job: Job) -> JobSchedule:
         """Return a job's due time and limits."""
 
+    def is_claimed(self, ref: JobRef) -> bool:
+        """Return whether some node runs a job."""
+
     def is_rescheduled(self, ref: JobRef) -> bool:
-        """Return whether a job's due time is known only in memory, so that its rank is outdated."""
+        """Return whether a job's due time is not in its row, so that its rank is outdated."""
+
+    @property
+    def on_claimed_job(self) -> Callable[[JobRef, Job | None], None]:
+        """Receives the state of each running job that is read, or None if the job is gone."""
 
 
 class _Search(NamedTuple):
@@ -78,25 +85,28 @@ class OutboxFeed:
         else:
             self._changed[key] = None
 
-    def started(self, key: Key) -> None:
-        """Note that a job has left the queue."""
+    def withdraw(self, key: Key) -> None:
+        """Take a job out of the queue and the window."""
         self._window.discard(key)
+        self._queue.note(JobRef(self._table, key), None)
 
     async def update(self) -> None:
         """Bring the queue up to date, or closer to it if `has_work` remains. Raises SomaError."""
         if self._outdated:
             self._outdated, self._search = False, _Search()
-            queued = (ref.key for ref in self._queue.queued() if ref.table is self._table)
-            self._changed.update(dict.fromkeys(queued))
+            known = (*self._queue.queued(), *self._queue.running)
+            self._changed.update({ref.key: None for ref in known if ref.table is self._table})
         await read_changed(self._store, self._table, self._changed, self._offer)
         for _ in range(limits.SEARCH_PAGES):
             if self._search is None:
                 break
             self._search = await self._search_page(self._search)
             await checkpoint()
-        for lane in self._window.to_refill(self._store.clock()):
+        for lane in self._window.to_refill(self._store.clock(), len(self._queue.queued())):
             await self._refill(lane)
             await checkpoint()
+        for overflow in list(self._window.overflows.values()):
+            await self._advance(overflow)
 
     async def _search_page(self, search: _Search) -> _Search | None:
         """Offer the next page of jobs, skipping the rest of a lane that needs no more."""
@@ -111,8 +121,34 @@ class OutboxFeed:
         if len(page) < limits.HINTS_PER_TURN:
             return None
         last = page[-1][1].value[RANK]
-        is_needed = runs_here and not self._window.is_beyond(last)
-        return _Search(last if is_needed else lane_end(lane_of(last)))
+        if not runs_here:
+            return _Search(family_end(family_of(last)))
+        if (overflow := self._window.overflows.get(family_of(last))) is not None:
+            overflow.wraps = True  # it finds the rest
+            return _Search(family_end(overflow.family))
+        return _Search(self._position_after(last))
+
+    def _position_after(self, rank: str) -> str:
+        return lane_end(lane_of(rank)) if self._window.is_beyond(rank) else rank
+
+    async def _advance(self, overflow: Overflow) -> None:
+        """Read a family's next page if it fits, or if the jobs in memory have waited for long."""
+        now, window = self._store.clock(), self._window
+        if not window.has_room(overflow):
+            if abs(now - overflow.since) < limits.FAMILY_TURN_MS:
+                return
+            for key in window.drop_family(overflow):
+                self.withdraw(key)
+        end = family_end(overflow.family)
+        page = await self._ranked(overflow.cursor, end, limits.HINTS_PER_TURN)
+        runs_here = await self._offer_all(page, is_turn=True)
+        overflow.since = now
+        if runs_here and len(page) == limits.HINTS_PER_TURN:
+            overflow.cursor = self._position_after(page[-1][1].value[RANK])
+        elif runs_here and overflow.wraps:
+            overflow.cursor, overflow.wraps = overflow.family, False
+        else:
+            del window.overflows[overflow.family]
 
     async def _are_all_indexed(self) -> bool:
         """Return whether the index is complete and all jobs have ranks."""
@@ -137,30 +173,34 @@ class OutboxFeed:
             conditions.append(QueryCondition(RANK, "<", before))
         return await first_rows(self._store, self._table, conditions, RANK, limit)
 
-    async def _offer_all(self, rows: Iterable[Item]) -> bool:
+    async def _offer_all(self, rows: Iterable[Item], is_turn: bool = False) -> bool:
         """Offer rows. Return False if the last one is in a lane that does not run here."""
         runs_here = True
         for key, entry in rows:
-            runs_here = await self._offer(key, entry)
+            runs_here = await self._offer(key, entry, is_turn)
         return runs_here
 
-    async def _offer(self, key: Key, entry: TableEntry | None) -> bool:
+    async def _offer(self, key: Key, entry: TableEntry | None, is_turn: bool = False) -> bool:
         """Put a job into the queue or take it out. Return False if its lane does not run here."""
         ref = JobRef(self._table, key)
         job = self._policy.job_of(ref, entry)
-        runs_here = job is None or await self._policy.runs_here(ref, job)
-        if entry is None or job is None or not runs_here or ref in self._queue.running:
-            self._window.discard(key)
-            self._queue.note(ref, None)
+        runs_here = job is None or await self._policy.runs_here(job)
+        if is_claimed := ref in self._queue.running or self._policy.is_claimed(ref):
+            self._policy.on_claimed_job(ref, job)
+        if entry is None or job is None or not runs_here or is_claimed:
+            self.withdraw(key)
             return runs_here
         rank = entry.value.get(RANK)
         if rank is None or self._policy.is_rescheduled(ref):  # the index cannot find it again
             self._window.discard(key)
             left_out = []
+        elif not is_turn and self._window.overflows_with(rank, self._store.clock()):
+            self._window.discard(key)
+            left_out = [key]
         else:
             left_out = self._window.add(key, rank)
         if key not in left_out:
-            self._queue.note(ref, self._policy.schedule_of(ref, job))
+            self._queue.note(ref, self._policy.schedule_of(ref, job), self._store.clock())
         for other in left_out:
             self._queue.note(JobRef(self._table, other), None)
         return True

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from functools import partial
 from inspect import isawaitable, iscoroutinefunction
 from typing import TYPE_CHECKING
 
-from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
+from ..base import limits
+from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ..executor.transaction_loop import Body, awaits_only_memory, memory_only
+from ..storage.interface import NotFetched, TableHandle
+from ..storage.rows import Key
+from ..txn.transaction import CURRENT
 from ..values import Value
 
 if TYPE_CHECKING:
@@ -40,3 +46,49 @@ async def transact(app: App, owner: Cell, body: Body, calls: Body | None = None)
         return await resolved(body())
 
     return await app.run(owner, True, waiting_like(run, calls))
+
+
+async def commit(app: App, owner: Cell, body: Body, calls: Body | None = None) -> Value:
+    """Run a transaction like `transact`, and retry it after transient errors.
+
+    They are no failure of a job, and must not repeat its call to an external service.
+    """
+    import trio
+
+    while True:
+        try:
+            return await transact(app, owner, body, calls)
+        except SomaError as error:
+            if error.kind not in TRANSIENT:
+                raise
+        await trio.sleep(limits.CALL_RETRY_SECONDS)
+
+
+def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:
+    """Read rows in the current transaction, so that remote ones take one round trip together."""
+    transaction, missing = CURRENT.get(), []
+    for table, key in rows:
+        try:
+            transaction.get(table, key)
+        except NotFetched as absent:
+            missing.append(absent.with_traceback(None))
+    if missing:
+        raise NotFetched(partial(_fetch_all, missing))
+
+
+async def _fetch_all(missing: list[NotFetched]) -> None:
+    import trio
+
+    failures: list[BaseException] = []
+
+    async def fetch(one: NotFetched) -> None:
+        try:
+            await one.fetch()
+        except (SomaError, NotFetched) as failure:
+            failures.append(failure)
+
+    async with trio.open_nursery() as nursery:
+        for one in missing:
+            nursery.start_soon(fetch, one)
+    if failures:
+        raise failures[0]

@@ -197,11 +197,15 @@ class HandlerInfo:
     def least(self) -> int:
         """The minimum number of arguments; trailing optional ones may be omitted."""
         count = len(self.params)
-        for name, declared in zip(reversed(self.params), reversed(self.types), strict=False):
-            if name not in self.defaults and not declared.endswith("?"):
-                break
+        while count and self.is_optional(self.params[count - 1]):
             count -= 1
         return count
+
+    def is_optional(self, param: str) -> bool:
+        """Return whether a parameter has a default or an optional type."""
+        if not self.types:
+            return False
+        return param in self.defaults or self.types[self.params.index(param)].endswith("?")
 
     def takes(self, count: int) -> bool:
         """Return whether the handler accepts `count` arguments."""

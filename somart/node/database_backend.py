@@ -88,8 +88,8 @@ class DatabaseBackend:
     def gate(self) -> LeasePolicy:
         return self._node.policy
 
-    def job_ownership(self) -> LeasePolicy:
-        return self._node.policy
+    def job_ownership(self) -> None:
+        return None
 
     async def stop(self) -> None:
         self._stopped.set()

@@ -26,7 +26,6 @@ from ..txn.program import served_cell
 from .options import database_of, key_file_of
 
 if TYPE_CHECKING:
-    from ..jobs.dispatcher import JobOwnership
     from ..txn.program import ProgramSpec
     from .database_node import DatabaseNode
 
@@ -83,7 +82,7 @@ async def app_lifespan(
                 beside.start_soon(run_timers, app, LOG.error, policy, LOG.info)
             else:
                 beside.start_soon(sweep, app)
-            async with _run_jobs(app, timers, policy):
+            async with _run_jobs(app, timers):
                 yield app
             beside.cancel_scope.cancel()
 
@@ -108,7 +107,7 @@ async def _open_app(
 
 
 @asynccontextmanager
-async def _run_jobs(app: App, wanted: bool, owner: JobOwnership | None) -> AsyncIterator[None]:
+async def _run_jobs(app: App, wanted: bool) -> AsyncIterator[None]:
     """Run jobs for the duration of the block, then give running jobs time to finish."""
     if not (wanted and app.outboxes):
         yield
@@ -121,7 +120,7 @@ async def _run_jobs(app: App, wanted: bool, owner: JobOwnership | None) -> Async
         LOG.warning("%s", app.job_switch.idle_reason)
     grace = app.spec.manifest.serve.grace
     grace = limits.GRACE_SECONDS if grace is None else grace
-    calls = JobDispatcher(app, LOG.error, grace, job_owner=owner)
+    calls = JobDispatcher(app, LOG.error, grace)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(calls.run)
         yield

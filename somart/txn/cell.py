@@ -26,7 +26,7 @@ from ..model.program_spec import (
     TestProperty,
     TimerInfo,
 )
-from ..model.retry_policy import RetryPolicy
+from ..model.retry_policy import DONE, FAILED, RetryPolicy
 from ..storage.rows import TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
@@ -295,6 +295,7 @@ class Cell:
         `policy` holds the `RetryPolicy` fields that differ from the defaults.
         """
         now, how, outbox = self.app.engine.clock(), RetryPolicy(**policy), self.app.outboxes[self]
+        handlers = self.app.cells[cell].soma_handlers
         call = Job(
             cell,
             handler,
@@ -307,6 +308,8 @@ class Cell:
             trace=trace_context.outgoing_traceparent() or "",
             unique="" if unique is None else text(unique),
             fair="" if fair is None else text(fair),
+            params=handlers[handler].params[: len(args)],
+            callbacks=[suffix for suffix in (DONE, FAILED) if handler + suffix in handlers],
         )
         enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
 

@@ -32,6 +32,9 @@ class Host(Protocol):
     def only_machine(self) -> Sequence[Machine]: ...
 
     @property
+    def cells(self) -> Mapping[str, Cell]: ...
+
+    @property
     def outboxes(self) -> Mapping[Cell, TableHandle]: ...
 
     @property

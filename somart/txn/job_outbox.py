@@ -7,7 +7,7 @@ the result, or updates it for the next attempt.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -20,12 +20,15 @@ from ..storage.interface import KeyRange, Query, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, Variant, text
-from .job_ranks import DEAD, MANY_KEYS, ONE_KEY, RANK, UNLIMITED, rank_of
+from ..values.string_format import excerpt
+from .job_ranks import DEAD, MANY_KEYS, ONE_KEY, RANK, UNKEYED, lane_named, rank_of
 
 if TYPE_CHECKING:
     from .transaction import Transaction
 
 OUTBOX = "#outbox"
+ATTEMPTS, OWN_ATTEMPTS = "#attempts", "#own_attempts"
+"""The tables of running attempts: one that all nodes share, and one that stays on the node."""
 
 CALL, ANSWER, FAILURE = "call", "answer", "failure"
 """The stages of a job: run its handler, then report the result or the permanent failure."""
@@ -38,6 +41,10 @@ _LATER = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
 
 _FORMAT = 1
+_OPTIONAL = frozenset({"unique", "fair", "params", "callbacks", "crashes", "delay"})
+"""The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
+_LISTS = frozenset({"args", "policy", "params", "callbacks"})
+_CRASHED = "the node stopped while the job was running"
 
 _MATCH = "match"
 """The field by which `cancel` finds a job whose arguments can be written in several key orders."""
@@ -61,6 +68,10 @@ class Job:
     * `trace`: the `traceparent` of the request that enqueued it (`trace_context.py`).
     * `unique`: the key under which its status is kept, if any.
     * `fair`: the key by which it takes turns with the other jobs under its limits.
+    * `params` and `callbacks`: the names of its arguments, and the suffixes of the handlers that
+      wait for its outcome. Jobs of version 0.1 have neither.
+    * `crashes`: how many attempts in a row have ended with their node.
+    * `delay`: the backoff in ms that the handler or a server has demanded.
     """
 
     cell: str
@@ -80,33 +91,112 @@ class Job:
     trace: str = ""
     unique: str = ""
     fair: str = ""
+    params: Sequence[str] = ()
+    callbacks: Sequence[str] = ()
+    crashes: int = 0
+    delay: int = 0
 
     @property
     def runs(self) -> str:
         """The name of the handler that the current stage runs."""
         return self.handler + {CALL: "", ANSWER: DONE, FAILURE: FAILED}[self.stage]
 
+    @property
+    def queue(self) -> str:
+        """The name under which operators pause the jobs of its handler."""
+        return f"{self.cell}.{self.handler}"
+
+    @property
+    def signature(self) -> str:
+        """What a version of the program must offer to run it."""
+        return " ".join([self.queue, str(len(self.args)), *self.params, "", *self.callbacks])
+
+    @property
+    def version(self) -> tuple[str, int, int, int, int]:
+        """A value that changes with each attempt, and with a cancellation."""
+        return self.stage, self.tried, self.crashes, self.due, self.cancelled
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether its handler must not run again. Its callbacks are not affected by `cancel`."""
+        return self.stage == CALL and bool(self.cancelled)
+
+    @property
+    def is_dead(self) -> bool:
+        """Whether it waits for an operator."""
+        return self.stopped and not self.is_cancelled
+
+    @property
+    def is_limited(self) -> bool:
+        """Whether its next attempt counts towards a concurrency limit or a rate limit."""
+        return self.stage == CALL and not self.cancelled and self.policy.counted
+
+    @property
+    def is_immediate(self) -> bool:
+        """Whether it is to be handled now, whatever its due time."""
+        return self.is_cancelled or (self.stage != CALL and not self.tried)
+
+    @property
+    def has_begun(self) -> bool:
+        """Whether an earlier attempt may have had an effect."""
+        return bool(self.tried or self.error) or self.cancelled == CANCELLED_LATE
+
+    @property
+    def is_suspect(self) -> bool:
+        """Whether it must run apart from other such jobs, so that a crash can be blamed on it."""
+        return self.crashes >= 2 or (self.crashes > 0 and self._is_last_attempt)
+
+    @property
+    def _is_last_attempt(self) -> bool:
+        return 0 < self.policy.tries <= self.tried + 1
+
     def answered(self, answer: Value) -> Job:
         """Return the job advanced to the ANSWER stage, with its `[outside]` handler's result."""
-        return replace(self, stage=ANSWER, tried=0, error="", told=storable(answer))
+        return replace(self, stage=ANSWER, tried=0, crashes=0, error="", told=storable(answer))
 
-    def failed(self, why: Mapping[str, Value], now: int, draw: float, heard: bool) -> Job:
+    def failed(
+        self, why: Mapping[str, Value], now: int, draw: float, heard: bool, retry_after: int = 0
+    ) -> Job:
         """Return the job after a failed attempt. `why` is a Map with an `error`.
 
-        The job is retried after a backoff unless it is cancelled, has no attempts left, or `why`
-        has `retry: false` (which `tries forever` ignores). It then goes to the `_failed` handler if
-        there is one (`heard`), and otherwise to the dead-letter queue.
+        The job is retried unless it is cancelled, has no attempts left, or `why` has `retry: false`
+        (which `tries forever` ignores). It waits for the `retry_in` of `why`, or else for its
+        backoff but at least `retry_after`.
         """
-        tried, error = self.tried + 1, text(why["error"])[: limits.STORED_ERROR]
-        tries = self.policy.tries
-        last = tries and (tried >= tries or why.get("retry") is False)
-        if not last and not (self.cancelled and self.stage == CALL):
-            due = now + self.policy.pause(tried, draw)
-            return replace(self, tried=tried, error=error, due=due)
+        is_final = self._is_last_attempt or (self.policy.tries and why.get("retry") is False)
+        if is_final or self.is_cancelled:
+            return self._given_up(why, now, heard)
+        error, backoff = text(why["error"]), self.policy.pause(self.tried + 1, draw)
+        chosen: Value = why.get("retry_in")
+        if type(chosen) in (int, float) and chosen >= 0:
+            backoff, retry_after = 0, chosen
+        elif chosen is not None:
+            error = f"`retry_in` takes a duration, got {excerpt(chosen)}; {error}"
+        delay, error = int(min(retry_after, limits.RETRY_DELAY_MS)), error[: limits.STORED_ERROR]
+        due = now + max(backoff, delay)
+        return replace(self, tried=self.tried + 1, crashes=0, error=error, due=due, delay=delay)
+
+    def crashed(self, blamed: bool, now: int, draw: float, heard: bool) -> Job:
+        """Return the job after an attempt that ended with its node.
+
+        The attempt counts, but only a job that is `blamed` for the crash is given up.
+        """
+        crashes = self.crashes + 1
+        is_final = self._is_last_attempt or crashes >= limits.JOB_CRASHES
+        if blamed and is_final and not self.is_cancelled:
+            return self._given_up({"error": _CRASHED, "crashed": True}, now, heard)
+        tried = self.tried + (not self._is_last_attempt)
+        due = now + min(self.policy.pause(crashes, draw), DEFAULT.pause(crashes, draw))
+        return replace(self, tried=tried, crashes=crashes, error=_CRASHED, due=due)
+
+    def _given_up(self, why: Mapping[str, Value], now: int, heard: bool) -> Job:
+        """Return the job for its `_failed` handler if it is `heard`, or else as a dead letter."""
+        tried = self.tried + 1
+        job = replace(self, tried=tried, crashes=0, error=text(why["error"])[: limits.STORED_ERROR])
         if self.stage == CALL and heard:
             told = storable({**why, "tries": tried})
-            return replace(self, stage=FAILURE, tried=0, error=error, told=told, due=now)
-        return replace(self, tried=tried, error=error, stopped=True)
+            return replace(job, stage=FAILURE, tried=0, told=told, due=now)
+        return replace(job, stopped=True)
 
     def stuck(self, error: str) -> Job:
         """Return the job moved to the dead-letter queue because its outcome cannot be stored."""
@@ -117,26 +207,25 @@ class Job:
         found: dict[str, Value] = {"format": _FORMAT}
         for name in self.__slots__:
             value = getattr(self, name)
-            found[name] = list(value) if name in ("args", "policy") else value
+            if value or name not in _OPTIONAL:
+                found[name] = list(value) if name in _LISTS else value
         return found
 
 
 def job_entry(key: Key, job: Job, position: int = 0) -> TableEntry:
     """Return the row of a job with its indexed fields. See `rank_of` for `position`."""
-    policy = job.policy
-    is_limited = job.stage == CALL and not job.cancelled and policy.counted
-    is_immediate = job.cancelled or (job.stage != CALL and not job.tried)
-    due = 0 if is_immediate else job.due
-    if job.stopped and not job.cancelled:
+    due = 0 if job.is_immediate else job.due
+    if job.is_dead:
         kind = DEAD
-    elif not is_limited:
-        kind = UNLIMITED
+    elif job.fair or (job.is_limited and job.by != job.queue):
+        kind = MANY_KEYS if due else ONE_KEY
     else:
-        kind = MANY_KEYS if due and job.by != f"{job.cell}.{job.handler}" else ONE_KEY
-    key_part = job.by if kind == ONE_KEY else ""
-    alike = f"{job.cell} {job.handler} {policy.priority} {job.tried > 0} {job.node} {key_part}"
+        kind = UNKEYED
+    state = job.tried > 0, job.is_suspect, job.is_limited
+    alike = job.signature, job.policy.priority, job.node, state
+    keys = (job.by if job.is_limited else "", job.fair) if kind == ONE_KEY else ()
     row = job.row()
-    row[RANK] = rank_of(kind, alike, due, job.made, position, job_id_of(key))
+    row[RANK] = rank_of(lane_named(kind, alike, keys), due, job.made, position, job_id_of(key))
     if (match := _match_of(job.cell, job.handler, job.args)) is not None:
         row[_MATCH] = match
     return TableEntry(row)
@@ -166,15 +255,20 @@ def failed_jobs(reader: Reader, table: TableHandle, stopped: bool) -> FailedRows
     return FailedRows([row for row in rows if accept(*row)], len(rows) < limit)
 
 
-def error_of(outcome: Value) -> Mapping[str, Value] | None:
+def _reports_error(outcome: Mapping[str, Value]) -> bool:
+    return outcome.get("error") is not None
+
+
+def error_of(
+    outcome: Value, is_error: Callable[[dict[str, Value]], bool] = _reports_error
+) -> Mapping[str, Value] | None:
     """Return the failure that an `[outside]` handler's result represents, or None.
 
-    A failure is a Map with an `error`, as for `?`, or an `http_request` response with a retryable
-    status.
+    A failure is a Map that `is_error`, or an `http_request` response with a retryable status.
     """
     if type(outcome) is not dict:
         return None
-    if outcome.get("error") is not None:
+    if is_error(outcome):
         return outcome
     status = outcome.get("status")
     if type(status) is int and outcome.keys() >= _ANSWER and (status in _LATER or status >= 500):
@@ -249,8 +343,8 @@ def cancel(
 ) -> None:
     """Cancel the jobs that match `call` (cell, handler, arguments).
 
-    Only the range of matching jobs is read, so other jobs never conflict with this. A running job
-    finishes its current attempt, and its outcome is reported as usual.
+    Only the range of matching jobs is read, so other jobs never conflict with this. The node that
+    runs one of them stops its attempt, and reports the outcome.
     """
     for key, entry in dict(_candidates(transaction, table, call)).items():
         found = decode_job(entry.value)

@@ -1,7 +1,8 @@
 """Ranks: the indexed field by which the dispatcher finds due jobs (decision 057).
 
 A rank is a lane followed by a due time. The jobs of one lane are paused, owned, prioritized and
-limited together, so if its first job cannot start, the others need not be read.
+limited together, so if its first job cannot start, the others need not be read. The lanes of one
+family are paused and owned together.
 """
 
 from __future__ import annotations
@@ -11,23 +12,29 @@ from hashlib import blake2b
 RANK = "rank"
 """The field of a job's row. Rows that version 0.1 wrote last do not have it."""
 
-UNLIMITED, ONE_KEY, MANY_KEYS, DEAD = "u", "k", "m", "x"
-"""The kinds of lane. Delayed jobs with different concurrency keys share a lane of kind MANY_KEYS,
-since otherwise each key would take memory until its job is due.
+UNKEYED, ONE_KEY, MANY_KEYS, DEAD = "u", "k", "m", "x"
+"""The kinds of lane. Delayed jobs with different keys (`by`, `fair`) share a lane of kind
+MANY_KEYS, since otherwise each key would take memory until its job is due.
 """
 
+_FAMILY_CHARS = 9
 _LANE_CHARS = 17
 _TIME_CHARS = 15
 _LATEST = 10**_TIME_CHARS - 1
 
 
-def rank_of(kind: str, alike: str, due: int, made: int, position: int, job_id: str) -> str:
-    """Return a unique rank. Jobs with the same `kind` and `alike` share a lane.
+def lane_named(kind: str, family: object, keys: object) -> str:
+    """Return the name of a lane. The lanes of one `family` differ only in their `keys`."""
+    return f"{kind}{_digest(family)}{_digest(keys)}"
 
-    `position` orders the jobs that are enqueued within one millisecond.
-    """
-    lane = blake2b(alike.encode("utf-8", "surrogatepass"), digest_size=8).hexdigest()
-    return f"{kind}{lane}.{_time(due)}{_time(made)}{position:06x}{job_id[:32]}"
+
+def _digest(value: object) -> str:
+    return blake2b(ascii(value).encode(), digest_size=4).hexdigest()
+
+
+def rank_of(lane: str, due: int, made: int, position: int, job_id: str) -> str:
+    """Return a unique rank. `position` orders the jobs that are enqueued within one millisecond."""
+    return f"{lane}.{_time(due)}{_time(made)}{position:06x}{job_id[:32]}"
 
 
 def _time(milliseconds: int) -> str:
@@ -37,6 +44,16 @@ def _time(milliseconds: int) -> str:
 def lane_of(rank: str) -> str:
     """Return the lane of a rank. It sorts before all of its ranks, and begins with its kind."""
     return rank[:_LANE_CHARS]
+
+
+def family_of(rank: str) -> str:
+    """Return the common prefix of the lanes that differ from a rank's only in their keys."""
+    return rank[:_FAMILY_CHARS]
+
+
+def family_end(family: str) -> str:
+    """Return a string that sorts between a family's ranks and the next family."""
+    return family + "~"
 
 
 def lane_end(lane: str) -> str:

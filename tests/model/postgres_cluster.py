@@ -82,7 +82,7 @@ class PostgresCluster:
             with App(spec, member.store) as app, trio.CancelScope() as scope:
                 async with member.running(app), trio.open_nursery() as nursery:
                     nursery.start_soon(run_timers, app, _discard, member.policy)
-                    nursery.start_soon(JobDispatcher(app, _discard, job_owner=member.policy).run)
+                    nursery.start_soon(JobDispatcher(app, _discard).run)
                     process = self._processes[node] = Process(app, proxy, nursery, scope)
                     task_status.started()
         process.ended.set()

@@ -97,4 +97,4 @@ def test_a_leader_that_cannot_renew_stops_before_its_lease_ends(run, monkeypatch
             assert a.held is None
 
     run(body)
-    assert limits.LEASE_MARGIN_MS > 1000 * limits.DUTY_SECONDS
+    assert limits.LEASE_MARGIN_MS > 1000 * limits.JOB_DUTY_SECONDS

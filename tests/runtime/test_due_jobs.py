@@ -48,7 +48,7 @@ def test_a_rate_counts_what_has_begun() -> None:
             begun.append((place, now))
             agenda.finished(place)
     assert begun == [(0, 0), (1, 0), (2, 100), (3, 100), (4, 200)]
-    assert not agenda._concurrency_keys, "nobody needs to know any more"
+    assert not agenda._groups, "nobody needs to know any more"
 
 
 def test_priority_comes_before_age() -> None:
@@ -148,8 +148,9 @@ def test_a_clock_set_back_does_not_stall_a_rate_limit() -> None:
         agenda.note(number, JobSchedule(0, concurrency_key="pay", rate=2, per=100))
     assert agenda.take(5_000_000, 9) == [0, 1]
     assert agenda.take(0, 9) == []
-    agenda.on_clock_rewind()
-    assert agenda.take(0, 9) == [2, 3]
+    agenda.recheck_all()
+    assert agenda.take(0, 9) == []
+    assert agenda.take(100, 9) == [2, 3]
 
 
 def test_a_cancelled_job_is_dropped_before_it_is_due() -> None:

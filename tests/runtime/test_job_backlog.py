@@ -54,10 +54,10 @@ class Ownership:
     def view(self):
         return self.dead
 
-    def may_own(self, owner):
-        return True
+    def leader(self):
+        return ""
 
-    def owns_job(self, owner, stored_by):
+    def owns_job(self, owner, stored_by, is_paused):
         return stored_by == "" or stored_by in self.dead
 
     def limits_start_at(self, owner):

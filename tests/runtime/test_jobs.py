@@ -138,10 +138,10 @@ class Alone:
     def view(self) -> int:
         return 1
 
-    def may_own(self, owner: Any) -> bool:
-        return True
+    def leader(self) -> str:
+        return ""
 
-    def owns_job(self, owner: Any, stored_by: str) -> bool:
+    def owns_job(self, owner: Any, stored_by: str, is_paused: Any) -> bool:
         return True
 
     def is_convergent(self, owner: Any) -> bool:
@@ -217,9 +217,11 @@ def test_a_job_does_not_start_before_it_is_durable(
             await written.wait()
 
         with monkeypatch.context() as patch:
-            patch.setattr(shop.app.engine, "wait_durable", wait)
             with shop.app.transaction():
                 shop.app.Shop.pay("a")
+            commit = shop.app.engine.commit
+            patch.setattr(shop.app.engine, "wait_durable", wait)
+            patch.setattr(shop.app.engine, "commit", lambda transaction: commit(transaction) + 1)
             await shop.until(5)
             assert not provider.asked
         written.set()

@@ -9,7 +9,7 @@ from bug_injection import Patch, mutant
 from workloads import CAMPAIGNS
 
 from somart.cluster.job_ownership import ClusterJobOwnership
-from somart.jobs import dispatcher
+from somart.jobs import running_job
 
 PAYMENTS = CAMPAIGNS["payments"].changes
 
@@ -17,22 +17,22 @@ PAYMENTS = CAMPAIGNS["payments"].changes
 @mutant("payments strong_payments", **PAYMENTS)
 def asks_with_another_key(patch: Patch) -> None:
     """The other side cannot know a repetition."""
-    patch.setattr(dispatcher, "job_id_of", lambda key: secrets.token_hex(4))
+    patch.setattr(running_job, "job_id_of", lambda key: secrets.token_hex(4))
 
 
 @mutant("strong_payments", **PAYMENTS)
 def tells_what_has_been_told(patch: Patch) -> None:
     """Two nodes may tell the program what has come of one call."""
 
-    def replace(place: Any, entry: Any, call: Any) -> bool:
-        plain(place, entry, call)
+    def settle(self: Any, job: Any) -> bool:
+        plain(self, job)
         return True
 
-    plain = dispatcher._replace
-    patch.setattr(dispatcher, "_replace", replace)
+    plain = running_job.RunningJob._settle
+    patch.setattr(running_job.RunningJob, "_settle", settle)
 
 
 @mutant("payments", **{**PAYMENTS, "faults": ("depart", "crash")})
 def nobody_minds_the_calls_of_others(patch: Patch) -> None:
     """The jobs of a node that has left permanently are forgotten."""
-    patch.setattr(ClusterJobOwnership, "owns_job", lambda self, owner, node: node == self.me)
+    patch.setattr(ClusterJobOwnership, "owns_job", lambda self, owner, node, _: node == self.me)

@@ -107,7 +107,7 @@ def test_a_member_halts_when_replication_reads_a_damaged_row(tmp_path, monkeypat
         assert (await stage.ask(healthy, "fill")).status == OK
         await stage.until(lambda: member.engine.halted)
         assert (await stage.ask(damaged, "fill")).status == ERROR
-        assert not member.job_ownership.owns_job(member.app.top_level[0], damaged.name)
+        assert not member.job_ownership.owns_job(member.app.top_level[0], damaged.name, bool)
         await stage.wait(5_000)
         assert (await stage.ask(healthy, "size")).result == 60
 

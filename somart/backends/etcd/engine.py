@@ -69,7 +69,8 @@ class EtcdBackend:
 
     def fence(self) -> ScheduleFence:
         """Return the fence for timers. Its term is the revision at which the leader was elected."""
-        return ScheduleFence(self.mirror.ticks, self.session.leads, self.session.term)
+        session = self.session
+        return ScheduleFence(self.mirror.ticks, session.leads, session.term, session.leader)
 
     def unready(self) -> str:
         """Return why strong cells cannot serve requests yet, or ""."""

@@ -1,8 +1,8 @@
-"""The live nodes of a database and the lease of their leader, which runs timers and jobs.
+"""The live nodes of a database and the lease of their leader, which runs the timers.
 
 Each node sends one statement a second, and all times are the database's, so neither session state
 nor synchronized clocks are needed. The oldest live node takes a lease that has ended. Two leaders
-could not repeat a transaction, since each checks its due time or job row; the lease keeps them from
+could not repeat a transaction, since each checks its due time; the lease keeps them from
 calling other services twice.
 """
 

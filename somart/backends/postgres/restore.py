@@ -19,6 +19,7 @@ from ...base.log_escaping import printable
 from ...base.timer_ticks import DUE, RUNS, TICKS
 from ...errors import SomaError
 from ...protocols.replica.id_blocks import first_id_after_restore
+from ...txn.job_outbox import ATTEMPTS, OWN_ATTEMPTS
 from ..history.conversion import rows_of_bucket
 from ..history.history_rows import HISTORY
 from ..history.write_buffer import SHELVES
@@ -32,8 +33,8 @@ from .meta import write_meta
 from .schema import VISIBLE
 from .url import DatabaseUrl
 
-_NODE_TABLES = (COMMITS, "#intent", "#news")
-"""The tables that describe only the node that wrote the backup."""
+_NODE_TABLES = (ATTEMPTS, OWN_ATTEMPTS, COMMITS, "#intent", "#news")
+"""The tables that describe only the nodes that wrote the backup."""
 _DAY_MS = 86_400_000
 
 _COLUMNS = "table_id, version, key, kind, value, written, expires"

@@ -22,12 +22,13 @@ class ScheduleFence(NamedTuple):
     """This node's view of who runs schedules.
 
     It records which due times were served in which term, and whether and in which term this node is
-    the leader.
+    the leader. `leader` is the leader's name in Raft or etcd, or "" if none is known.
     """
 
     ticks: Mapping[str, tuple[int, int]]
     leads: bool
     term: int
+    leader: str = ""
 
 
 class Sequencer(Protocol):

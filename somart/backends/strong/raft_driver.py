@@ -109,7 +109,10 @@ class RaftSequencer:
         """Return the fence for the timers of strong cells, or None before `start`."""
         if (service := self.service) is None:
             return None
-        return ScheduleFence(service.state.ticks, service.is_ready_leader, service.raft.term)
+        raft = service.raft
+        return ScheduleFence(
+            service.state.ticks, service.is_ready_leader, raft.term, raft.leader or ""
+        )
 
     def absent(self) -> str:
         """See `Sequencer.absent`."""

@@ -1,0 +1,78 @@
+"""Matches a stored job with this version of the program, which may differ from the enqueuer's."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..errors import SomaError, no_handler
+from ..txn.job_outbox import CALL, Job
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from ..model.program_spec import HandlerInfo
+    from ..txn.cell import Handler
+    from ..values import Value
+
+
+def find_handler(app: App, job: Job, name: str) -> Handler | None:
+    """Return a handler of the job's cell."""
+    cell = app.cells.get(job.cell)
+    return None if cell is None else cell.soma_find(name)
+
+
+def is_outside(app: App, job: Job) -> bool:
+    """Return whether a job's current stage runs outside any transaction."""
+    found = find_handler(app, job, job.runs)
+    return job.stage == CALL and found is not None and found[0].outside
+
+
+def missing_for(app: App, job: Job) -> str:
+    """Return what this version lacks to run a job and report its outcome, or "" if nothing."""
+    for suffix in ("", *job.callbacks):
+        if find_handler(app, job, job.handler + suffix) is None:
+            return str(no_handler(job.handler + suffix, job.cell))
+    try:
+        _bind(_own_info(app, job), job)
+    except SomaError as error:
+        return str(error)
+    return ""
+
+
+def arguments_for(app: App, job: Job, info: HandlerInfo) -> list[Value]:
+    """Return the arguments for `info`, the handler of a job's current stage. Raises SomaError."""
+    own = _own_info(app, job)
+    args = _bind(own, job)
+    if job.stage != CALL:  # the result comes last, however many of the others a callback takes
+        args += [own.defaults.get(name) for name in own.params[len(args) : len(info.params) - 1]]
+        args.append(job.told)
+    info.check_count(len(args))
+    return args
+
+
+def _own_info(app: App, job: Job) -> HandlerInfo:
+    found = find_handler(app, job, job.handler)
+    if found is None:
+        raise no_handler(job.handler, job.cell)
+    return found[0]
+
+
+def _bind(info: HandlerInfo, job: Job) -> list[Value]:
+    """Return the arguments in the order of the parameters, less omitted trailing ones.
+
+    Arguments without names, and those whose parameters were only renamed, go by position.
+    """
+    named = dict(zip(job.params, job.args, strict=False))
+    unknown = [name for name in named if name not in info.params]
+    is_renamed = len(job.args) == len(info.params) and all(
+        name in unknown or name == new for name, new in zip(named, info.params, strict=False)
+    )
+    if not named or is_renamed:
+        info.check_count(len(job.args))
+        return list(job.args)
+    if unknown:
+        raise SomaError(f"{info.name}() has no parameter `{unknown[0]}`")
+    for name in info.params:
+        if name not in named and not info.is_optional(name):
+            raise SomaError(f"{info.name}() requires `{name}`, which the job does not have")
+    count = max(map(info.params.index, named)) + 1
+    return [named.get(name, info.defaults.get(name)) for name in info.params[:count]]

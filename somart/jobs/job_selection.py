@@ -1,0 +1,161 @@
+"""Decides which jobs a node may run, and when."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from ..errors import SomaError
+from ..executor.operator_actions import NODE, QUEUE
+from ..txn.job_outbox import Job, decode_job
+from .due_queue import JobSchedule
+from .hints import hinted
+from .job_binding import find_handler, missing_for
+from .job_rows import JobRows, merged
+from .outbox_feed import JobRef
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from ..storage.interface import Reader, TableHandle
+    from ..storage.rows import TableEntry
+    from ..txn.cell import Cell
+    from .ledger_keeper import LedgerKeeper
+
+SUSPECTS = "#suspects"
+"""The pool of the jobs that may have crashed a node. They start one at a time."""
+
+
+class JobOwnership(Protocol):
+    """What a node of an embedded cluster must know about the others to run jobs."""
+
+    def view(self) -> Hashable:
+        """Return a value that changes whenever the other results may have."""
+
+    def leader(self) -> str:
+        """Return the id of the node that orders strong transactions, or "" if none is known."""
+
+    def owns_job(self, owner: Cell, stored_by: str, is_paused: Callable[[str], bool]) -> bool:
+        """Return whether this node may run a job of cell `owner` that `stored_by` has enqueued.
+
+        `is_paused` tells the nodes that run no jobs.
+        """
+
+    def limits_start_at(self, owner: Cell) -> int:
+        """Return the Unix time in ms from which this node may start jobs that have limits."""
+
+    def is_convergent(self, owner: Cell) -> bool:
+        """Return whether a cell's memory is merged, so that nodes cannot claim its jobs."""
+
+
+class OutboxSelection:
+    """The decisions about the jobs of one outbox: a `JobPolicy` for its feed."""
+
+    def __init__(
+        self, app: App, owner: Cell, keeper: LedgerKeeper, ownership: JobOwnership | None
+    ) -> None:
+        self._app = app
+        self._ownership = ownership
+        self.owner = owner
+        self.keeper = keeper
+        self.table: TableHandle = app.outboxes[owner]
+        self.rows = JobRows(keeper.ledger, ownership is not None and ownership.is_convergent(owner))
+        self.log: Callable[[str], None] = lambda line: None
+        self.on_claimed_job: Callable[[JobRef, Job | None], None] = lambda ref, job: None
+        self._paused: dict[str, bool] = {}
+        self._missing: dict[Hashable, str] = {}
+
+    def forget_pauses(self) -> None:
+        """Read again which queues are paused."""
+        self._paused = {}
+
+    def job_of(self, ref: JobRef, entry: TableEntry | None) -> Job | None:
+        """Return the job in a row, or None if there is none that this version can read."""
+        retry = self.rows.ledger.retries.get(ref)
+        if entry is None:
+            if retry is not None:
+                self.keeper.finished_elsewhere[ref] = None
+            return None
+        try:
+            return merged(decode_job(entry.value), retry)
+        except SomaError as error:
+            self.log(f"[later] {ref.key}: {error}")
+            return None
+
+    async def runs_here(self, job: Job) -> bool:
+        """Return whether this node may claim a job, as far as it knows."""
+        if not self._is_eligible(job):
+            return False
+        paused, queue = self._paused, job.queue
+        if queue not in paused:
+            paused[queue] = await hinted(self._app.engine, partial(self.is_paused, job))
+        return not paused[queue]
+
+    def may_claim(self, job: Job, reader: Reader) -> bool:
+        """Return the same as `runs_here`, in a transaction."""
+        return self._is_eligible(job) and not self.is_paused(job, reader)
+
+    def is_paused(self, job: Job, reader: Reader) -> bool:
+        """Return whether an operator has paused a job's queue."""
+        return self._app.operator_actions.is_paused(self.owner, QUEUE, job.queue, reader)
+
+    def is_owned(self, job: Job) -> bool:
+        """Return whether the cluster leaves a job to this node."""
+        ownership = self._ownership
+        return ownership is None or ownership.owns_job(self.owner, job.node, self.is_node_paused)
+
+    def is_node_paused(self, node: str) -> bool:
+        """Return whether a node has announced that it runs no jobs of this convergent cell."""
+        return self._app.operator_actions.is_paused(self.owner, NODE, node)
+
+    def _is_eligible(self, job: Job) -> bool:
+        if job.is_dead:
+            return False
+        return self.keeper.may_claim and self.is_owned(job) and not self._missing_for(job)
+
+    def _missing_for(self, job: Job) -> str:
+        if (signature := job.signature) not in self._missing:
+            missing = self._missing[signature] = missing_for(self._app, job)
+            if missing:
+                self.log(
+                    f"[later] jobs of {job.queue} wait for a node that can run them: {missing}"
+                )
+        return self._missing[signature]
+
+    def is_claimed(self, ref: JobRef) -> bool:
+        """Return whether some node runs a job."""
+        return ref in self.rows.ledger.attempts
+
+    def is_rescheduled(self, ref: JobRef) -> bool:
+        """Return whether a job's next attempt is recorded only on this node."""
+        return ref in self.rows.ledger.retries
+
+    def schedule_of(self, ref: JobRef, job: Job) -> JobSchedule:
+        """Return a job's due time and limits. The limits apply only to its own handler."""
+        policy, found = job.policy, find_handler(self._app, job, job.runs)
+        due = job.due
+        if job.is_immediate:
+            due = 0
+        elif job.tried:  # another node's clock may have set the end of the backoff
+            due = min(due, self._app.engine.clock() + max(policy.longest, job.delay))
+        capacity = (found[0].capacity or 0) if found else 0
+        pool, capacity = (SUSPECTS, 1) if job.is_suspect else (pool_of(job), capacity)
+        schedule = partial(
+            JobSchedule,
+            priority=policy.priority,
+            fair=job.fair,
+            pool=pool,
+            capacity=capacity,
+            version=job.version,
+        )
+        if not job.is_limited:
+            return schedule(due, delay=self.keeper.monitor.delay_of(ref))
+        first = self.keeper.limits_start_at
+        if self._ownership is not None:
+            first = max(first, self._ownership.limits_start_at(self.owner))
+        return schedule(max(due, first), job.by, policy.at_once, policy.rate, policy.per)
+
+
+def pool_of(job: Job) -> str:
+    """Return the name under which a job's current stage gets a share of the node's capacity."""
+    return f"{job.cell}.{job.runs}"

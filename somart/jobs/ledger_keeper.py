@@ -1,0 +1,94 @@
+"""A node's duties towards a ledger: to keep its lease, and to recover the jobs of dead runners."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Container, Iterator
+from functools import partial
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from ..base import limits
+from ..txn.transaction import CURRENT
+from .attempt_ledger import ACCEPTING, AttemptLedger, AttemptRecord
+from .runner_lease import RunnerLease, RunnerMonitor
+from .transactions import commit
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from .outbox_feed import JobRef
+
+Duty = tuple[object, Callable[[], Awaitable[object]]]
+"""A name, and a step that is not begun again while one of that name is running."""
+
+
+class LedgerKeeper:
+    """A ledger, this process's lease in it, and its view of the other runners."""
+
+    def __init__(self, app: App, ledger: AttemptLedger) -> None:
+        self._app = app
+        self.ledger = ledger
+        self.lease = RunnerLease(app, ledger)
+        self.monitor = RunnerMonitor(app, ledger, self.lease.id)
+        self.finished_elsewhere: dict[JobRef, None] = {}
+        """Jobs that are gone, but whose retry state this node still stores."""
+        self._leader_takes_all = False
+        self.limits_start_at = 0
+
+    @property
+    def may_claim(self) -> bool:
+        """Whether this node takes part in running the ledger's jobs."""
+        return self.lease.state == ACCEPTING and not self._leader_takes_all
+
+    @property
+    def may_have_duties(self) -> bool:
+        """Whether `duties` should be asked regularly."""
+        return self.ledger.is_shared or bool(self.ledger.attempts or self.finished_elsewhere)
+
+    def observe_leader(self, leader: str) -> bool:
+        """Note the cluster's leader, and return whether `may_claim` has changed.
+
+        A leader of version 0.1 runs all strong jobs without claiming them, and never registers. It
+        takes a moment to stop its jobs with limits after it is replaced.
+        """
+        if not leader or not self.ledger.is_shared:
+            return False
+        registered = {self._app.node, *(row.node for row in self.ledger.runners.values())}
+        before, self._leader_takes_all = self._leader_takes_all, leader not in registered
+        if before and not self._leader_takes_all:
+            self.limits_start_at = self._app.engine.clock() + limits.TAKE_OVER_MS
+        return before != self._leader_takes_all
+
+    def duties(
+        self,
+        running: Container[JobRef],
+        recover: Callable[[JobRef, AttemptRecord], Awaitable[None]],
+    ) -> Iterator[Duty]:
+        """Yield what is to be done now. `running` are the jobs that this node has taken."""
+        ledger, lease = self.ledger, self.lease
+        transact = partial(partial, commit, self._app, ledger.owner)
+        is_busy = False
+        for ref, record in ledger.attempts.items():
+            if not record.runner:
+                yield ref, partial(recover, ref, record)
+            elif record.runner == lease.id:
+                is_busy = True
+                if ref not in running:  # its outcome could not be stored
+                    yield ref, transact(partial(ledger.release, ref, record))
+        if lease.is_misstated or (is_busy and lease.is_aging):
+            yield lease, lease.renew
+        for runner, step in self.monitor.due_steps():
+            yield (ledger, runner), transact(step)
+        if self.finished_elsewhere:
+            yield ledger, self._forget_finished
+
+    async def _forget_finished(self) -> None:
+        refs = list(islice(self.finished_elsewhere, limits.HINTS_PER_TURN))
+
+        def forget() -> None:
+            for ref in refs:
+                if CURRENT.get().get(*ref) is None:
+                    self.ledger.put_retry(ref, None)
+
+        await commit(self._app, self.ledger.owner, forget)
+        for ref in refs:
+            del self.finished_elsewhere[ref]

@@ -1,0 +1,229 @@
+"""One attempt of a claimed job, from its handler to the commit of its outcome (decision 023).
+
+An `[outside]` handler runs outside any transaction, and its result is delivered in a transaction
+that also removes the job. Any other handler removes the job in its own transaction. Each of these
+checks that the attempt is still this runner's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from ..context import trace_context
+from ..context.call_context import LATER, call_scope
+from ..context.job_context import Attempt
+from ..errors import SomaError
+from ..model.retry_policy import DEFAULT, FAILED
+from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, error_of, job_id_of
+from ..txn.transaction import CURRENT, fetched
+from ..values import Value
+from .job_binding import arguments_for, find_handler
+from .transactions import commit, prefetch, resolved
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from ..executor.app import App
+    from ..txn.cell import Cell, Handler
+    from .attempt_ledger import AttemptRecord
+    from .job_claims import Claim
+    from .job_selection import OutboxSelection
+    from .outbox_feed import JobRef
+
+_INTERRUPTED = "the attempt was interrupted"
+_CANCELLED: Mapping[str, Value] = {"error": "cancelled", "cancelled": True}
+
+
+class RunningJob:
+    """Runs a claimed job. `on_idle` is told when it waits for a connection, and when it goes on."""
+
+    def __init__(
+        self,
+        app: App,
+        outbox: OutboxSelection,
+        claim: Claim,
+        rng: Random,
+        on_idle: Callable[[bool], None],
+    ) -> None:
+        self._app = app
+        self._rng = rng
+        self.outbox = outbox
+        self.ref, self._entry, self.job, self.record = claim
+        new_attempt = partial(Attempt, job_id_of(self.ref.key), self.job.tried + 1)
+        self._call = new_attempt(self.job.policy.timeout / 1000)
+        self._call.on_idle = on_idle
+        self._transaction = new_attempt()
+        if self.job.policy.timeout != DEFAULT.timeout and not self.record.outside:
+            self._transaction.compute_seconds = self.job.policy.timeout / 1000
+        self._is_interrupted = False
+        self._is_released = False
+
+    def cancel(self) -> None:
+        """Stop the work, because the program or an operator has cancelled the job."""
+        (self._call if self.record.outside else self._transaction).request_stop()
+
+    def interrupt(self) -> None:
+        """Stop the work at once, and leave the job to a later attempt. This one does not count."""
+        self._is_interrupted = True
+        self._call.request_stop()
+        self._call.scope.cancel()
+
+    @property
+    def _is_held(self) -> bool:
+        return self._call.is_held or self._transaction.is_held
+
+    async def run(self) -> None:
+        """Make the attempt and commit its outcome. Raises SomaError if that cannot be stored."""
+        job = self.job
+        name, tags = f"later {job.cell}.{job.runs}", {"soma.tries": job.tried}
+        with trace_context.start_span(name, trace_context.CONSUMER, job.trace, **tags):
+            await self._advance(job)
+
+    async def release(self) -> None:
+        """Delete the attempt once its threads have ended, unless that was done with its outcome."""
+        await self._call.wait_until_released()
+        await self._transaction.wait_until_released()
+        if not self._is_released:
+            ledger = self.outbox.rows.ledger
+            await commit(self._app, ledger.owner, partial(ledger.release, self.ref, self.record))
+
+    async def _advance(self, job: Job) -> None:
+        found = find_handler(self._app, job, job.runs)
+        if job.is_cancelled:
+            if not (self.record.outside and job.has_begun and _is_heard(self._app, job)):
+                return await self._store(None)
+            job = self._after_failure(job, {"error": job.error} if job.error else _CANCELLED)
+        elif self.record.outside and found is not None:
+            job = await self._call_outside(job, found)
+            if job.stage == CALL:
+                return await self._store(None if job.cancelled and job.stopped else job)
+        try:
+            await self._run_stage_handler(job)
+        except SomaError as error:
+            await self._store(self._after_failure(job, {"error": str(error)}))
+
+    async def _call_outside(self, job: Job, found: Handler) -> Job:
+        """Run an `[outside]` handler, and return the job's state after it."""
+        (info, method), attempt = found, self._call
+        owner, why = _owner(method), None
+        with attempt.scope, attempt.running(), call_scope(owner.soma_path, info.name, LATER):
+            try:
+                args = arguments_for(self._app, job, info)
+                outcome = await self._app.run(owner, info.is_async, method, args)
+            except SomaError as error:
+                outcome = {"error": str(error)}
+            why = error_of(outcome, attempt.is_error)
+            if why is None:
+                return job.answered(outcome)
+        if self._is_interrupted:
+            return replace(job, error=_INTERRUPTED)
+        if attempt.stop_requested:
+            job = replace(job, cancelled=CANCELLED_LATE)
+        if why is None:
+            late = {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
+            why = _CANCELLED if attempt.stop_requested else late
+        return self._after_failure(job, why, attempt.retry_after)
+
+    def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
+        now, draw = self._app.engine.clock(), self._rng.random()
+        after = job.failed(why, now, draw, _is_heard(self._app, job), retry_after)
+        _report(self.outbox, job, after)
+        return after
+
+    async def _run_stage_handler(self, job: Job) -> None:
+        """Remove the job and run the handler of its stage, in one transaction.
+
+        Raises SomaError if the handler fails, in which case the job remains.
+        """
+        found = find_handler(self._app, job, job.runs)
+        if found is None:  # no handler wants the outcome
+            return await self._store(None)
+        info, method = found
+
+        def remove() -> bool:
+            self._prefetch()
+            if not self.record.outside and self._is_withdrawn(job):
+                self._is_released = False
+                return False
+            return self._settle(None)
+
+        async def run() -> Value:
+            args = arguments_for(self._app, job, info)
+            return await resolved(method(*args)) if await fetched(remove) else None
+
+        owner = _owner(method)
+        with self._transaction.running(), call_scope(owner.soma_path, info.name, LATER):
+            await commit(self._app, owner, run, method)
+
+    def _is_withdrawn(self, job: Job) -> bool:
+        """Return whether a transactional job was paused or cancelled after its claim."""
+        entry = CURRENT.get().get(*self.ref)
+        is_cancelled = job.stage == CALL and entry is not None and entry.value.get("cancelled")
+        return bool(is_cancelled) or self.outbox.is_paused(job, CURRENT.get())
+
+    def _prefetch(self) -> None:
+        prefetch(self.outbox.rows.ledger.rows_of_claim(self.ref))
+
+    def _settle(self, job: Job | None) -> bool:
+        """Store the job's next state if the attempt is still this runner's, and end the attempt.
+
+        While a thread of it runs, the attempt keeps its slot and the job cannot be claimed.
+        """
+        self._prefetch()
+        rows = self.outbox.rows
+        if rows.ledger.attempt(self.ref) != self.record:
+            return False
+        self._is_released = not self._is_held
+        if self._is_released:
+            rows.ledger.release(self.ref, self.record)
+        return rows.replace(self.ref, self._entry, job)
+
+    async def _store(self, job: Job | None) -> None:
+        """Commit the job's next state, or its removal."""
+        try:
+            await commit(self._app, self.outbox.owner, partial(self._settle, job))
+        except SomaError as error:  # for example, the result cannot be stored
+            if job is None:
+                raise
+            stuck = job.stuck(str(error))
+            _report(self.outbox, job, stuck)
+            await commit(self._app, self.outbox.owner, partial(self._settle, stuck))
+
+
+async def recover_job(
+    app: App, outbox: OutboxSelection, rng: Random, ref: JobRef, record: AttemptRecord
+) -> None:
+    """Count an attempt whose runner has died, and let its job go on. Raises SomaError."""
+    rows, draw = outbox.rows, rng.random()
+
+    def recover() -> tuple[Job, Job] | None:
+        prefetch(rows.ledger.rows_of_claim(ref))
+        if not rows.ledger.release(ref, record) or (found := rows.read(ref)) is None:
+            return None
+        entry, job = found
+        if job.stopped or (job.stage, job.tried) != (record.stage, record.tried):
+            return None  # its outcome was stored, and only a thread was left
+        after = job.crashed(record.blamed, app.engine.clock(), draw, _is_heard(app, job))
+        rows.replace(ref, entry, after)
+        return job, after
+
+    if change := await commit(app, rows.ledger.owner, recover):
+        _report(outbox, *change)
+
+
+def _is_heard(app: App, job: Job) -> bool:
+    """Return whether a handler wants to be told that a job has failed."""
+    return FAILED in job.callbacks or find_handler(app, job, job.handler + FAILED) is not None
+
+
+def _report(outbox: OutboxSelection, before: Job, after: Job) -> None:
+    if after.is_dead:
+        outbox.log(f"[later] {before.cell}.{before.runs} has failed for good: {after.error}")
+
+
+def _owner(method: Callable[..., Any]) -> Cell:
+    owner: Cell = method.__self__  # type: ignore[attr-defined]
+    return owner

@@ -1,0 +1,565 @@
+"""Attempts are durable and leased, so that any node may run a job (decision 061).
+
+The nodes share a simulated database and run under virtual time.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextvars import ContextVar
+from functools import cache
+from random import Random
+from typing import NamedTuple
+
+import pytest
+import trio
+import trio.testing
+from restartable_apps import compiled
+
+import somart.std
+from somart import App
+from somart.base import limits
+from somart.context.job_context import ATTEMPT
+from somart.jobs.dispatcher import JobDispatcher
+from somart.jobs.job_admin import list_jobs
+from somart.sim.remote_database import RemoteDatabase
+from somart.sim.remote_store import Network, RemoteStore
+from somart.sim.trio_scheduler import deterministic_scheduling
+from somart.storage.interface import ALL
+
+PROGRAM = """
+cell A {
+    memory { ends: Map<String, List> [persistent] }
+    on submit(ids: List, key: String) { for id in ids { later work(id) [OPTIONS] } }
+    on other(id: String) { later note(id) }
+    on stop(id: String) { cancel work(id) }
+    on note(id: String) { _end(id, "noted") }
+    on work(id: String) [outside] { BODY }
+    on work_done(id: String, result: Any) { _end(id, "done") }
+    on work_failed(id: String, error: Map) { _end(id, error.error) }
+    on _end(id: String, how: String) { ends.set(id, push(ends.get(id) ?? [], how)) }
+}
+"""
+CRASHED = "the node stopped while the job was running"
+NODE: ContextVar[Node] = ContextVar("node")
+
+program = cache(compiled)
+
+
+def source(options="tries 20", body='http_post("", id)'):
+    return PROGRAM.replace("OPTIONS", options).replace("BODY", body)
+
+
+class Request(NamedTuple):
+    id: str
+    node: str
+    began: float
+
+
+class Node:
+    def __init__(self, cluster, name, text):
+        self.name, self.network = name, Network(Random(name))
+        self.app = App(program(text), RemoteStore(cluster.database, self.network))
+        keys = Random(f"{name} {trio.current_time()}")
+        self.app.node, self.app.new_key = name, lambda: f"{keys.getrandbits(128):032x}"
+        self.dispatcher = JobDispatcher(self.app, cluster.log.append, 1, Random(name))
+        self.scope = trio.CancelScope()
+
+    async def run(self):
+        NODE.set(self)
+        with self.scope:
+            await self.dispatcher.run()
+        self.app.close()
+
+    async def call(self, name, *args):
+        return await self.app.invoke("A", name, args)
+
+
+class Cluster:
+    """Nodes, and the provider that their jobs call."""
+
+    def __init__(self, nursery, text):
+        self.nursery, self.text, self.log = nursery, text, []
+        self.database = RemoteDatabase(lambda: 10**12 + round(trio.current_time() * 1000))
+        self.nodes, self.requests, self.open = {}, [], Counter()
+        self.most = 0
+        self.seconds = 1.0
+        self.respond = lambda id: {"ok": True}
+
+    def start(self, *names, text=None):
+        for name in names:
+            self.nodes[name] = Node(self, name, text or self.text)
+            self.nursery.start_soon(self.nodes[name].run)
+
+    async def post(self, _url, id):
+        self.requests.append(Request(id, NODE.get().name, trio.current_time()))
+        self.open[id] += 1
+        self.most = max(self.most, self.open.total())
+        try:
+            await trio.sleep(self.seconds)
+        finally:
+            self.open[id] -= 1
+        result = self.respond(id)
+        await trio.lowlevel.checkpoint()
+        return result
+
+    async def submit(self, count, key="", node="a"):
+        ids = [f"{key}{number}" for number in range(count)]
+        await self.nodes[node].call("submit", ids, key)
+        return ids
+
+    def rows(self, table):
+        return {key: entry.value for key, entry in self.database.snapshot().scan(table, ALL)}
+
+    @property
+    def ends(self):
+        return self.rows("A.ends")
+
+    async def until(self, condition, seconds=600):
+        with trio.fail_after(seconds):
+            while not condition():  # noqa: ASYNC110 - the time is virtual
+                await trio.sleep(0.05)
+
+    async def drained(self):
+        """Wait until all jobs have ended, and check that no attempt or slot is left."""
+        await self.until(lambda: not self.rows("A.#outbox"))
+        await self.until(lambda: all(key[0] in "rl" for key in self.rows("#attempts")), 10)
+
+    async def restart_after_crashes(self, crashes):
+        while True:
+            await trio.sleep(1)
+            for name in [name for name, node in self.nodes.items() if node.scope.cancel_called]:
+                crashes.append(name)
+                self.start(name)
+
+
+@pytest.fixture
+def run(monkeypatch):
+    def run(body, text=None, nodes="abc", seed=1):
+        async def main():
+            async with trio.open_nursery() as nursery:
+                cluster = Cluster(nursery, text or source())
+                monkeypatch.setattr(somart.std, "http_post", cluster.post)
+                cluster.start(*nodes)
+                await trio.sleep(1)
+                await body(cluster)
+                nursery.cancel_scope.cancel()
+
+        with deterministic_scheduling(seed):
+            trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+    return run
+
+
+def once(ids, how="done"):
+    return {id: [how] for id in ids}
+
+
+# --- Every node runs jobs -------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("options", ["tries 1", "at_once 4", "by id", "rate 10 per 1s"])
+def test_nodes_share_the_jobs_and_each_runs_once(run, options):
+    async def body(cluster):
+        ids = await cluster.submit(60)
+        await cluster.drained()
+        assert cluster.ends == once(ids)
+        assert sorted(request.id for request in cluster.requests) == sorted(ids)
+        assert max(Counter(request.node for request in cluster.requests).values()) <= 36
+
+    run(body, source(options))
+
+
+def test_a_node_that_runs_no_jobs_does_not_delay_them(run):
+    async def body(cluster):
+        app = cluster.nodes["a"].app
+        app.runs_jobs = False
+        for tell in app.operator_actions.on_change:
+            tell()
+        await trio.sleep(1)
+        start, ids = trio.current_time(), await cluster.submit(20)
+        await cluster.drained()
+        assert cluster.ends == once(ids)
+        assert {request.node for request in cluster.requests} == {"b", "c"}
+        assert max(request.began for request in cluster.requests) - start < limits.STEAL_MS / 1000
+
+    run(body)
+
+
+def test_an_idle_cluster_writes_nothing(run):
+    async def body(cluster):
+        await cluster.submit(3)
+        await cluster.drained()
+        await trio.sleep(10)
+        before = cluster.rows("#attempts")
+        await trio.sleep(60)
+        assert cluster.rows("#attempts") == before
+
+    run(body)
+
+
+# --- Limits ---------------------------------------------------------------------------------------
+
+
+def test_a_concurrency_limit_holds_across_nodes(run):
+    async def body(cluster):
+        cluster.seconds = 2.3
+        await cluster.submit(20)
+        await cluster.drained()
+        assert cluster.most == 3
+
+    run(body, source("at_once 3"))
+
+
+def test_a_rate_limit_holds_across_nodes_and_restarts(run):
+    async def body(cluster):
+        await cluster.submit(12)
+        await trio.sleep(5)
+        for node in cluster.nodes.values():
+            node.dispatcher.stop()
+        await trio.sleep(1)
+        cluster.start("d", "e")
+        await cluster.drained()
+        times = [request.began for request in cluster.requests]
+        assert all(29.9 < late - early < 32 for early, late in zip(times, times[4:], strict=False))
+
+    run(body, source("rate 4 per 30s"))
+
+
+def test_the_jobs_of_a_key_keep_their_order_across_nodes(run):
+    async def body(cluster):
+        cluster.seconds = 0.3
+        ids = await cluster.submit(15, "ann")
+        await cluster.drained()
+        assert [request.id for request in cluster.requests] == ids
+        assert len({request.node for request in cluster.requests}) == 3
+
+    run(body, source("by key"))
+
+
+def test_keys_take_turns_under_a_shared_limit(run):
+    async def body(cluster):
+        await cluster.submit(40, "big")
+        await trio.sleep(2)
+        await cluster.submit(1, "small")
+        started = len(cluster.requests)
+        await cluster.until(lambda: "small0" in cluster.ends)
+        assert [request.id for request in cluster.requests].index("small0") <= started + 2
+
+    run(body, source("at_once 1, fair key"))
+
+
+def test_a_handler_that_hangs_leaves_room_for_others(run, monkeypatch):
+    monkeypatch.setattr(limits, "CALLS_AT_ONCE", 12)
+
+    async def body(cluster):
+        cluster.seconds = 1000
+        await cluster.submit(30)
+        await trio.sleep(1)
+        await cluster.nodes["a"].call("other", "urgent")
+        await cluster.until(lambda: "urgent" in cluster.ends, 1)
+        assert cluster.most == 8
+
+    run(body, nodes="a")
+
+
+def test_a_thread_that_outlives_its_attempt_keeps_the_slot(run):
+    async def body(cluster):
+        async def post(_url, id):
+            ends.append(ATTEMPT.get().hold())
+            await trio.sleep_forever()
+
+        ends = []
+        somart.std.http_post = post
+        await cluster.submit(2)
+        await trio.sleep(30)
+        assert (len(ends), cluster.ends) == (1, {"0": ["no answer within 1 s"]})
+        ends[0]()
+        await cluster.until(lambda: len(cluster.ends) == 2)
+        ends[1]()
+        await cluster.drained()
+
+    run(body, source("at_once 1, timeout 1s, tries 1"))
+
+
+# --- Crashes --------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("options", "begun"), [("tries 2", 2), ("tries forever", 5)])
+@pytest.mark.parametrize("neighbours", [0, 12])
+def test_a_poison_job_is_given_up_and_its_neighbours_are_not(run, options, begun, neighbours):
+    async def body(cluster):
+        def respond(id):
+            if id == "poison0":
+                NODE.get().scope.cancel()
+            return {}
+
+        cluster.respond, crashes = respond, []
+        cluster.nursery.start_soon(cluster.restart_after_crashes, crashes)
+        await cluster.submit(1, "poison")
+        ids = await cluster.submit(neighbours)
+        await cluster.drained()
+        await trio.sleep(1)
+        assert cluster.ends == once(ids) | {"poison0": [CRASHED]}
+        assert len(crashes) == begun
+
+    run(body, source(options), nodes="a")
+
+
+def test_jobs_with_one_attempt_survive_a_crash_that_they_share(run):
+    async def body(cluster):
+        ids = await cluster.submit(30)
+        await trio.sleep(0.5)
+        cluster.nodes["b"].scope.cancel()
+        await cluster.drained()
+        assert cluster.ends == once(ids)
+
+    run(body, source("tries 1"))
+
+
+def test_a_node_that_is_cut_off_gives_up_its_slot_before_another_takes_it(run):
+    async def body(cluster):
+        cluster.seconds = 20
+        ids = await cluster.submit(1)
+        await cluster.until(lambda: cluster.requests)
+        network = cluster.nodes[cluster.requests[0].node].network
+
+        async def lost(*_args, **_options):
+            await trio.sleep_forever()
+
+        network.call = lost
+        await cluster.drained()
+        assert (cluster.ends, len(cluster.requests), cluster.most) == (once(ids), 2, 1)
+
+    run(body, source("at_once 1"))
+
+
+def test_a_former_owner_cannot_report_its_result(run):
+    async def body(cluster):
+        cluster.seconds, results = 8, iter([{"error": "late", "retry": False}, {}])
+        cluster.respond = lambda _: next(results)
+        ids = await cluster.submit(1)
+        await cluster.until(lambda: cluster.requests)
+        network = cluster.nodes[cluster.requests[0].node].network
+        call, back = network.call, trio.current_time() + 10
+
+        async def delayed(*args, **options):
+            await trio.sleep_until(back)
+            return await call(*args, **options)
+
+        network.call = delayed
+        await cluster.drained()
+        assert (cluster.ends, len(cluster.requests)) == (once(ids), 2)
+
+    run(body)
+
+
+def test_an_outage_of_the_store_takes_no_job_from_its_node(run):
+    async def body(cluster):
+        cluster.seconds = 40
+        ids = await cluster.submit(9)
+        await trio.sleep(2)
+        for failures in (1, 0):
+            for node in cluster.nodes.values():
+                node.network.failures = failures
+            await trio.sleep(20)
+        await cluster.drained()
+        assert (cluster.ends, len(cluster.requests)) == (once(ids), 9)
+
+    run(body, source("timeout 1min"))
+
+
+def test_an_orderly_stop_does_not_count_an_attempt(run):
+    async def body(cluster):
+        cluster.seconds = 5
+        ids = await cluster.submit(1)
+        await cluster.until(lambda: cluster.requests)
+        cluster.nodes[cluster.requests[0].node].dispatcher.stop()
+        await cluster.until(lambda: len(cluster.requests) == 2, 2)
+        await cluster.drained()
+        assert cluster.ends == once(ids)
+
+    run(body, source("tries 1"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
+def test_every_job_ends_once_under_random_faults(run, seed):
+    async def body(cluster):
+        rng = Random(seed)
+        cluster.respond = lambda _: {"error": "busy"} if rng.random() < 0.3 else {}
+        cluster.nursery.start_soon(cluster.restart_after_crashes, [])
+        ids = await cluster.submit(40)
+        for _ in range(8):
+            await trio.sleep(rng.uniform(0, 4))
+            node = cluster.nodes[rng.choice("abc")]
+            node.network.failures = 0.05
+            if rng.random() < 0.6:
+                node.scope.cancel()
+        await cluster.drained()
+        assert cluster.ends == once(ids)
+        assert cluster.most <= 4
+
+    run(body, source("at_once 4, pause 1s..2s"), seed=seed)
+
+
+# --- Cancellation ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("seconds", "crashes", "end"),
+    [(1000, False, "cancelled"), (1, False, "done"), (1000, True, CRASHED)],
+)
+def test_cancel_stops_a_running_job_and_its_outcome_is_reported(run, seconds, crashes, end):
+    async def body(cluster):
+        cluster.seconds = seconds
+        await cluster.submit(1)
+        await cluster.until(lambda: cluster.requests)
+        await trio.sleep(0.2)
+        runner = cluster.requests[0].node
+        if crashes:
+            cluster.nodes[runner].scope.cancel()
+        await cluster.nodes["a" if runner != "a" else "b"].call("stop", "0")
+        await cluster.until(lambda: not cluster.open.total(), 1.5)
+        await cluster.drained()
+        assert (cluster.ends, len(cluster.requests)) == ({"0": [end]}, 1)
+
+    run(body, source("timeout 1h"))
+
+
+def test_a_failing_callback_of_a_cancelled_job_becomes_a_dead_letter(run):
+    async def body(cluster):
+        cluster.seconds = 1000
+        await cluster.submit(1)
+        await trio.sleep(1)
+        await cluster.nodes["a"].call("stop", "0")
+        await trio.sleep(60)
+        (job,) = (await list_jobs(cluster.nodes["a"].app))["calls"]
+        assert (job["state"], job["tried"], len(cluster.log)) == ("stopped", 3, 1)
+
+    run(body, source("tries 3").replace("_end(id, error.error)", "require false else Broken"))
+
+
+# --- Failure and data -----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("code", "error", "requests", "end"),
+    [
+        ("R", [], 1, "done"),
+        ("R", "declined", 1, "done"),
+        ("let r = R  r", "declined", 1, "done"),
+        ("let r = R?  R", False, 2, "done"),
+        ("let r = R?  R", "declined", 2, "declined"),
+        ('map("error", R.error)', "declined", 2, "declined"),
+        ('map("error", R.error)', "", 2, ""),
+        ('map("error", R.error, "total", 3)', False, 1, "done"),
+        ('map("error", R.error)?  R', False, 2, False),
+    ],
+)
+def test_a_successful_response_is_data(run, code, error, requests, end):
+    async def body(cluster):
+        def respond(_):
+            ATTEMPT.get().response_bodies.append(found := {"error": error})
+            return found
+
+        cluster.respond = respond
+        await cluster.submit(1)
+        await cluster.drained()
+        assert (cluster.ends, len(cluster.requests)) == ({"0": [end]}, requests)
+
+    text = source("tries 2", code.replace("R", 'http_post("", id)'))
+    run(body, text.replace("how: String", "how: Any"), nodes="a")
+
+
+@pytest.mark.parametrize(
+    ("header", "retry_in", "seconds"),
+    [(0, None, 2), (90_000, None, 90), (500, None, 2), (90_000, 100, 0.1), (0, "soon", 2)],
+)
+def test_a_server_or_the_handler_sets_the_backoff(run, header, retry_in, seconds):
+    async def body(cluster):
+        def respond(_):
+            ATTEMPT.get().retry_after = header
+            return {"error": "busy", "retry_in": retry_in}
+
+        cluster.seconds, cluster.respond = 0, respond
+        await cluster.submit(1)
+        await cluster.drained()
+        first, second = (request.began for request in cluster.requests)
+        assert seconds / (2 if seconds == 2 else 1) <= second - first < seconds + 0.2
+
+    run(body, source("tries 2, pause 2s..2s"))
+
+
+# --- Deploys --------------------------------------------------------------------------------------
+
+OLD = """
+cell A {
+    memory { ends: Map<String, List> [persistent] }
+    on submit(ids: List, key: String) { later work(first(ids), 7) [in 5s] }
+    on work(id: String, n: Int) [outside] { list(id, n) }
+    on work_done(id: String, n: Int, result: List) { ends.set(id, list(n, result)) }
+}
+"""
+
+
+def changed(params, result="list(id, n)"):
+    return OLD.replace("id: String, n: Int", params).replace("{ list(id, n) }", f"{{ {result} }}")
+
+
+@pytest.mark.parametrize(
+    ("new", "end"),
+    [
+        (changed("id: String, n: Int, to: String = 'x'", "list(id, n, to)"), [7, ["0", 7, "x"]]),
+        (changed("id: String, to: String?, n: Int", "list(id, n, to)"), [7, ["0", 7, None]]),
+        (changed("n: Int, id: String"), [7, ["0", 7]]),
+        (
+            OLD.replace("n: Int", "m: Int").replace(" n)", " m)").replace("(n,", "(m,"),
+            [7, ["0", 7]],
+        ),
+    ],
+    ids=["default", "inserted", "reordered", "renamed"],
+)
+def test_a_waiting_job_binds_its_arguments_by_name(run, new, end):
+    async def body(cluster):
+        await cluster.submit(1)
+        cluster.nodes["a"].dispatcher.stop()
+        cluster.start("b", text=new.replace("'", '"'))
+        await cluster.drained()
+        assert cluster.ends == {"0": end}
+
+    new = new.replace("later work(first(ids), 7) [in 5s] }", "later idle() }\n on idle() { 0 }")
+    run(body, OLD, nodes="a")
+
+
+@pytest.mark.parametrize(
+    ("other", "missing"),
+    [
+        (OLD.replace("work_done", "unused"), "work_done"),
+        (OLD.replace("work", "task"), "'work'"),
+        (
+            OLD.replace(", n: Int", "")
+            .replace(", 7", "")
+            .replace(" n)", " 0)")
+            .replace("(n,", "(0,"),
+            "`n`",
+        ),
+        (changed("id: String, n: Int, to: String").replace(", 7", ', 7, ""'), "`to`"),
+    ],
+    ids=["callback", "handler", "parameter", "required"],
+)
+def test_a_node_that_cannot_run_a_job_leaves_it_to_one_that_can(run, other, missing):
+    async def body(cluster):
+        cluster.start("b", text=other)
+        await cluster.submit(1)
+        cluster.nodes["a"].dispatcher.stop()
+        await trio.sleep(60)
+        (job,) = cluster.rows("A.#outbox").values()
+        assert (job["tried"], job["stage"]) == (0, "call")
+        (line,) = cluster.log
+        assert missing in line
+        cluster.start("c")
+        await cluster.drained()
+        assert cluster.ends == {"0": [7, ["0", 7]]}
+
+    run(body, OLD, nodes="a")
