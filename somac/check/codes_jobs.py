@@ -150,4 +150,13 @@ CODES: tuple[CodeInfo, ...] = (
         ),
         _shop(_SLOT, _CHARGE, _TOLD, _PAY),
     ),
+    CodeInfo(
+        "A338",
+        "Progress stream without a publisher",
+        "A progress stream belongs to the cell whose handlers name it. `sse_progress` therefore"
+        " sends nothing in a cell that never calls `progress`. Move it to the cell that does.",
+        "cell A { on watch(id: String) { sse_progress(id) } }",
+        "cell A { on watch(id: String) { sse_progress(id) }"
+        " on step(id: String) { progress(id, 1) } }",
+    ),
 )

@@ -28,6 +28,7 @@ from .name_errors import check_names
 from .native_handlers import check_native
 from .nontransactional_effects import check_idempotency
 from .optional_chaining import check_optional_chaining
+from .progress_streams import advise_progress
 from .promise_checks import check_checkers, check_custom, check_promises
 from .python_handlers import check_python
 from .require_statements import check_requires
@@ -103,6 +104,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_irrevocable,
     check_unauthenticated_writes,
     advise_later,
+    advise_progress,
     check_idempotency,
     check_stray,
     check_type_misuse,

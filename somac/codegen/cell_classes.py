@@ -18,6 +18,7 @@ from ..frontend.source import Span
 from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside
+from ..resolve.progress_streams import stream_calls
 from ..resolve.scale_settings import scale_of
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
@@ -138,6 +139,7 @@ class CellClass(NamedTuple):
     children: list[str]
     awaits: list[str]
     enqueues_jobs: bool
+    has_streams: bool
     scale: dict[str, object] | None
     runtime: list[RuntimeEntry] | None
     slots: list[Slot]
@@ -198,6 +200,7 @@ class CellLowering:
                 d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
             ],
             enqueues_jobs=any(isinstance(node, n.Later) for node in walk(cell, _in_cell)),
+            has_streams=any(stream_calls(self._routines.resolution, cell)),
             scale=self._scale(),
             runtime=self._runtime_entries(),
             slots=list(self._slots()),

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER
+from ..frontend.builtins import HIGHER_ORDER, PROGRESS
 from ..frontend.program import Program, sections
 from ..frontend.slot_operations import WRITES
 from ..resolve.bodies import Body
@@ -204,6 +204,8 @@ class EffectAnalysis:
             shared = owner is not None and bool(sections(owner, n.Scale))
             moves = name == "transition"
             return Effect(shared or reached.waits, moves, reached.outside, changes=moves)
+        if name in PROGRESS:
+            return Effect(True, True, changes=True) if name == "progress" else NOTHING
         if name == "next_id":  # a database server may have to reserve ids
             return Effect(self.has_scale(), True, changes=True)
         return reached._replace(writes=True, changes=reached.changes or name != "delegate")

@@ -16,7 +16,7 @@ from somart.errors import several_transactions
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, suggest
+from ..frontend.builtins import HIGHER_ORDER, PROGRESS, suggest
 from ..frontend.operators import COMPARISONS
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.source import Span
@@ -104,6 +104,8 @@ _COUNTS = {
     "valid_transitions": (1, "valid_transitions(id) requires 1 arg"),
     "next_id": (0, ""),
     "publish": (2, "publish(stream_name, data) requires 2 args"),
+    "progress": (2, ""),
+    "sse_progress": (1, ""),
     "delegate": (2, "delegate(cell_name, signal_name, ...args) requires at least 2 args"),
 }
 
@@ -1404,11 +1406,11 @@ class RoutineLowering:
         waits = self.effects.context(self.routine, name, args)[0]
         listed = ", ".join(v.text for v in kept)
         kinds = {"get_status": k.STRING, "valid_transitions": k.LIST, "next_id": k.INT}
-        suffix = "_async" if waits else ""
-        ex = self.awaited(
-            f"{self.cell_object()}.{name}{suffix}({listed})", waits, kinds.get(name, k.ANY)
-        )
-        if name == "publish":
+        method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
+        if name in PROGRESS:  # the prefix leaves these names to the program's handlers
+            method = f"self.soma_{name}"
+        ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
+        if name in ("publish", "progress"):
             ex = PyExpr(ex.text, k.UNIT)
         return self.before(ex, values[needed:]) if len(kept) < len(values) else ex
 

@@ -119,5 +119,6 @@ _MAKERS: Mapping[str, Callable[[Sequence[n.Node]], str]] = {
     "markup": lambda args: "200 text/html",
     "redirect": lambda args: "302",
     "sse": lambda args: "200 text/event-stream",
+    "sse_progress": lambda args: "200 text/event-stream",
     "transition": lambda args: _REFUSED,
 }

@@ -123,6 +123,15 @@ FEATURES = (
         error="this package cannot run jobs because its program enqueues none",
     ),
     Feature(
+        markers=("soma_streams",),
+        boundary={
+            "executor.progress_streams": ("ProgressStreams",),
+            "http.progress_follower": ("ProgressFollower",),
+            "txn.progress_log": (),
+        },
+        error="this package has no progress streams because its program uses none",
+    ),
+    Feature(
         markers=("webhooks",),
         boundary={"http.auth.webhook_signatures": ("WebhookVerifier",)},
         error="this package cannot verify webhooks because its soma.toml configures none",

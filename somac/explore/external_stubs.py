@@ -16,6 +16,7 @@ from somart.executor.python import handler_call
 from somart.executor.python.function_loader import call_function
 from somart.http.auth import passwords
 from somart.std.clock import ClockOverride
+from somart.std.http_streaming import STREAM_OPTIONS
 from somart.values import Value, text
 
 LOST = "no answer (the explorer lets it fail)"
@@ -114,6 +115,8 @@ def sandboxed(luck: StubEnvironment) -> Iterator[None]:
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
         if luck.answer and (body is None or type(body) is dict):
             body = {**luck.answer, **(body or {})}
+        if not given.keys().isdisjoint(STREAM_OPTIONS):
+            body = []
         return {"status": 200, "headers": {}, "url": text(url), "body": body}
 
     async def sleep(*_: Value) -> None:

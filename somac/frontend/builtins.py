@@ -91,6 +91,7 @@ _EFFECTS: dict[tuple[str, str], str] = {
         transition 0 Map, get_status 0 String, valid_transitions 0 List""",
     ("core", "context"): "next_id 0 Int",
     ("events", "context"): "publish 0 Unit, delegate 0",
+    ("background jobs", "context"): "progress 2 Unit, sse_progress 1 Map",
     ("time", "async"): "sleep 0 Unit",
     ("HTTP client", "async"): "http_get 0, http_post 0, http_request 2 Map",
     ("authentication", "session"): "sign_in 1 Unit, sign_out 0 Unit",
@@ -102,7 +103,7 @@ _EFFECTS: dict[tuple[str, str], str] = {
 _LATE = """
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
-    drop slice first last"""
+    drop slice first last progress sse_progress"""
 _LATE_NAMES = frozenset(_LATE.split())
 
 _LAMBDA_ONLY = "filter 0 List, find 0, any 0 Bool, all 0 Bool, count 0 Int, reduce 0"
@@ -133,14 +134,14 @@ _MOST: dict[int, str] = {
         exp bnot bit_len sqrt_int len lowercase uppercase trim escape_html str_len reverse flatten
         enumerate format_date sleep word_count par_word_count redirect get_status
         valid_transitions link subscribe ws_connect ws_send hash_password markup base64_decode
-        env first last sign_out""",
+        env first last sign_out sse_progress""",
     2: """
         is_type is_a pow min max idiv band bor bxor shl shr bit_test bit_set bit_clr bit_next
         gcd concat split contains starts_with ends_with index_of str_at str_eq nth range sort
         zip distinct top take drop bottom merge group_by sum_by avg_by min_by max_by pluck
         random write_file write_csv read_files par_read_files html render_each transition
         publish http_get http_post filter find any all count sign_in check_password sha256
-        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv""",
+        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv progress""",
     3: """
         clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce
         format_time parse_time http_request slice""",
@@ -215,6 +216,9 @@ NATIVE_SHARED: frozenset[str] = frozenset(_NATIVE_SHARED.split())
 HIGHER_ORDER: frozenset[str] = frozenset(
     {"map"} | {b.name for b in BUILTINS.values() if b.lambda_only}
 )
+
+PROGRESS: frozenset[str] = frozenset({"progress", "sse_progress"})
+"""The builtins that use a cell's progress streams."""
 
 IRREVOCABLE: frozenset[str] = frozenset(
     {"http_post", "http_request", "write_file", "write_csv", "ws_send", "subscribe"}

@@ -44,6 +44,29 @@ EVENT_BACKLOG_SECONDS = 30.0
 EVENT_HISTORY = 1_000
 """Recent events retained for clients that reconnect."""
 
+PROGRESS_EVENTS = 10_000
+PROGRESS_MS = 24 * 60 * 60 * 1000
+"""Events that a progress stream retains, and how long it retains each."""
+
+PROGRESS_VALUE_BYTES = 64 * 1024
+"""Maximum size of a progress value as JSON."""
+
+PROGRESS_PAGE = 256
+PROGRESS_BUFFER_BYTES = 512 * 1024
+"""Unstored events, or their size, at which `progress` waits. A follower reads as many events."""
+
+PROGRESS_BATCH = 48
+"""Events per commit. Each may also delete one, and etcd allows 128 operations by default."""
+
+PROGRESS_PAUSE_SECONDS = 0.02
+"""The pause after a batch of progress, so that a fast job does not commit each token by itself."""
+
+PROGRESS_RETRY_SECONDS = 0.2
+PROGRESS_FLUSH_SECONDS = 5.0
+"""The pause after a store error, and how long a finished handler waits for its progress to be
+stored: longer than a failover.
+"""
+
 HTTP_TIMEOUT_MS = 30_000
 """Default timeout of `http_request` for the whole response, so that a handler cannot hang on a peer
 that never responds. In an `[outside]` job, the attempt's deadline applies instead.
@@ -54,6 +77,9 @@ HTTP_BODY = 10 * 1024 * 1024
 
 HTTP_FILE = 1024 * 1024 * 1024
 """Maximum bytes of a response that is saved to a file."""
+
+HTTP_STREAM = 100 * 1024 * 1024
+"""Maximum bytes of a streamed response. An LLM sends some hundred bytes for each token."""
 
 HTTP_REDIRECTS = 5
 
@@ -581,6 +607,9 @@ POSTGRES_IDLE_POLL_SECONDS = 0.25
 """Intervals at which a node reads the other nodes' events and jobs: while it has subscribers or has
 just received some, and otherwise.
 """
+
+POSTGRES_URGENT_POLL_SECONDS = 0.015
+"""The interval while a client of this node follows a progress stream."""
 
 POSTGRES_REFRESH_SECONDS = 1.0
 """The interval at which a node reads the tables' sizes and indexes."""

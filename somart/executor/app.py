@@ -36,6 +36,7 @@ from .each_runner import run_batches
 from .job_switch import JobSwitch
 from .node_events import NodeEvents
 from .operator_actions import OperatorActions
+from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, TransactionLoop
@@ -99,6 +100,7 @@ class App:
         self.runs_jobs = True
         """Whether this node may start jobs. `operator_actions.on_change` announces a change."""
         self.job_switch = JobSwitch()
+        self.progress: ProgressStreams | None = None
         self.at_close: list[Callable[[], None]] = []
         """Callbacks to run when the app closes."""
         self.node = ""
@@ -131,6 +133,8 @@ class App:
         if len(machines) == 1:
             self.only_machine = machines
         create_timer_tables(self)
+        if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
+            self.progress = ProgressStreams(self, streaming)
         self.engine.open()
 
     def _declare_attempt_tables(self) -> None:
@@ -358,6 +362,11 @@ class App:
     def count_conflict(self, ended: Ended, conflict: Conflict) -> None:
         """Count a run from `start` whose ticket has ended in a conflict."""
         self.call_metrics.count_rerun(ended[0].cause, conflict.table)
+
+    async def publish_progress(self, cell: Cell, stream: Value, value: Value) -> None:
+        """Append a value to a stream of a cell, unless no handler could follow that."""
+        if self.progress is not None and cell.soma_streams:
+            await self.progress.publish(cell, stream, value)
 
     # --- waiting ---------------------------------------------------------------------------------
 

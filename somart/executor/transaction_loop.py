@@ -248,6 +248,8 @@ class TransactionLoop:
             failure = as_soma_error(error)
         finally:
             CURRENT.reset(token)
+            if transaction.publisher is not None:  # a job's progress precedes its callback's
+                await transaction.publisher.close()
         if (ticket := self._store.confirm(transaction.base)) != DURABLE:
             await self._store.wait_durable(ticket)
         return transaction, result, ticket, failure

@@ -103,6 +103,7 @@ class Response:
     """A response.
 
     * `stream`: the event names of an event stream that is sent instead of a body.
+    * `progress`: with `stream`, the cell and name of a progress stream that is sent instead.
     * `lasts`: ends the stream by returning False once the client is no longer authorized.
       It takes the number of the next event, if there is one.
     * `application`: an ASGI application that produces the response, plus `headers`.
@@ -120,6 +121,7 @@ class Response:
     error: str | None = None
     place: str | None = None
     close: bool = False
+    progress: tuple[str, str] | None = None
 
 
 class RequestRejected(Exception):

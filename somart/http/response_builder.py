@@ -20,7 +20,7 @@ from ..values import Value, text
 from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import json_bytes, to_json
 from ..values.markup import is_markup, with_htmx
-from ..values.response_marker import SET_COOKIE, STATUS, STREAM, has_marker
+from ..values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
 from .message import (
     HTML_TYPE,
     JSON_TYPE,
@@ -88,7 +88,10 @@ def stream_reply(value: dict[str, Value]) -> Response:
     chosen = tuple(text(name) for name in names) if isinstance(names, list) else ()
     # nginx would buffer the events indefinitely without `X-Accel-Buffering`.
     headers = (("Cache-Control", "no-cache"), ("X-Accel-Buffering", "no"))
-    return Response(200, content_type="text/event-stream", headers=headers, stream=chosen)
+    response = Response(200, content_type="text/event-stream", headers=headers, stream=chosen)
+    if has_marker(value, PROGRESS_STREAM):
+        response.progress = tuple(value[PROGRESS_STREAM])
+    return response
 
 
 def _explicit(value: dict[str, Value]) -> Response:

@@ -1,6 +1,9 @@
-"""Server-sent events: streams emitted and published events as `text/event-stream`."""
+"""Server-sent events: streams events, or a progress stream, as `text/event-stream`."""
 
 from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
 import trio
 
@@ -8,6 +11,7 @@ from ..txn.event_hub import Event, Subscription
 from ..values.json_codec import json_or_text
 from .application import Site
 from .message import Response
+from .progress_follower import ProgressFollower
 from .socket_streams import Disconnected, Duplex
 
 _CONNECTED = b'event: connected\ndata: {"status":"connected"}\n\n'
@@ -47,6 +51,7 @@ class EventStream:
         self._site = site
         self._pipe = pipe
         self._names = response.stream or ()
+        self._progress = response.progress
         self._lasts = response.lasts
         self._chunked = chunked
         self._seen = seen
@@ -54,21 +59,45 @@ class EventStream:
 
     async def run(self, head: bytes) -> None:
         """Send `head`, then the events. If the feed ends, as at shutdown, end the body cleanly."""
+        if self._progress is None:
+            await self._send_events(head)
+        else:
+            await self._send_progress(head, *self._progress)
+        if self._chunked:
+            await self._send_raw(b"0\r\n\r\n")
+
+    @asynccontextmanager
+    async def _connected(self, head: bytes) -> AsyncIterator[None]:
+        """Send the head, and cancel the block if the client disconnects."""
+        await self._send_raw(head)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._watch, nursery.cancel_scope)
+            yield
+            nursery.cancel_scope.cancel()
+
+    async def _send_events(self, head: bytes) -> None:
         events, names = self._site.app.events, self._names or None
         with events.subscribe(names, resumes=True) as subscription:
             missed = events.since(self._seen, names) if self._seen else []
             began = missed[0].number - 1 if missed else None
             begun_at = events.last_id if began is None else events.id_of(began)
-            await self._send_raw(head)
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._watch, nursery.cancel_scope)
+            async with self._connected(head):
                 await self._send(f"id: {begun_at}\n".encode() + _CONNECTED)
                 for event in missed:
                     await self._send(frame(event, events.id_of(event.number)))
                 await self._pump(subscription)
-                nursery.cancel_scope.cancel()
-        if self._chunked:
-            await self._send_raw(b"0\r\n\r\n")
+
+    async def _send_progress(self, head: bytes, cell: str, name: str) -> None:
+        app, seconds = self._site.app, self._site.limits.keepalive_seconds
+        follower = ProgressFollower(app, cell, name, self._seen)
+        with app.events.subscribe(()) as until_shutdown, follower.following():
+            until_shutdown.on_close = follower.end
+            async with self._connected(head):
+                await self._send(_CONNECTED)
+                while (frames := await follower.next(seconds)) is not None:
+                    if self._lasts is not None and not await self._lasts(None):
+                        return
+                    await self._send(frames or _KEEPALIVE)
 
     async def _pump(self, subscription: Subscription) -> None:
         seconds = self._site.limits.keepalive_seconds

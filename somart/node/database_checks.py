@@ -57,6 +57,7 @@ def _problems(spec: ProgramSpec) -> Iterator[str]:
         elif durable and not local_slots(spec):
             lost = [f"state machine '{name}'" for name in cell.soma_machines]
             lost += ["jobs"] if cell.soma_stores else []
+            lost += ["progress streams"] if cell.soma_streams else []
             if lost:
                 what = " and ".join(lost)
                 yield f"the {what} of cell {cell.soma_path} would be lost at a restart: {fix}"

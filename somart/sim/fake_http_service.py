@@ -16,6 +16,7 @@ import trio
 from .. import std
 from ..executor.python import handler_call
 from ..executor.python.function_loader import call_function
+from ..std.http_streaming import STREAM_OPTIONS
 from ..values import Value, text
 
 SILENT, REFUSING, FORGETFUL = 0.03, 0.15, 0.15
@@ -64,6 +65,8 @@ class FakeHttpService:
             return {"status": 503, "headers": {}, "url": text(url), "body": ""}
         if why:
             return {"status": 0, "error": f"{text(url)}: {why}"}
+        if not given.keys().isdisjoint(STREAM_OPTIONS):
+            body = []
         return {"status": 200, "headers": {}, "url": text(url), "body": body}
 
     async def _ask(self, request: RecordedRequest, key: Value) -> str:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 from ..base import limits
-from ..context.job_context import ATTEMPT
+from ..context.job_context import ATTEMPT, Attempt
 from ..values.value_types import Value
 
 _MAX_DELAY_DIGITS = 10
@@ -15,13 +16,33 @@ _MAX_DELAY_DIGITS = 10
 
 def default_timeout_ms() -> float:
     """Return the timeout of a request that sets none. An attempt's deadline replaces it."""
+    return limits.HTTP_TIMEOUT_MS if _outside_attempt() is None else math.inf
+
+
+def _outside_attempt() -> Attempt | None:
+    """Return the attempt whose deadline applies to the running code, if there is one."""
     import trio
 
     attempt = ATTEMPT.get()
     if attempt is None or attempt.scope.deadline == math.inf:
-        return limits.HTTP_TIMEOUT_MS
-    is_inside_scope = trio.current_effective_deadline() <= attempt.scope.deadline
-    return math.inf if is_inside_scope else limits.HTTP_TIMEOUT_MS
+        return None
+    return attempt if trio.current_effective_deadline() <= attempt.scope.deadline else None
+
+
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """End the attempt at once if it is told to stop during the block, without a grace period."""
+    attempt = _outside_attempt()
+    if attempt is None:
+        yield
+        return
+    if attempt.stop_requested:
+        attempt.scope.cancel()
+    attempt.on_stop.append(attempt.scope.cancel)
+    try:
+        yield
+    finally:
+        attempt.on_stop.remove(attempt.scope.cancel)
 
 
 def note_status(status: int, headers: Mapping[str, str]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING
@@ -13,11 +14,12 @@ from ..txn.transaction import waiting
 from .client_sockets import reason
 from .http_attempts import default_timeout_ms, note_status
 from .http_connection_limits import connection_limits
-from .http_decoding import Decompressor
+from .http_decoding import Decompressor, media_type
 from .http_multipart import Part
 from .http_pool import client, port_of, ready
 from .http_proxies import proxy_for
 from .http_response_body import BodySink, BodyTooLarge
+from .http_streaming import LambdaFailed, StreamSink
 from .url_credentials import redacted, without_userinfo
 
 if TYPE_CHECKING:
@@ -54,6 +56,8 @@ class ClientRequest:
     """Whether a body longer than `max_bytes` is truncated instead of causing a failure."""
     file: str | None = None
     """The file that receives the body of a successful response, instead of memory."""
+    stream: StreamSink | None = None
+    """Receives the body of a successful response as it arrives, if it accepts its type."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +95,8 @@ async def send(request: ClientRequest) -> ClientResponse:
     """Return the whole response, whatever its status, after redirects. Raises HTTPFailure."""
     import trio
 
-    async with waiting():
+    async with AsyncExitStack() if request.stream is None else request.stream.network_wait as wait:
+        await wait.enter_async_context(waiting())
         await ready()
         import httpx
 
@@ -99,6 +104,8 @@ async def send(request: ClientRequest) -> ClientResponse:
         try:
             with trio.fail_after(timeout_ms / 1000) as timer:
                 return await _follow_redirects(request, timer)
+        except LambdaFailed as failed:
+            raise failed.error from None
         except trio.TooSlowError:
             raise HTTPFailure(Cause.TIMEOUT, f"no answer within {timeout_ms} ms") from None
         except (httpx.HTTPError, httpx.InvalidURL, BodyTooLarge, OSError, ValueError) as error:
@@ -188,6 +195,14 @@ def _keeps_credentials(before: httpx.URL, after: httpx.URL) -> bool:
     )
 
 
+def _sink_for(response: httpx.Response, request: ClientRequest) -> BodySink:
+    stream, kind = request.stream, media_type(response.headers.get("content-type", ""))
+    if stream is not None and response.is_success and stream.accepts(kind):
+        return stream
+    path = request.file if response.is_success else None
+    return BodySink(request.max_bytes, path, request.truncate)
+
+
 async def _read_response(
     response: httpx.Response, request: ClientRequest, redirected: bool
 ) -> ClientResponse:
@@ -198,8 +213,7 @@ async def _read_response(
     headers = {name.lower(): value for name, value in response.headers.items()}
     note_status(response.status_code, headers)
     decompressor = Decompressor(headers.get("content-encoding", ""))
-    path = request.file if response.is_success else None
-    async with BodySink(request.max_bytes, path, request.truncate) as body:
+    async with _sink_for(response, request) as body:
         with trio.CancelScope() as reading:  # httpx closes its generators only if they raise
             async for data in response.aiter_raw():
                 if not await body.take_all(decompressor.feed(data)):
@@ -207,5 +221,6 @@ async def _read_response(
         body.check()
         if not body.truncated:
             decompressor.finish()
+            await body.finish()
     url = without_userinfo(str(response.url))
     return ClientResponse(response.status_code, headers, url, redirected, body)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Mapping
+from contextlib import nullcontext
 from typing import Any
 
 from ..base import limits
@@ -17,10 +18,12 @@ from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import parse_if_json, to_json
 from ..values.string_format import text
 from ..values.value_types import Value
-from .http_attempts import note_body
+from .argument_checks import is_function
+from .http_attempts import interruptible, note_body
 from .http_client import Cause, ClientRequest, HTTPFailure, send
 from .http_decoding import body_text, media_type
 from .http_multipart import parts_of
+from .http_streaming import STREAM_OPTIONS, StreamSink
 from .url_credentials import redacted
 
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
@@ -38,6 +41,7 @@ OPTIONS = (
     "redirects",
     "max_bytes",
     "file",
+    *STREAM_OPTIONS,
 )
 _BODIES = {
     "json": "application/json",
@@ -59,12 +63,15 @@ async def http_request(*args: Value) -> Value:
     if request.method not in READING or request.file is not None:
         check_final("http_request")
     try:
-        response = await send(request)
+        with nullcontext() if request.stream is None else interruptible():
+            response = await send(request)
     except HTTPFailure as failure:
         why = _MESSAGES.get(failure.cause, "{}").format(failure)
         return {"status": 0, "error": f"{redacted(url)}: {why}"}
     body = response.body
     head = {"status": response.status, "headers": response.headers, "url": response.url}
+    if isinstance(body, StreamSink):
+        return {**head, "body": body.results}
     if body.path is not None:
         return {**head, "body": None, "file": body.path, "bytes": body.size}
     content = body_of(bytes(body.data), response.headers.get("content-type", ""))
@@ -117,7 +124,21 @@ def _request(method: str, url: str, given: Value) -> ClientRequest:
         redirects=_number(given, "redirects", limits.HTTP_REDIRECTS, 0),
         max_bytes=_number(given, "max_bytes", most, 1),
         file=file,
+        stream=_stream(given),
     )
+
+
+def _stream(given: Mapping[str, Any]) -> StreamSink | None:
+    chosen = [name for name in (*STREAM_OPTIONS, "file") if given.get(name) is not None]
+    if not chosen or chosen == ["file"]:
+        return None
+    if len(chosen) > 1:
+        raise type_error(f"{CALL}: only one of `{chosen[0]}` and `{chosen[1]}` can read the body")
+    option, function = chosen[0], given[chosen[0]]
+    if not is_function(function):
+        raise type_error(f"{CALL}: `{option}` is a lambda, such as `x => print(x)`")
+    most = _number(given, "max_bytes", limits.HTTP_STREAM, 1)
+    return StreamSink(option, getattr(function, "fn", function), most)
 
 
 def _body(given: Mapping[str, Any], kind: str) -> bytes:

@@ -48,7 +48,7 @@ class BodySink:
                 if self.truncated:
                     return False
                 await trio.lowlevel.checkpoint()
-        except (BodyTooLarge, OSError, ValueError, trio.Cancelled) as error:
+        except BaseException as error:
             self._trouble = error
         return self._trouble is None
 
@@ -59,12 +59,19 @@ class BodySink:
                 raise BodyTooLarge(f"the body has more than {self._most} bytes (`max_bytes`)")
             piece, self.truncated = piece[:room], True
         self.size += len(piece)
+        await self.store(piece)
+
+    async def store(self, piece: bytes) -> None:
+        """Store a chunk that is within the size limit."""
         if self._file is None:
             self.data += piece
         elif piece:
             import trio
 
             await trio.to_thread.run_sync(self._file.write, piece)
+
+    async def finish(self) -> None:
+        """Note that the whole body has arrived."""
 
     def check(self) -> None:
         """Raise the error that stopped `take_all`, if there was one."""

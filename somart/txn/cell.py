@@ -30,6 +30,7 @@ from ..model.retry_policy import DONE, FAILED, RetryPolicy
 from ..storage.rows import TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
+from ..values.response_marker import PROGRESS_STREAM, STREAM
 from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
 from .job_due_time import due_at
@@ -155,6 +156,7 @@ class Cell:
     soma_scale: ClassVar[ScaleSpec | None] = None
     soma_awaits: ClassVar[tuple[str, ...]] = ()
     soma_stores: ClassVar[bool] = False
+    soma_streams: ClassVar[bool] = False
     soma_children: ClassVar[tuple[type[Cell], ...]] = ()
     soma_runtime: ClassVar[tuple[RuntimeEntry, ...] | None] = None
     soma_handlers: ClassVar[dict[str, HandlerInfo]] = {}
@@ -321,6 +323,17 @@ class Cell:
 
     async def soma_cancel_async(self, cell: str, handler: str, *args: Value) -> None:
         await fetched(self.soma_cancel, cell, handler, *args)  # cancelling twice is harmless
+
+    # --- progress streams -------------------------------------------------------------------------
+
+    async def soma_progress(self, stream: Value, value: Value) -> Value:
+        """Append a value to one of this cell's progress streams (decision 063)."""
+        await self.app.publish_progress(self, stream, value)
+        return None
+
+    def soma_sse_progress(self, stream: Value) -> dict[str, Value]:
+        """Build a response that follows one of this cell's progress streams."""
+        return {STREAM: True, PROGRESS_STREAM: [self.soma_path, text(stream)]}
 
     # --- state machines ---------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ import math
 import secrets
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Protocol
@@ -46,6 +46,7 @@ class Subscription:
 
         self.names = names
         self.dropped = False
+        self.on_close: Callable[[], None] = lambda: None
         self._queue = queue
         self._behind_since: float | None = None
         self._send: trio.MemorySendChannel[Event]
@@ -85,6 +86,7 @@ class Subscription:
     def close(self) -> None:
         """End the feed after the events that are already queued."""
         self._send.close()
+        self.on_close()
 
     async def __aiter__(self) -> AsyncIterator[Event]:
         async for event in self._receive:
@@ -114,6 +116,9 @@ class EventHub:
         self._listeners: list[EventListener] = []
         self._carriers: list[EventListener] = []
         self.dropped = 0
+        self.urgent = 0
+        """The number of `urgently` blocks. A store that polls other nodes then does so faster."""
+        self.on_urgent: Callable[[], None] = lambda: None
         self._life = secrets.token_hex(4)
         self._count = 0
         self._recent: deque[Event] | None = None
@@ -167,6 +172,17 @@ class EventHub:
             yield subscription
         finally:
             self._remove(subscription)
+
+    @contextmanager
+    def urgently(self) -> Iterator[None]:
+        """Ask for the changes of other nodes with the least delay, during the block."""
+        self.urgent += 1
+        if self.urgent == 1:
+            self.on_urgent()
+        try:
+            yield
+        finally:
+            self.urgent -= 1
 
     def attach(self, listener: EventListener, *, carries: bool = False) -> None:
         """Add a listener. Set `carries` if it forwards events to other nodes."""

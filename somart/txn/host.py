@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ..storage.interface import Store, TableHandle
 from ..storage.rows import Key
+from ..values import Value
 
 if TYPE_CHECKING:
     from .cell import Cell, Handler
@@ -43,6 +44,8 @@ class Host(Protocol):
     def lookup(self, cell: str, handler: str, near: Cell | None = None) -> Handler: ...
 
     def counter(self, cell: Cell) -> TableHandle | None: ...
+
+    async def publish_progress(self, cell: Cell, stream: Value, value: Value) -> None: ...
 
     def unlocked(self) -> AbstractAsyncContextManager[None]: ...
 

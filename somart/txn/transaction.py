@@ -253,9 +253,16 @@ class Transaction(Overlay):
 
 
 class ReadOnlyTransaction(Transaction):
-    """The transaction of an `[outside]` handler. It rejects writes and never commits."""
+    """The transaction of an `[outside]` handler. It rejects writes and never commits.
 
-    __slots__ = ()
+    `publisher` stores the handler's progress, once it has any.
+    """
+
+    __slots__ = ("publisher",)
+
+    def __init__(self, app: Host) -> None:
+        super().__init__(app)
+        self.publisher: Any = None
 
     def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         """Raise SomaError, because `[outside]` handlers cannot write."""

@@ -12,6 +12,8 @@ from typing import Any
 
 STATUS = "_status"
 STREAM = "_sse"
+PROGRESS_STREAM = "_progress"
+"""Beside `STREAM`: the cell and the name of the progress stream to follow."""
 SET_COOKIE = "set-cookie"
 """The only header that may be repeated, in which case its value is a List."""
 

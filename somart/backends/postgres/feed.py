@@ -105,10 +105,9 @@ class Feed:
     async def run(self, hub: EventHub, tell: Callable[[str], None]) -> None:
         """Poll until cancelled. `tell` is called when the database fails and when it is back."""
         while True:
-            is_active = not self.problem and (hub.has_subscribers or time.monotonic() < self._busy)
-            await trio.sleep(
-                limits.POSTGRES_POLL_SECONDS if is_active else limits.POSTGRES_IDLE_POLL_SECONDS
-            )
+            with trio.move_on_after(self._interval(hub)) as pause:
+                hub.on_urgent = pause.cancel
+                await trio.sleep_forever()
             try:
                 await self._poll(hub)
             except SomaError as error:
@@ -119,6 +118,11 @@ class Feed:
                 if self.problem:
                     tell(f"the database {self._pool.url} is available again")
                 self.problem = ""
+
+    def _interval(self, hub: EventHub) -> float:
+        if self.problem or not (hub.has_subscribers or time.monotonic() < self._busy):
+            return limits.POSTGRES_IDLE_POLL_SECONDS
+        return limits.POSTGRES_URGENT_POLL_SECONDS if hub.urgent else limits.POSTGRES_POLL_SECONDS
 
     def _check_server(self, started: object) -> None:
         """A server that has been restarted, promoted or recovered may lack the latest commits."""

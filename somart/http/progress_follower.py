@@ -1,0 +1,67 @@
+"""Follows a progress stream for one client, as server-sent events (decision 063)."""
+
+from __future__ import annotations
+
+import re
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..base import limits
+from ..errors import SomaError
+from ..storage.interface import Conflict
+from ..txn.progress_log import ProgressEvent
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+_POSITION = re.compile(r"(\w{0,8})-([0-9]{1,18})", re.ASCII)
+"""One part of an event id: a segment and a number."""
+_GAP = "event: gap\ndata: {}\n\n"
+
+
+class ProgressFollower:
+    """Reads the events of a cell's stream after the event id `seen`, or else all stored ones."""
+
+    def __init__(self, app: App, cell: str, name: str, seen: str) -> None:
+        assert app.progress is not None
+        self._streams = app.progress
+        self._stream = app.cells[cell], name
+        positions = map(_POSITION.fullmatch, seen.split("."))
+        self._cursor = {found[1]: int(found[2]) for found in positions if found}
+        self._changed = trio.Event()
+        self._ended = False
+
+    def following(self) -> AbstractContextManager[None]:
+        """Return the context in which `next` hears of new events."""
+        return self._streams.following(*self._stream, self._wake)
+
+    def end(self) -> None:
+        """Make `next` return None."""
+        self._ended = True
+        self._wake()
+
+    def _wake(self) -> None:
+        self._changed.set()
+
+    async def next(self, seconds: float) -> bytes | None:
+        """Return the frames of the next events, or nothing after `seconds` without any."""
+        with trio.move_on_after(seconds):
+            while not self._ended:
+                self._changed = trio.Event()
+                try:
+                    events = await self._streams.read(*self._stream, self._cursor)
+                except (SomaError, Conflict):  # the store reports its own outages
+                    await trio.sleep(limits.PROGRESS_RETRY_SECONDS)
+                    continue
+                if events:
+                    return "".join(map(self._advance, events)).encode()
+                await self._changed.wait()
+        return None if self._ended else b""
+
+    def _advance(self, event: ProgressEvent) -> str:
+        """Move the cursor past an event, and return its frame."""
+        self._cursor[event.segment] = event.number
+        id = ".".join([f"{segment}-{number}" for segment, number in self._cursor.items()])
+        return f"{_GAP if event.after_gap else ''}id: {id}\nevent: progress\ndata: {event.data}\n\n"
