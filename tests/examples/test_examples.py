@@ -28,6 +28,7 @@ def _own_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_all_examples_are_there() -> None:
     assert EXAMPLES == [
+        "agent",
         "appointments",
         "chat",
         "inventory",
