@@ -179,12 +179,14 @@ class Job:
     def crashed(self, blamed: bool, now: int, draw: float, heard: bool) -> Job:
         """Return the job after an attempt that ended with its node.
 
-        The attempt counts, but only a job that is `blamed` for the crash is given up.
+        The attempt counts, but only a job that is `blamed` for the crash is given up. One with
+        `tries forever` is then left to an operator, as the program expects no failure of it.
         """
         crashes = self.crashes + 1
         is_final = self._is_last_attempt or crashes >= limits.JOB_CRASHES
         if blamed and is_final and not self.is_cancelled:
-            return self._given_up({"error": _CRASHED, "crashed": True}, now, heard)
+            why = {"error": _CRASHED, "crashed": True}
+            return self._given_up(why, now, heard and self.policy.tries > 0)
         tried = self.tried + (not self._is_last_attempt)
         due = now + min(self.policy.pause(crashes, draw), DEFAULT.pause(crashes, draw))
         return replace(self, tried=tried, crashes=crashes, error=_CRASHED, due=due)

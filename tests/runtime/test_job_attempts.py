@@ -285,7 +285,7 @@ def test_a_thread_that_outlives_its_attempt_keeps_the_slot(run):
 # --- Crashes --------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("options", "begun"), [("tries 2", 2), ("tries forever", 5)])
+@pytest.mark.parametrize(("options", "begun"), [("tries 2", 2), ("tries 20", 5)])
 @pytest.mark.parametrize("neighbours", [0, 12])
 def test_a_poison_job_is_given_up_and_its_neighbours_are_not(run, options, begun, neighbours):
     async def body(cluster):
@@ -304,6 +304,18 @@ def test_a_poison_job_is_given_up_and_its_neighbours_are_not(run, options, begun
         assert len(crashes) == begun
 
     run(body, source(options), nodes="a")
+
+
+def test_a_poison_job_that_may_never_fail_becomes_a_dead_letter(run):
+    async def body(cluster):
+        cluster.respond, crashes = lambda _: NODE.get().scope.cancel(), []
+        cluster.nursery.start_soon(cluster.restart_after_crashes, crashes)
+        await cluster.submit(1)
+        await cluster.until(lambda: cluster.log)
+        (job,) = cluster.rows("A.#outbox").values()
+        assert (job["stopped"], job["error"], len(crashes)) == (True, CRASHED, limits.JOB_CRASHES)
+
+    run(body, source("tries forever"))
 
 
 def test_jobs_with_one_attempt_survive_a_crash_that_they_share(run):

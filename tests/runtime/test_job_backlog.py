@@ -214,3 +214,27 @@ def test_cancel_finds_an_equal_map_with_another_key_order(backlog):
             assert await jobs.lines_after(5) == []
 
     run(body)
+
+
+@pytest.mark.parametrize("restarted", [False, True])
+def test_more_keys_than_fit_are_visited_in_turn_although_they_are_blocked(monkeypatch, restarted):
+    monkeypatch.setattr(limits, "FAMILY_WINDOW", 64)
+    monkeypatch.setattr(limits, "FAMILY_TURN_MS", 100_000)
+    monkeypatch.setattr(limits, "JOB_DUTY_SECONDS", 30)
+    keys = [f"k{number}-" for number in range(MANY // 2)]
+
+    async def body(jobs):
+        if not restarted:
+            jobs.dispatcher.watch()
+        for key in keys:
+            await jobs.call("keyed", 2, key)
+        await jobs.call("other")
+        async with jobs.running():
+            assert "other" in await jobs.lines_after(1)
+            for _ in range(10):
+                assert jobs.held <= 64 + limits.KEY_WINDOW
+                lines = await jobs.lines_after(100)
+            assert sorted(lines) == sorted(["other", *(f"{key}0" for key in keys)])
+            assert len(await jobs.lines_after(4000)) == 2 * len(keys) + 1
+
+    run(body)

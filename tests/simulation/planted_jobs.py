@@ -10,6 +10,7 @@ from workloads import CAMPAIGNS
 
 from somart.cluster.job_ownership import ClusterJobOwnership
 from somart.jobs import running_job
+from somart.jobs.runner_lease import RunnerMonitor
 
 PAYMENTS = CAMPAIGNS["payments"].changes
 
@@ -30,9 +31,17 @@ def tells_what_has_been_told(patch: Patch) -> None:
 
     plain = running_job.RunningJob._settle
     patch.setattr(running_job.RunningJob, "_settle", settle)
+    patch.setattr(running_job.RunningJob, "interrupt", lambda self: None)
+    patch.setattr(running_job.RunningJob, "cancel", lambda self: None)
 
 
 @mutant("payments", **{**PAYMENTS, "faults": ("depart", "crash")})
 def nobody_minds_the_calls_of_others(patch: Patch) -> None:
     """The jobs of a node that has left permanently are forgotten."""
     patch.setattr(ClusterJobOwnership, "owns_job", lambda self, owner, node, _: node == self.me)
+
+
+@mutant("strong_payments", **{**PAYMENTS, "faults": ("crash",)})
+def attempts_of_crashed_nodes_stay(patch: Patch) -> None:
+    """A job that was running at a crash is never claimed again."""
+    patch.setattr(RunnerMonitor, "due_steps", lambda self: ())
