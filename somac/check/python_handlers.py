@@ -127,8 +127,9 @@ def _names(tree: ast.Module) -> dict[str, Function | None] | None:
 
 
 def _takes(args: ast.arguments, count: int) -> bool:
-    """Return whether a function accepts `count` positional arguments."""
-    if any(default is None for default in args.kw_defaults):
+    """Return whether a function accepts `count` arguments. The runtime adds `soma_attempt`."""
+    keywords = zip(args.kwonlyargs, args.kw_defaults, strict=True)
+    if any(default is None and one.arg != "soma_attempt" for one, default in keywords):
         return False
     most = len(args.posonlyargs) + len(args.args)
     return most - len(args.defaults) <= count and (count <= most or args.vararg is not None)

@@ -315,16 +315,39 @@ DELEGATE_PREFIXES = 512
 WORKERS = 2
 """Passwords hashed concurrently; each takes a CPU core and 16 MiB."""
 
+TIME_SLICE_SECONDS = 0.01
+"""How long a computation runs before the event loop gets a turn. Passing the GIL to the timer and
+back can double it.
+"""
+
+PREEMPT_SECONDS = 0.03
+"""How long a handler computes on the event loop before it restarts in time slices."""
+
+LONG_COMPUTATIONS = 512
+"""Handlers that are paused between time slices. Each keeps a thread."""
+
+COMPUTE_SECONDS = 3600.0
+"""Computing time after which a request or a timer is taken to be in an endless loop."""
+
+JOB_COMPUTE_SECONDS = 600.0
+"""The same for a job without a timeout, or a callback. It is shorter because jobs are retried."""
+
 PYTHON_MS = 60_000
-"""Timeout for a call of a Python function, unless its handler sets another."""
+"""Timeout for a call of a Python function, unless its handler or its job sets another."""
 
 PYTHON_LOAD_SECONDS = 60.0
 """Timeout for the first import of a Python function's module, including its own imports."""
 
 PYTHON_THREADS = 64
-"""Python functions that run in threads concurrently; most of them are waiting. A function that
-never returns holds its thread forever.
+"""Calls of one Python handler that run in threads concurrently; most of them are waiting. A
+function that never returns holds its thread forever.
 """
+
+PYTHON_WORKER_BYTES = 1 << 30
+"""Resident size above which a worker process is replaced after a call, to contain leaks."""
+
+PYTHON_YIELDS = 100_000
+"""Values that are collected as the result of a Python generator without a return value."""
 
 STORED_CALLS = 1_000_000
 """Maximum jobs in a cell's outbox: about a gigabyte. A program that enqueues jobs faster than they

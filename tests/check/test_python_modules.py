@@ -26,6 +26,7 @@ def found(folder: Path, target: str, params: str = "a: Int, b: Int") -> list[str
         "def f(a, b): ...",
         "def f(a, b, c=1): ...",
         "def f(*all): ...",
+        "def f(a, b, *, soma_attempt): ...",
         "async def f(a, b): ...",
         "from other import f",
         "from other import *",

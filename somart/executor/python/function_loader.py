@@ -9,18 +9,21 @@ import importlib
 import os
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
 from contextvars import Context
 from importlib.machinery import PathFinder
-from inspect import iscoroutine
-from threading import Lock
+from inspect import isasyncgen, iscoroutine, isgenerator, signature
 from typing import Any, NamedTuple
 
+from ...base import limits
 from ...errors import SomaError
 from ...values import Value
 from ...values.from_python import from_python
+from .call_state import CallState
 
-_LOADING = Lock()
+ATTEMPT_PARAMETER = "soma_attempt"
+"""The keyword-only parameter in which a function receives its `CallState`."""
 
 
 class PythonFailure(NamedTuple):
@@ -38,47 +41,106 @@ class InvalidResult(NamedTuple):
     reason: str
 
 
+class Stopped(NamedTuple):
+    """A generator was closed before its end, because a stop was requested."""
+
+
+class AllValues(NamedTuple):
+    """The values of a generator that has returned nothing."""
+
+    values: list[Value]
+
+
+class Progress(NamedTuple):
+    """A value that a running generator has yielded."""
+
+    value: Value
+
+
 def call_function(
-    folder: str, target: str, args: Sequence[Value] | None
-) -> Value | PythonFailure | InvalidResult:
-    """Call a function and return its result as a Soma value, or the failure.
+    folder: str, target: str, args: Sequence[Value] | None, call: CallState | None = None
+) -> Value | PythonFailure | InvalidResult | Stopped | AllValues:
+    """Call a function and return its result as a Soma value, or the failure. Never raises.
 
     `folder` contains the program's own modules. If `args` is None, only load the function and
     return None.
     """
     try:
         function = load(folder, target)
-    except Exception as error:
+    except BaseException as error:  # such as SystemExit, which must not end the process
         return _failure(error, folder, loading=True)
     if args is None:
         return None
     try:
         # A fresh context keeps the function out of its caller's transaction.
-        result = Context().run(_invoke, function, args)
-    except Exception as error:
+        return Context().run(_invoke, function, args, call or CallState())
+    except _NotAValue as error:
+        return InvalidResult(str(error))
+    except BaseException as error:
         return _failure(error, folder)
+
+
+class _NotAValue(Exception):
+    """The function has returned or yielded something that is not a Soma value."""
+
+
+def _value_of(given: object) -> Value:
     try:
-        return from_python(result)
+        return from_python(given)
     except (SomaError, RecursionError) as error:
-        return InvalidResult(str(error) or "it holds itself")
+        raise _NotAValue(str(error) or "it holds itself") from None
 
 
-def _invoke(function: Callable[..., Any], args: Sequence[Value]) -> object:
-    result = function(*args)
-    if not iscoroutine(result):
-        return result
-    import asyncio  # slow to import and rarely needed
+def _invoke(function: Callable[..., Any], args: Sequence[Value], call: CallState) -> Value:
+    result = function(*args, **({ATTEMPT_PARAMETER: call} if _takes_attempt(function) else {}))
+    if iscoroutine(result) or isasyncgen(result):
+        from .async_functions import run_on_loop  # asyncio is slow to import and rarely needed
 
-    return asyncio.run(result)
+        if isasyncgen(result):
+            return _exhaust(run_on_loop(result, call.on_interrupt), call)
+        try:
+            next(run_on_loop(result, call.on_interrupt))
+        except StopIteration as end:
+            result = end.value
+    return _exhaust(result, call) if isgenerator(result) else _value_of(result)
+
+
+def _takes_attempt(function: Callable[..., Any]) -> bool:
+    try:
+        parameter = signature(function).parameters.get(ATTEMPT_PARAMETER)
+    except ValueError:  # some built-in functions have no signature
+        return False
+    return parameter is not None and parameter.kind is parameter.KEYWORD_ONLY
+
+
+def _exhaust(generator: Generator[Any, Any, Any], call: CallState) -> Value:
+    """Emit each value of a generator. Return its return value, or else all the values."""
+    values: list[Value] = []
+    with closing(generator):
+        while not call.stop_requested:
+            try:
+                value = _value_of(next(generator))
+            except StopIteration as end:
+                if end.value is not None:
+                    return _value_of(end.value)
+                if len(values) > limits.PYTHON_YIELDS:
+                    raise _NotAValue(
+                        f"a generator of more than {limits.PYTHON_YIELDS} values must return one"
+                    ) from None
+                return AllValues(values)
+            if len(values) <= limits.PYTHON_YIELDS:
+                values.append(value)
+            if call.emit is not None:
+                call.emit(value)
+    return Stopped()
 
 
 def load(folder: str, target: str) -> Callable[..., Any]:
     """Import and return `module:function`. Propagates any exception from the import."""
     name, _, path = target.partition(":")
-    with _LOADING:
-        if folder not in sys.path:
-            sys.path.insert(0, folder)
-        found: Any = importlib.import_module(name)
+    if folder not in sys.path:
+        sys.path.insert(0, folder)
+    found: Any = importlib.import_module(name)
     _check_module_origin(folder, name, getattr(found, "__file__", None))
     for part in path.split("."):
         found = getattr(found, part)
@@ -97,10 +159,14 @@ def _check_module_origin(folder: str, name: str, file: str | None) -> None:
         raise ImportError(f"'{name}' is loaded already, from {file}: rename one of the two modules")
 
 
-def _failure(error: Exception, folder: str, loading: bool = False) -> PythonFailure:
+def _failure(error: BaseException, folder: str, loading: bool = False) -> PythonFailure:
     """Describe `error`, at the innermost frame in the program's modules if there is one."""
     frames = traceback.extract_tb(error.__traceback__)
     own = [frame for frame in frames if frame.filename.startswith(f"{folder}{os.sep}")]
     last = (own or frames)[-1]
     place = f"{os.path.basename(last.filename)}:{last.lineno}: {last.line or ''}".rstrip(" :")
-    return PythonFailure(type(error).__name__, str(error), place, loading)
+    try:
+        message = str(error)
+    except BaseException as other:
+        message = f"its message raises {type(other).__name__}"
+    return PythonFailure(type(error).__name__, message, place, loading)

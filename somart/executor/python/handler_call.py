@@ -1,13 +1,14 @@
-"""Calls from handlers to Python functions: type validation, threads, processes and timeouts."""
+"""Calls from handlers to Python functions: type validation, streaming and errors."""
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
+
+import trio
 
 from ...base import limits
 from ...base.log_escaping import printable
@@ -20,22 +21,23 @@ from ...validation.handler_signature import ContractRegistry, ValidationError
 from ...values import Lambda, Value
 from ...values.from_python import to_python
 from ...values.response_marker import as_data
-from .function_loader import InvalidResult, PythonFailure, call_function
-from .worker_process import PythonWorker, WorkerExited
+from .function_loader import AllValues, InvalidResult, PythonFailure, Stopped
+from .supervised_call import CallRequest, CallTimeout, HandlerShare, SupervisedCall
+from .worker_pool import WorkerExited, WorkerPool
 
 if TYPE_CHECKING:
-    import trio
-
     from ...txn.cell import Cell
     from ..app import App
-
-Work = Callable[[Sequence[Value] | None], Any]
-"""Calls a function with the given arguments, or only loads it if given None."""
 
 Outcome = dict[str, Value]
 """`{"yielded": value}` or `{"failed": reason}`, a form that a replay recording can store."""
 _FAILED = "failed"
 _YIELDED = "yielded"
+_ALL_VALUES = "values"
+"""Takes the place of `yielded` for a generator without a return value."""
+
+_STREAM = "stream"
+"""The parameter that names the progress stream for the values of a generator."""
 
 
 async def call_python(
@@ -45,11 +47,11 @@ async def call_python(
     *args: Value,
     pure: bool = False,
     process: bool = False,
-    limit: int = limits.PYTHON_MS,
+    limit: int | None = None,
 ) -> Value:
     """Call `target` (`module:function`) with a handler's arguments and return its result.
 
-    `limit` is a timeout in milliseconds that starts once the function is loaded. Raises SomaError
+    `limit` is the handler's own timeout in milliseconds, if it has one. Raises SomaError
     if an argument or the result does not have its declared type, or if the function raises or times
     out.
     """
@@ -59,14 +61,23 @@ async def call_python(
     if not pure:
         check_final(handler)
 
+    stream = dict(zip(info.params, given, strict=False)).get(_STREAM)
+    on_yield = partial(cell.soma_progress, stream) if isinstance(stream, str) else None
+    seconds = None if limit is None else limit / 1000
+
     async def ask() -> Value:
+        share = border.share(cell, info)
         async with cell.app.waiting():
-            return await asking(border, target, given, pure, process, limit / 1000)
+            return await asking(border, target, given, pure, process, share, seconds, on_yield)
 
     outcome = await observe_async(target, ask)
     if _FAILED in outcome:
         raise type_error(outcome[_FAILED])
-    return border.result(info, target, outcome[_YIELDED])
+    if _ALL_VALUES not in outcome:
+        return border.result(info, target, outcome[_YIELDED])
+    values = outcome[_ALL_VALUES]
+    is_string = info.returns == "String" and all(isinstance(value, str) for value in values)
+    return border.result(info, target, "".join(values) if is_string else values)
 
 
 class PythonBridge:
@@ -78,9 +89,19 @@ class PythonBridge:
         self._contracts.loose = False  # `[serve] types` only applies to external input
         self._results: dict[str, Type] = {}
         self.loaded: set[str] = set()
-        self.idle: list[PythonWorker] = []
-        self.busy: set[PythonWorker] = set()
-        app.at_close.append(self.close)
+        self._shares: WeakKeyDictionary[object, dict[tuple[str, str], HandlerShare]] = (
+            WeakKeyDictionary()
+        )
+        self.workers = WorkerPool()
+        app.at_close.append(self.workers.close)
+
+    def share(self, cell: Cell, info: HandlerInfo) -> HandlerShare:
+        """Return a handler's share of threads or workers on the running event loop."""
+        shares = self._shares.setdefault(trio.lowlevel.current_trio_token(), {})
+        name = cell.soma_path, info.name
+        if name not in shares:
+            shares[name] = HandlerShare(info.capacity or limits.PYTHON_THREADS)
+        return shares[name]
 
     def arguments(self, info: HandlerInfo, args: Sequence[Value]) -> list[Value]:
         """Return copies of the arguments, validated against their types. Raises SomaError."""
@@ -106,31 +127,8 @@ class PythonBridge:
             ) from None
         return as_data(found) if type(found) is dict else found
 
-    def worker(self) -> PythonWorker:
-        """Return an idle worker process, starting one if there is none."""
-        worker = self.idle.pop() if self.idle else PythonWorker()
-        self.busy.add(worker)
-        return worker
-
-    def release(self, worker: PythonWorker, done: bool) -> None:
-        """Return a worker to the pool, or terminate it if its call is not `done`."""
-        self.busy.discard(worker)
-        if done:
-            self.idle.append(worker)
-        else:
-            worker.end()
-
-    def close(self) -> None:
-        """Terminate all worker processes."""
-        for worker in (*self.idle, *self.busy):
-            worker.end()
-        self.idle.clear()
-
 
 _borders: WeakKeyDictionary[App, PythonBridge] = WeakKeyDictionary()
-_limiters: WeakKeyDictionary[trio.lowlevel.TrioToken, dict[str, trio.CapacityLimiter]] = (
-    WeakKeyDictionary()
-)
 
 
 def _bridge_of(app: App) -> PythonBridge:
@@ -141,13 +139,24 @@ def _bridge_of(app: App) -> PythonBridge:
 
 
 async def _invoke(
-    border: PythonBridge, target: str, args: list[Value], pure: bool, process: bool, seconds: float
+    border: PythonBridge,
+    target: str,
+    args: list[Value],
+    pure: bool,
+    process: bool,
+    share: HandlerShare,
+    seconds: float | None,
+    on_yield: Callable[[Value], Awaitable[None]] | None,
 ) -> Outcome:
-    run = _in_process if process else _in_thread
+    call = SupervisedCall(CallRequest(border.folder, target, args, seconds, on_yield), share)
     try:
-        found = await run(border, target, args, seconds)
-    except _CallTimeout as late:
+        found = await (
+            call.in_process(border.workers) if process else call.in_thread(border.loaded)
+        )
+    except CallTimeout as late:
         return {_FAILED: f"{target} {late}"}
+    except OSError as error:
+        return {_FAILED: f"{target} cannot start a worker process: {error.strerror}"}
     except WorkerExited:
         return {_FAILED: f"{target} has ended its process"}
     return encode_outcome(target, found)
@@ -163,7 +172,9 @@ def encode_outcome(target: str, found: Any) -> Outcome:
         return {_FAILED: f"{target} has yielded no value of Soma: {found.reason}"}
     if isinstance(found, PythonFailure):
         return {_FAILED: _log_failure(target, found)}
-    return {_YIELDED: found}
+    if isinstance(found, Stopped):
+        return {_FAILED: f"{target} was stopped"}
+    return {_ALL_VALUES: found.values} if isinstance(found, AllValues) else {_YIELDED: found}
 
 
 def _log_failure(target: str, failure: PythonFailure) -> str:
@@ -174,81 +185,3 @@ def _log_failure(target: str, failure: PythonFailure) -> str:
         f"  at {printable(failure.place)}\n"
     )
     return f"{target} {what}: {failure.kind}"
-
-
-# --- threads and processes ------------------------------------------------------------------------
-
-
-class _CallTimeout(Exception):
-    """A time limit expired. The message says what had not finished."""
-
-
-async def _in_thread(border: PythonBridge, target: str, args: list[Value], seconds: float) -> Any:
-    """Run the function in a thread. Threads cannot be killed, so it continues after a timeout."""
-    work = partial(call_function, border.folder, target)
-    return await _load_and_call(work, target, args, seconds, border.loaded)
-
-
-async def _in_process(border: PythonBridge, target: str, args: list[Value], seconds: float) -> Any:
-    """Run the function in a worker process, which is terminated on timeout or cancellation."""
-    import trio
-
-    async with _limiters_now()[PROCESSES]:
-        worker = await trio.to_thread.run_sync(border.worker)
-        done = False
-        try:
-            work = partial(worker.ask, border.folder, target)
-            found = await _load_and_call(work, target, args, seconds, worker.loaded)
-            done = True
-            return found
-        finally:
-            border.release(worker, done)
-
-
-async def _load_and_call(
-    work: Work, target: str, args: list[Value], seconds: float, loaded: set[str]
-) -> Any:
-    """Load and call the function. Loading has its own timeout, as large libraries load slowly."""
-    if target not in loaded:
-        failure = await _with_timeout(work, None, limits.PYTHON_LOAD_SECONDS)
-        if failure is not None:
-            return failure
-        loaded.add(target)
-    return await _with_timeout(work, args, seconds)
-
-
-async def _with_timeout(work: Work, args: list[Value] | None, seconds: float) -> Any:
-    import trio
-
-    begun = False
-
-    def begin() -> Any:
-        nonlocal begun
-        begun = True
-        return work(args)
-
-    with trio.move_on_after(seconds):
-        threads = _limiters_now()[THREADS]
-        return await trio.to_thread.run_sync(begin, abandon_on_cancel=True, limiter=threads)
-    if begun:
-        raise _CallTimeout(
-            f"has {'not been loaded' if args is None else 'no result'} after {seconds:g} s"
-        )
-    raise _CallTimeout(f"has waited {seconds:g} s for a thread: {limits.PYTHON_THREADS} are busy")
-
-
-THREADS, PROCESSES = "threads", "processes"
-
-
-def _limiters_now() -> dict[str, trio.CapacityLimiter]:
-    """Return the running event loop's limiters for concurrent threads and processes."""
-    import trio
-
-    loop = trio.lowlevel.current_trio_token()
-    found = _limiters.get(loop)
-    if found is None:
-        found = _limiters[loop] = {
-            THREADS: trio.CapacityLimiter(limits.PYTHON_THREADS),
-            PROCESSES: trio.CapacityLimiter(os.cpu_count() or 1),
-        }
-    return found

@@ -1,106 +1,124 @@
-"""A worker process that calls Python functions for a node, one at a time (decision 026).
+"""The main program of a worker process, which calls Python functions one at a time (decision 026).
 
-Requests and responses are lines on the process's standard input and output, in the encoding that
-slots use for values.
+Messages are lines on a socket, in the encoding that slots use for values. `worker_pool.py` has the
+node's side.
 """
 
 from __future__ import annotations
 
-import json
+import fcntl
 import os
+import select
 import signal
 import sys
-from collections.abc import Sequence
+from functools import partial
 from typing import Any, BinaryIO
 
 from ...errors import SomaError
 from ...storage.value_codec import decode, encode
 from ...values import Value
-from .function_loader import InvalidResult, PythonFailure, call_function
-
-_BEGIN = (
-    "import importlib, json, sys; sys.path[:] = json.loads(sys.argv[1]);"
-    " importlib.import_module(sys.argv[2]).main()"
+from .call_state import CallState
+from .function_loader import (
+    AllValues,
+    InvalidResult,
+    Progress,
+    PythonFailure,
+    Stopped,
+    call_function,
 )
 
+STOP_SIGNAL = signal.SIGURG
+"""Sets `stop_requested`. Libraries rarely use this signal, and it is ignored by default."""
 
-class WorkerExited(Exception):
-    """The worker process exited before it responded."""
-
-
-class PythonWorker:
-    """The node's handle to a worker process. `ask` blocks, so call it from a thread."""
-
-    def __init__(self) -> None:
-        command = [sys.executable, "-c", _BEGIN, json.dumps(sys.path), __name__]
-        self.loaded: set[str] = set()
-        import subprocess  # lazy: few programs need a worker process
-
-        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-
-    def ask(self, folder: str, target: str, args: Sequence[Any] | None) -> Any:
-        """Run `call_function` in the worker and return its result.
-
-        Raises WorkerExited, or SomaError if the arguments are nested too deeply.
-        """
-        question = _line([folder, target, args])
-        process = self._process
-        assert process.stdin is not None
-        assert process.stdout is not None
-        try:
-            process.stdin.write(question)
-            process.stdin.flush()
-            answer = process.stdout.readline()
-        except (OSError, ValueError) as error:  # it exited, or its pipes were closed
-            raise WorkerExited from error
-        if not answer.endswith(b"\n"):
-            raise WorkerExited
-        kind, found = _read(answer)
-        return found if kind == _VALUE else _KINDS[kind](*found)
-
-    def end(self) -> None:
-        """Kill the process and close its pipes."""
-        self._process.kill()
-        self._process.wait()
-        for stream in (self._process.stdin, self._process.stdout):
-            try:
-                if stream is not None:
-                    stream.close()
-            except OSError:  # it had not read everything that was sent
-                continue
-
-
-def main() -> None:
-    """Serve requests until the node closes stdin. Output from functions goes to the node's log."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the worker as well as the node
-    answers = os.fdopen(os.dup(1), "wb")
-    os.dup2(2, 1)
-    _serve_requests(sys.stdin.buffer, answers)
-
-
-def _serve_requests(questions: BinaryIO, answers: BinaryIO) -> None:
-    for question in questions:
-        found = call_function(*_read(question))
-        failed = isinstance(found, PythonFailure | InvalidResult)
-        try:
-            answer = _line([type(found).__name__, list(found)] if failed else [_VALUE, found])
-        except SomaError as error:
-            answer = _line([InvalidResult.__name__, [str(error)]])
-        answers.write(answer)
-        answers.flush()
-
-
+_SHUTDOWN_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _VALUE = "value"
-_KINDS: dict[str, type[PythonFailure] | type[InvalidResult]] = {
-    "PythonFailure": PythonFailure,
-    "InvalidResult": InvalidResult,
-}
+_KINDS = {one.__name__: one for one in (AllValues, InvalidResult, Progress, PythonFailure, Stopped)}
 
 
-def _line(values: list[Value]) -> bytes:
-    """Encode values as one line, which is safe because JSON escapes line breaks."""
-    return f"{encode(values)[1]}\n".encode()
+def main(channel: int, lifeline: int) -> None:
+    """Serve the requests on `channel`. The node holds the other end of the pipe `lifeline`."""
+    _leave_shutdown_to_node()
+    _end_with_node(lifeline)
+    os.dup2(2, 1)  # the output of functions goes to the node's log
+    os.set_inheritable(channel, False)
+    # A forked child that kept the socket open would hide this process's death from the node.
+    os.register_at_fork(after_in_child=partial(os.dup2, 0, channel, inheritable=False))
+    with open(channel, "rb", closefd=False) as requests, open(channel, "wb") as responses:
+        for request in requests:
+            _serve(request, requests, responses)
 
 
-def _read(line: bytes) -> Any:
-    return decode("json", line.decode())
+def _serve(request: bytes, requests: BinaryIO, responses: BinaryIO) -> None:
+    folder, target, args, key, number, seconds, emits = decode_message(request)
+    call = CallState(key, number, float(seconds))
+
+    def send(message: Any) -> None:
+        responses.write(encode_message(message))
+        responses.flush()
+
+    def emit(value: Value) -> None:
+        send(Progress(value))
+        requests.readline()
+
+    call.emit = emit if emits else None
+    signal.signal(STOP_SIGNAL, lambda *_: setattr(call, "stop_requested", True))
+    try:
+        send(call_function(folder, target, args, call))
+    except SomaError as error:  # nested too deeply
+        send(InvalidResult(str(error)))
+
+
+def _leave_shutdown_to_node() -> None:
+    """Ignore the signals that stop a whole service, so that the node can let its calls finish.
+
+    Children must stay terminable. Unlike SIG_IGN, a handler is not inherited by a new program. A
+    forked child removes it before any of these signals can arrive.
+    """
+    masks: list[set[Any]] = []
+
+    def block() -> None:
+        masks.append(signal.pthread_sigmask(signal.SIG_BLOCK, _SHUTDOWN_SIGNALS))
+
+    def unblock() -> None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, masks.pop())
+
+    def ignore(*_: object) -> None:
+        pass
+
+    def restore() -> None:
+        for number in _SHUTDOWN_SIGNALS:
+            if signal.getsignal(number) is ignore:
+                signal.signal(number, signal.SIG_DFL)
+        unblock()
+
+    for number in _SHUTDOWN_SIGNALS:
+        signal.signal(number, ignore)
+    os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=restore)
+
+
+def _end_with_node(lifeline: int) -> None:
+    """Have the kernel kill this process group when the node's end of the pipe is closed.
+
+    Unlike a watching thread, this also works while a C extension holds the GIL.
+    """
+    if sys.platform == "linux":
+        fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpgrp())
+        fcntl.fcntl(lifeline, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
+    closed = select.poll()
+    closed.register(lifeline)
+    if closed.poll(0):
+        sys.exit()
+
+
+def encode_message(message: Any) -> bytes:
+    """Encode a value or one of `_KINDS` as one line. Raises SomaError if it is too deep."""
+    kind = type(message).__name__
+    tagged = [kind, list(message)] if kind in _KINDS else [_VALUE, message]
+    return f"{encode(tagged)[1]}\n".encode()
+
+
+def decode_message(line: bytes) -> Any:
+    """Return the message that `encode_message` has encoded."""
+    kind, content = decode("json", line.decode())
+    return content if kind == _VALUE else _KINDS[kind](*content)

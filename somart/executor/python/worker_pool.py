@@ -1,0 +1,170 @@
+"""The node's side of the worker processes that run `process` handlers (decision 026)."""
+
+from __future__ import annotations
+
+import json
+import mmap
+import os
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import trio
+
+from ...base import limits
+from ...base.byte_sizes import EXAMPLE, bytes_of
+from ...errors import type_error
+from ...values import Value
+from . import worker_process
+from .call_state import CallState
+from .function_loader import Progress
+from .worker_process import STOP_SIGNAL, decode_message, encode_message
+
+MEMORY_VARIABLE = "SOMA_PYTHON_WORKER_MEMORY"
+
+_MAIN = (
+    "import importlib, json, sys; sys.path[:] = json.loads(sys.argv[1]);"
+    " importlib.import_module(sys.argv[2]).main(*map(int, sys.argv[3:]))"
+)
+
+
+class WorkerExited(Exception):
+    """The worker process exited before it responded."""
+
+
+class PythonWorker:
+    """A `Runner` that is a process, and the leader of a process group with all that it starts."""
+
+    def __init__(self) -> None:
+        self._socket, theirs = socket.socketpair()
+        self._stream = trio.SocketStream(trio.socket.from_stdlib_socket(self._socket))
+        lifeline, held = os.pipe()
+        self._lifeline = os.fdopen(held, "wb")
+        with theirs, os.fdopen(lifeline, "rb"):
+            inherited = theirs.fileno(), lifeline
+            program = ["-u", "-c", _MAIN, json.dumps(sys.path), worker_process.__name__]
+            self._process = subprocess.Popen(
+                [sys.executable, *program, *map(str, inherited)],
+                stdin=subprocess.DEVNULL,
+                pass_fds=inherited,
+                start_new_session=True,
+            )
+        self.is_busy = self.was_stopped = False
+
+    async def start(
+        self, folder: str, target: str, args: Sequence[Value] | None, call: CallState, emits: bool
+    ) -> None:
+        seconds = str(call.seconds_left())  # JSON has no infinity
+        request = encode_message([folder, target, args, call.key, call.number, seconds, emits])
+        self.is_busy = True
+        await self._send(request)
+
+    async def receive(self) -> Any:
+        line = bytearray()
+        while not line.endswith(b"\n"):  # the worker sends no second message unasked
+            try:
+                part = await self._stream.receive_some()
+            except (trio.BrokenResourceError, trio.ClosedResourceError):
+                raise WorkerExited from None
+            if not part:
+                raise WorkerExited
+            line += part
+        message = decode_message(bytes(line))
+        self.is_busy = type(message) is Progress
+        return message
+
+    async def resume(self) -> None:
+        await self._send(b"\n")
+
+    def request_stop(self) -> None:
+        self.was_stopped = True
+        os.kill(self._process.pid, STOP_SIGNAL)
+
+    async def _send(self, data: bytes) -> None:
+        try:
+            await self._stream.send_all(data)
+        except (trio.BrokenResourceError, trio.ClosedResourceError):
+            raise WorkerExited from None
+
+    def resident_bytes(self) -> int | None:
+        """Return the size of the process in RAM, or None on a system without `/proc`."""
+        try:
+            pages = Path(f"/proc/{self._process.pid}/statm").read_text("ascii").split()[1]
+        except OSError:
+            return None
+        return int(pages) * mmap.PAGESIZE
+
+    def kill(self, then: Callable[[], object]) -> None:
+        """Kill the process group without waiting. Another thread calls `then` once it has died.
+
+        Only this reaps the process, so its id cannot have been reused.
+        """
+        with suppress(ProcessLookupError, PermissionError):
+            os.killpg(self._process.pid, signal.SIGKILL)
+        self._socket.close()  # trio's `close` needs a running event loop
+        self._lifeline.close()
+
+        def deliver(_: object) -> None:
+            with suppress(trio.RunFinishedError):
+                then()
+
+        trio.lowlevel.start_thread_soon(self._process.wait, deliver)
+
+
+class WorkerPool:
+    """An app's worker processes. Raises SomaError if the memory limit is invalid."""
+
+    def __init__(self) -> None:
+        self._idle: list[PythonWorker] = []
+        self._busy: set[PythonWorker] = set()
+        setting = os.environ.get(MEMORY_VARIABLE)
+        largest = bytes_of(setting) if setting else limits.PYTHON_WORKER_BYTES
+        if largest is None:
+            raise type_error(f"{MEMORY_VARIABLE} must be a size such as {EXAMPLE}")
+        self._largest = largest
+
+    @property
+    def has_idle(self) -> bool:
+        """Whether `take` would return a worker that has been used before, and may have died."""
+        return bool(self._idle)
+
+    def take(self) -> PythonWorker:
+        """Return an idle worker, or start one. Raises OSError."""
+        worker = self._idle.pop() if self._idle else PythonWorker()
+        self._busy.add(worker)
+        return worker
+
+    def release(self, worker: PythonWorker, then: Callable[[], None] = lambda: None) -> None:
+        """Keep a worker for the next call, or kill it. Call `then` once it no longer works."""
+        if worker not in self._busy:  # the pool is closed
+            then()
+            return
+        self._busy.remove(worker)
+        if worker.is_busy or worker.was_stopped or self._is_too_large(worker):
+            token = trio.lowlevel.current_trio_token()
+            worker.kill(lambda: token.run_sync_soon(then))
+        else:
+            self._idle.append(worker)
+            then()
+
+    def _is_too_large(self, worker: PythonWorker) -> bool:
+        size = worker.resident_bytes()
+        if size is None or size <= self._largest:
+            return False
+        sys.stderr.write(
+            f"[python] replacing a worker process of {size >> 20} MiB:"
+            f" {MEMORY_VARIABLE} is {self._largest >> 20} MiB\n"
+        )
+        return True
+
+    def close(self) -> None:
+        """Kill all workers."""
+        for worker in (*self._idle, *self._busy):
+            worker.kill(lambda: None)
+        self._idle.clear()
+        self._busy.clear()
