@@ -38,6 +38,7 @@ from .model.program_spec import (
 )
 from .ops import fail, failed, succeeded
 from .std import native
+from .txn import preempt
 from .txn.async_slot import SharedSlot
 from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_property
 from .txn.entity_state_machine import Machine, MachineDecl
@@ -93,6 +94,7 @@ __all__ = [
     "native",
     "no_handler",
     "ops",
+    "preempt",
     "require_failed",
     "stack_overflow",
     "std",

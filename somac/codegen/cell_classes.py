@@ -140,6 +140,7 @@ class CellClass(NamedTuple):
     awaits: list[str]
     enqueues_jobs: bool
     has_streams: bool
+    loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
     runtime: list[RuntimeEntry] | None
     slots: list[Slot]
@@ -184,6 +185,7 @@ class CellLowering:
         self._cell = cell
         self._names = module.routines.names.of(cell)
         self._continuations: dict[str, Method] = {}
+        self._loops: list[str] = []
 
     def lower(self) -> CellClass:
         cell = self._cell
@@ -201,6 +203,7 @@ class CellLowering:
             ],
             enqueues_jobs=any(isinstance(node, n.Later) for node in walk(cell, _in_cell)),
             has_streams=any(stream_calls(self._routines.resolution, cell)),
+            loops=self._loops,
             scale=self._scale(),
             runtime=self._runtime_entries(),
             slots=list(self._slots()),
@@ -275,12 +278,18 @@ class CellLowering:
     def _method(self, name: str, params: Sequence[str], routine: Routine, span: Span) -> Method:
         return Method(name, params, self._body(routine, span), routine.is_async)
 
+    def _note_loops(self, method: Method, routine: Routine) -> None:
+        if routine in self._routines.looping:
+            self._loops.append(method.name)
+
     def _body(
         self, routine: Routine, span: Span, types: TypeInference | None = None
     ) -> list[CodeLine]:
         module = self._module if types is None else replace(self._module, kinds=types)
         out = CodeWriter(span)
         lowering = RoutineLowering(module, routine, out)
+        if self._routines.is_recursive(routine):
+            lowering.poll()
         lowering.begin()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)
@@ -305,6 +314,7 @@ class CellLowering:
         else:
             method = self._method(public, params, routine, handler.span)
             specialized = self._specialization(public, routine, handler.span)
+        self._note_loops(method, routine)
         return Handler(
             span=handler.span,
             name=name,
@@ -368,6 +378,7 @@ class CellLowering:
                 continue
             name, params = f"_{keyword}_{next(numbers[keyword])}", ["_id: str"] if state else []
             method = self._method(name, params, self._routines.of(timer.body), timer.span)
+            self._note_loops(method, self._routines.of(timer.body))
             yield Timer(timer.span, keyword, timer.milliseconds, calendar, state, method)
 
     def _transition_hooks(self) -> Iterator[TransitionHook]:

@@ -90,6 +90,9 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
     if "ops" in imports and not _uses_ops(text):  # the lowering dropped every call that needed it
         imports.remove("ops")
         text, table = rendered()
+    if "preempt" in imports and "preempt." not in text:
+        imports.remove("preempt")
+        text, table = rendered()
     return GeneratedModule(f"{context.routines.names.of(cell).module}.py", text, table)
 
 

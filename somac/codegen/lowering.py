@@ -430,6 +430,11 @@ class RoutineLowering:
         with self.out.suite("else:"):
             return self.block(inner, dest) and ends
 
+    def poll(self) -> None:
+        """Emit a point at which the runtime can preempt a long computation (decision 062)."""
+        with self.out.suite(f"if {self.use('preempt')}.due:"):
+            self.out.add("preempt.poll()")
+
     def _for(self, node: n.For, dest: Dest) -> bool:
         source = self._iterable(node.iterable)
         var = self.routine.scopes.var(node)
@@ -438,6 +443,7 @@ class RoutineLowering:
         result = self._loop_result(node, dest)
         with self.out.suite(f"for {name} in {source}:"):
             self.loops += 1
+            self.poll()
             self.block(node.body.statements, result)
             self.loops -= 1
         if result is DROP:
@@ -477,15 +483,14 @@ class RoutineLowering:
         with self.out.capture() as lines:
             condition = self.truth(self.expr(node.condition))
         self.loops += 1
-        if not lines:
-            with self.out.suite(f"while {condition.text}:"):
-                self.block(node.body.statements, DROP)
-        else:
-            with self.out.suite("while True:"):
-                self.out.replay(lines)
+        # Python 3.11 optimizes a running `while True`, but no other `while`. It pays for the poll.
+        with self.out.suite("while True:"):
+            self.poll()
+            self.out.replay(lines)
+            if condition.text != "True":
                 with self.out.suite(f"if {self.negated(condition).text}:"):
                     self.out.add("break")
-                self.block(node.body.statements, DROP)
+            self.block(node.body.statements, DROP)
         self.loops -= 1
         return False
 
@@ -1366,7 +1371,7 @@ class RoutineLowering:
 
     def _generated(self, name: str, param: str, over: str, value: PyExpr, kind: str) -> PyExpr:
         """Return the comprehension or generator expression for a higher-order builtin."""
-        loop = f"for {param} in {over}"
+        loop = f"for {param} in {self.use('preempt')}.paced({over})"
         before = self.filtered.get(over)
         if before is not None and before[0] == param:
             loop = before[1]  # the filter is pure, so fuse the loops

@@ -50,6 +50,7 @@ RUNTIME_NAMES = frozenset(
         "native",
         "no_handler",
         "ops",
+        "preempt",
         "program",
         "require_failed",
         "self",

@@ -105,6 +105,11 @@ FEATURES = (
         error="this package cannot run Python handlers because its program declares none",
     ),
     Feature(
+        markers=("soma_loops", "preempt"),
+        boundary={"executor.time_slicer": ("TimeSlicer",), "txn.preempt": ()},
+        error="this package cannot preempt handlers because its program has no loop",
+    ),
+    Feature(
         markers=("native",),
         boundary={"std.native": ()},
         error="this package cannot run `[native]` handlers because its program declares none",

@@ -2,7 +2,8 @@
 
 Each external call is one transaction, which is durable before the response is sent. Handlers that
 do not wait run to completion without interleaving. Those that wait are validated at commit, and are
-retried if what they read has changed (`transaction_loop.py`).
+retried if what they read has changed (`transaction_loop.py`). So are those that compute for long
+(`time_slicer.py`).
 """
 
 from __future__ import annotations
@@ -44,6 +45,8 @@ from .transaction_loop import Body, Ended, TransactionLoop
 if TYPE_CHECKING:
     import trio
 
+    from .time_slicer import TimeSlicer
+
 T = TypeVar("T")
 
 _limiters: WeakKeyDictionary[trio.lowlevel.TrioToken, trio.CapacityLimiter] = WeakKeyDictionary()
@@ -84,6 +87,7 @@ class App:
         self.links: Any = None
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
+        self.slicer: TimeSlicer | None = None
         self.signal_log: list[tuple[str, int, int]] | None = None
         self.persistent: bool = any(_persistent(cell) for cell in spec.all_cells)
         self.top_level: tuple[Cell, ...] = tuple(cell(self) for cell in spec.cells)
@@ -383,7 +387,16 @@ class App:
 
     def waiting(self) -> AbstractAsyncContextManager[None]:
         """Return a context for an external wait: `unlocked`, if the transaction `may_retry`."""
-        return self.loop.waiting()
+        run = None if self.slicer is None else self.slicer.runs.get(CURRENT.get())
+        return self.loop.waiting() if run is None else run.waiting()
+
+    def enable_time_slicing(self) -> None:
+        """Keep the event loop running during long computations. This is not deterministic."""
+        if any(cell.soma_loops for cell in self.cells.values()):
+            from .time_slicer import TimeSlicer
+
+            self.slicer = self.loop.slicer = TimeSlicer(self.cells.values(), self.loop.waiting)
+            self.at_close.append(self.slicer.close)
 
 
 def _workers() -> trio.CapacityLimiter:

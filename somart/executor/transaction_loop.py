@@ -6,10 +6,10 @@ in the caller's stack frame. If that ends in a conflict, the caller falls back t
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from inspect import isawaitable
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
@@ -18,11 +18,22 @@ from ..storage.interface import DURABLE, Busy, Conflict, NotFetched, Prefetching
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, handler_info
 from ..txn.host import Host
-from ..txn.transaction import CURRENT, NeedsTask, ReadOnlyTransaction, Transaction, drive, fetch
+from ..txn.transaction import (
+    CURRENT,
+    NeedsTask,
+    Preempted,
+    ReadOnlyTransaction,
+    Transaction,
+    drive,
+    fetch,
+)
 from ..values import Value
 from .cell_locks import CellLocks
 from .reentrant_calls import ReentrantCalls
 from .row_queues import RowQueues, RowTurn
+
+if TYPE_CHECKING:
+    from .time_slicer import TimeSlicer
 
 Body = Callable[..., Any]
 Ended = tuple[Transaction, Value, int, SomaError | None]
@@ -31,12 +42,24 @@ Ended = tuple[Transaction, Value, int, SomaError | None]
 B = TypeVar("B", bound=Body)
 
 _MEMORY_ONLY = "soma_memory_only"
+_LOCK_FREE = "soma_lock_free"
 
 
 def memory_only(body: B) -> B:
     """Mark a coroutine function that awaits nothing but memory."""
     setattr(body, _MEMORY_ONLY, True)
     return body
+
+
+def lock_free(body: B) -> B:
+    """Mark a body that must not queue behind handlers, so it may write nothing that they read."""
+    setattr(body, _LOCK_FREE, True)
+    return body
+
+
+def is_lock_free(body: Body) -> bool:
+    """Return whether a body is marked with `lock_free`."""
+    return hasattr(body, _LOCK_FREE)
 
 
 def awaits_only_memory(body: Body, is_async: bool) -> bool:
@@ -60,6 +83,15 @@ class TransactionLoop:
         self.local_runs: dict[Body, int] = {}
         """How often each handler has run, of those that have never needed remote data."""
         self.prefetcher = store if isinstance(store, Prefetching) else None
+        self.slicer: TimeSlicer | None = None
+
+    def _note_preempted(
+        self, transaction: Transaction, plan: RunPlan, args: Sequence[Value]
+    ) -> None:
+        """Discard a run, and have the next runs of its handler sliced."""
+        assert self.slicer is not None
+        transaction.abort()
+        self.slicer.long[plan.name] = args, transaction.printed
 
     def _note_wait(self, body: Body) -> None:
         """Stop running a body inline: for good, or until the store has learned to prefetch."""
@@ -93,8 +125,11 @@ class TransactionLoop:
         self, plan: RunPlan, body: Body, args: Sequence[Value], cause: CallContext | None
     ) -> Ended | None:
         """Run a body that does not suspend up to its commit. None: it must run again, in `run`."""
-        store = self._store
+        store, slicer = self._store, self.slicer
+        if slicer is not None and plan.name in slicer.long:
+            return None
         transaction = Transaction(self._app, store.begin(plan), None, cause)
+        transaction.preemptible = slicer is not None
         transaction.no_wait, transaction.inline = True, body in self.local_runs
         token = CURRENT.set(transaction)
         try:
@@ -104,6 +139,9 @@ class TransactionLoop:
                 transaction.abort()
                 self._note_wait(body)
                 self._metrics.count_rerun(cause)
+                return None
+            except Preempted:
+                self._note_preempted(transaction, plan, args)
                 return None
             except Exception as error:
                 return self._abort(transaction, error)
@@ -128,11 +166,16 @@ class TransactionLoop:
         finally:
             CURRENT.reset(token)
 
-    async def _attempt(self, transaction: Transaction, body: Body, args: Sequence[Value]) -> Ended:
+    async def _attempt(
+        self, transaction: Transaction, body: Body, args: Sequence[Value], plan: RunPlan
+    ) -> Ended:
         token = CURRENT.set(transaction)
         try:
             try:
-                result = await self._execute(transaction, body, args)
+                result = await self._start(transaction, body, args, plan.name, plan.memory_only)
+            except Preempted:
+                self._note_preempted(transaction, plan, args)
+                raise
             except Exception as error:
                 return self._abort(transaction, error)
             return self._commit(transaction, result)
@@ -143,6 +186,25 @@ class TransactionLoop:
                 self._note_wait(body)
             elif body in self.local_runs:
                 self.local_runs[body] += 1
+
+    def _start(
+        self,
+        transaction: Transaction,
+        body: Body,
+        args: Sequence[Value],
+        name: Hashable,
+        quick: bool,
+    ) -> Awaitable[Value]:
+        """Return `_execute`, in time slices unless the run is `quick` or has no loop."""
+        execution, slicer = self._execute(transaction, body, args), self.slicer
+        if slicer is None:
+            return execution
+        if quick:
+            transaction.preemptible = CAUSE.get() is not None
+        elif CAUSE.get() is not None and (slicer.may_loop(name) or name in slicer.long):
+            transaction.printed = -slicer.take_printed(name, args)
+            return slicer.run(transaction, name, execution)
+        return execution
 
     async def _execute(self, transaction: Transaction, body: Body, args: Sequence[Value]) -> Value:
         """Run a body. If it needs remote data where it cannot wait, fetch that and start over."""
@@ -164,22 +226,30 @@ class TransactionLoop:
     async def run(self, owner: Cell, is_async: bool, body: Body, args: Sequence[Value]) -> Ended:
         """Run a body until its commit is durable. Raises SomaError if the commit fails."""
         info, cause = handler_info(body), CAUSE.get()
+        name = (owner.soma_path, "") if cause is None else (cause.cell, cause.handler)
         if info is not None and info.outside:
-            return await self._run_outside(body, args)
-        quick = awaits_only_memory(body, is_async)
+            return await self._run_outside(name, body, args)
+        is_long = self.slicer is not None and name in self.slicer.long
+        quick = not is_long and awaits_only_memory(body, is_async)
         plan = RunPlan(
-            (owner.soma_path, "") if cause is None else (cause.cell, cause.handler),
+            name,
             atomic=quick and not self._store.has_remote_tables,
             read_only=info is not None and not info.changes,
-            nested=self._calls.caller() is not None,
+            nested=self._calls.caller() is not None or is_lock_free(body),
         )
         plan.args, plan.memory_only = args, quick
+        return await self._run_planned(owner, body, args, plan)
+
+    async def _run_planned(
+        self, owner: Cell, body: Body, args: Sequence[Value], plan: RunPlan
+    ) -> Ended:
         interleavings, turn = 0, RowTurn(self._rows)
         try:
             while plan.conflicts < (limits.NESTED_RUNS if plan.nested else limits.COMMIT_RUNS):
                 # Holding the whole node is the last resort, and never while a read waits.
-                may_lock = not plan.nested and (plan.atomic or not quick)
+                may_lock = not plan.nested and (plan.atomic or not plan.memory_only)
                 plan.exclusive = may_lock and interleavings >= limits.OPTIMISTIC_RUNS
+                was_read_only = plan.read_only
                 try:
                     retryable, interleavings = not interleavings, interleavings + 1
                     ended = await self._run_once(owner, body, args, plan, turn, retryable)
@@ -188,8 +258,12 @@ class TransactionLoop:
                     if ended[2] != DURABLE:
                         await self._store.wait_durable(ended[2])
                     return ended
+                except Preempted:  # from now on it is a handler that waits
+                    plan.atomic = plan.memory_only = False
+                    plan.read_only, interleavings = was_read_only, 0
+                    turn.release()
                 except Conflict as conflict:
-                    self._metrics.count_rerun(cause, conflict.table)
+                    self._metrics.count_rerun(CAUSE.get(), conflict.table)
                     plan.conflict = conflict.with_traceback(None)
                     plan.conflicts += not isinstance(conflict, Busy)
                     plan.read_only = plan.read_only and not isinstance(conflict, Busy)
@@ -223,7 +297,7 @@ class TransactionLoop:
                 transaction = Transaction(self._app, store.begin(plan), self._calls.caller())
                 transaction.retryable = retryable and not plan.nested
                 try:
-                    return await self._attempt(transaction, body, args)
+                    return await self._attempt(transaction, body, args, plan)
                 finally:
                     plan.read_only = not transaction.has_writes
         finally:
@@ -237,13 +311,13 @@ class TransactionLoop:
                 turn.fail_others(error)
             raise
 
-    async def _run_outside(self, body: Body, args: Sequence[Value]) -> Ended:
+    async def _run_outside(self, name: Hashable, body: Body, args: Sequence[Value]) -> Ended:
         """Run an `[outside]` handler beside everything else: it holds no lock and never commits."""
         transaction = ReadOnlyTransaction(self._app)
         token = CURRENT.set(transaction)
         result = failure = None
         try:
-            result = await self._execute(transaction, body, args)
+            result = await self._start(transaction, body, args, name, quick=False)
         except Exception as error:
             failure = as_soma_error(error)
         finally:

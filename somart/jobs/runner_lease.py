@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from zlib import crc32
 
 from ..base import limits
+from ..executor.transaction_loop import lock_free
 from .attempt_ledger import ACCEPTING, ATTEMPT, PAUSED, STOPPED, AttemptLedger, RunnerRecord
 from .transactions import commit, prefetch
 
@@ -55,6 +56,7 @@ class RunnerLease:
         row = self._ledger.runners.get(self.id)
         return self._ledger.is_shared and (row is None or row.challenged or row.state != self.state)
 
+    @lock_free
     def write_renewal(self) -> float:
         """Renew the lease in the current transaction. Pass the result to `confirm` afterwards."""
         self._beats += 1

@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN, SomaError
-from ..executor.transaction_loop import Body, awaits_only_memory, memory_only
+from ..executor.transaction_loop import (
+    Body,
+    awaits_only_memory,
+    is_lock_free,
+    lock_free,
+    memory_only,
+)
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import Key
 from ..txn.transaction import CURRENT
@@ -45,7 +51,9 @@ async def transact(app: App, owner: Cell, body: Body, calls: Body | None = None)
     async def run() -> Value:
         return await resolved(body())
 
-    return await app.run(owner, True, waiting_like(run, calls))
+    return await app.run(
+        owner, True, waiting_like(lock_free(run) if is_lock_free(body) else run, calls)
+    )
 
 
 async def commit(app: App, owner: Cell, body: Body, calls: Body | None = None) -> Value:

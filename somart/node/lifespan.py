@@ -76,6 +76,7 @@ async def app_lifespan(
     _check_certificate(spec)
     policy = None if isinstance(storage, StandaloneEngine) else storage.policy
     async with _open_app(spec, storage, timers) as app:
+        app.enable_time_slicing()
         await _initialise(app)
         async with trio.open_nursery() as beside:
             if timers:

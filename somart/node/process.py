@@ -230,6 +230,7 @@ class ServerNode:
             with await self._open_app(self._backend.store, stopper) as app:
                 app.calls.ports.add(self.http_port)
                 self._options.jobs.apply(app)
+                app.enable_time_slicing()
                 await self._serve(app, http_listeners, stopper)
         except BaseExceptionGroup as group:
             error = ungrouped(group)

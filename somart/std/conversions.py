@@ -6,6 +6,7 @@ import math
 import sys
 
 from ..errors import invalid_value, type_error
+from ..txn.transaction import CURRENT
 from ..values.json_codec import from_json as _from_json
 from ..values.json_codec import to_json as _to_json
 from ..values.number_coercion import as_int, string_to_int
@@ -16,6 +17,10 @@ from ..values.value_types import Value, type_name
 
 def print_(*values: Value) -> Value:
     """Print the values to standard output, separated by spaces, and return `()`."""
+    if (transaction := CURRENT.get(None)) is not None:
+        transaction.printed += 1
+        if transaction.printed <= 0:
+            return None
     sys.stdout.write(" ".join([text(v) for v in values]) + "\n")
     return None
 

@@ -9,22 +9,24 @@ These are explicit loops because a lambda may recurse into its own handler. Pyth
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from types import GeneratorType
 
 from ..errors import type_error, undefined_function
 from ..ops import truthy
+from ..txn.preempt import paced
 from ..values.value_types import Value
 from .argument_checks import Args, is_function, require_args
 from .maps import make_map
 
 
-def _operands(name: str, args: Args, meant: str | None = None) -> tuple[list[Value], Value]:
+def _operands(name: str, args: Args, meant: str | None = None) -> tuple[Iterable[Value], Value]:
     """Return the List (or the lazy rows of `Slot.among`) and the function of a call.
 
     Other arguments raise the error for an undefined function.
     """
     if len(args) >= 2 and is_function(args[1]) and type(args[0]) in (list, GeneratorType):
-        return args[0], getattr(args[1], "fn", args[1])
+        return paced(args[0]), getattr(args[1], "fn", args[1])
     raise undefined_function(name, meant)
 
 
@@ -92,7 +94,7 @@ def reduce(*args: Value, meant: str | None = None) -> Value:
     return acc
 
 
-def _reduce_operands(args: Args, meant: str | None) -> tuple[list[Value], Value, Value]:
+def _reduce_operands(args: Args, meant: str | None) -> tuple[Iterable[Value], Value, Value]:
     if not any(map(is_function, args)):
         raise undefined_function("reduce", meant)
     require_args(args, 3, "reduce expects (list, initial, lambda)")
@@ -100,7 +102,7 @@ def _reduce_operands(args: Args, meant: str | None) -> tuple[list[Value], Value,
         raise type_error("reduce: first argument must be a list")
     if not is_function(args[2]):
         raise type_error("reduce: third argument must be a lambda")
-    return args[0], args[1], getattr(args[2], "fn", args[2])
+    return paced(args[0]), args[1], getattr(args[2], "fn", args[2])
 
 
 # --- async variants, for lambdas that await -------------------------------------------------------

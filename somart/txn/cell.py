@@ -157,6 +157,8 @@ class Cell:
     soma_awaits: ClassVar[tuple[str, ...]] = ()
     soma_stores: ClassVar[bool] = False
     soma_streams: ClassVar[bool] = False
+    soma_loops: ClassVar[tuple[str, ...]] = ()
+    """The methods of the handlers and timers that may reach a poll (see `preempt.py`)."""
     soma_children: ClassVar[tuple[type[Cell], ...]] = ()
     soma_runtime: ClassVar[tuple[RuntimeEntry, ...] | None] = None
     soma_handlers: ClassVar[dict[str, HandlerInfo]] = {}

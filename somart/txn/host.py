@@ -14,6 +14,15 @@ if TYPE_CHECKING:
     from .cell import Cell, Handler
     from .entity_state_machine import Machine
     from .program import ProgramSpec
+    from .transaction import Transaction
+
+
+class Slicer(Protocol):
+    """What a running handler needs of `executor/time_slicer.py`."""
+
+    def poll(self, transaction: Transaction) -> None: ...
+
+    def before_effect(self, transaction: Transaction) -> None: ...
 
 
 class Host(Protocol):
@@ -40,6 +49,9 @@ class Host(Protocol):
 
     @property
     def calls_running(self) -> Container[tuple[TableHandle, Key]]: ...
+
+    @property
+    def slicer(self) -> Slicer | None: ...
 
     def lookup(self, cell: str, handler: str, near: Cell | None = None) -> Handler: ...
 

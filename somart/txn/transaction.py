@@ -41,6 +41,10 @@ class NeedsTask(Exception):
     """An `inline` transaction is about to do something irrevocable, and must restart in a task."""
 
 
+class Preempted(BaseException):
+    """A `preemptible` transaction must restart in a form that lets the event loop run."""
+
+
 async def fetched(read: Callable[..., T], *args: Any) -> T:
     """Call `read` until it no longer raises `NotFetched`, waiting for the data in between.
 
@@ -98,6 +102,8 @@ def check_final(name: str) -> None:
     transaction = CURRENT.get(None)
     if transaction is None:
         return
+    if transaction.preemptible and transaction.app.slicer is not None:
+        transaction.app.slicer.before_effect(transaction)
     if transaction.inline:  # a restart would repeat the effect
         raise NeedsTask
     transaction.final = True
@@ -117,6 +123,8 @@ class Transaction(Overlay):
     * `trial`: it is a dry run, and will be rolled back.
     * `final`: it has done something irrevocable.
     * `retryable`: it may be retried, so it can let others run while it waits.
+    * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).
+    * `printed`: how many lines it has printed, less those that a preempted run printed for it.
     * `cause`: the external call that it belongs to.
     * `entity`: the entity whose state it last accessed.
     """
@@ -137,6 +145,8 @@ class Transaction(Overlay):
         "journaling",
         "marked",
         "no_wait",
+        "preemptible",
+        "printed",
         "retryable",
         "session",
         "token",
@@ -158,13 +168,13 @@ class Transaction(Overlay):
         self.token: str | None = None
         self.journal: list[tuple[TableWrites, Key, Any]] = []
         self.journaling = self.marked = False
-        self.epoch = 0
+        self.epoch = self.printed = 0
         self.events: list[Event] = []
         self.events_replicated = False
         self.cursors: dict[TableHandle, EvictionCursor] | None = None
         self.session: TableWrites | None = None
         self.inline = self.no_wait = self.has_fetched = False
-        self.trial = self.final = self.retryable = False
+        self.trial = self.final = self.retryable = self.preemptible = False
         self.entity: str | None = None
 
     @property

@@ -31,18 +31,18 @@ PROVEN = {
     "a filter and a map become one comprehension": (
         ROWS + "rows |> filter(r => r.id > 3) |> map(r => r.id * 2)",
         "[8, 10]",
-        '[r["id"] * 2 for r in rows if r["id"] > 3]',
+        '[r["id"] * 2 for r in preempt.paced(rows) if r["id"] > 3]',
     ),
     "filters follow each other": (
         ROWS + 'rows |> filter(r => r.id > 1 || r.tag == "t0") |> filter(r => r.id < 3) |> len()',
         "2",
-        'for r in rows if r["id"] > 1 or r["tag"] == "t0" if r["id"] < 3',
+        'for r in preempt.paced(rows) if r["id"] > 1 or r["tag"] == "t0" if r["id"] < 3',
     ),
     "any, all, count and find": (
         ROWS + "list(any(rows, r => r.id == 5), all(rows, r => r.id > 0), "
         "count(rows, r => r.id > 2), find(rows, r => r.id == 2).tag, find(rows, r => r.id > 9))",
         '[true, false, 3, "t2", null]',
-        'next((r for r in rows if r["id"] > 9), None)',
+        'next((r for r in preempt.paced(rows) if r["id"] > 9), None)',
     ),
     "reduce": (
         ROWS + "reduce(rows |> map(r => r.id), 0, p => p.acc + p.val)",

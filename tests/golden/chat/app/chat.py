@@ -16,6 +16,7 @@ from ._somart import (
     every,
     handler,
     ops,
+    preempt,
     require_failed,
     std,
 )
@@ -28,6 +29,7 @@ class Chat(Cell):
     """cell Chat — app.cell:3"""
 
     soma_name = "Chat"
+    soma_loops = ("history", "expire", "_every_1")
     soma_scale = ScaleSpec(
         replicas=5, shard="messages", consistency="eventual", tolerance=1, memory="256Mi"
     )
@@ -152,12 +154,14 @@ class Chat(Cell):
             return await self._expire_checked(older_than_ms)
         old: list[Value] = [
             m
-            for m in await self.messages.among(
-                ("ms", "<", lambda: ops.sub(std.now_ms(), older_than_ms))
+            for m in preempt.paced(
+                await self.messages.among(("ms", "<", lambda: ops.sub(std.now_ms(), older_than_ms)))
             )
             if ops.lt(ops.entry(m, "ms"), ops.sub(std.now_ms(), older_than_ms))
         ]
         for m in old:
+            if preempt.due:
+                preempt.poll()
             if await self.get_status_async(ops.entry(m, "id")) != "expired":
                 await self.transition_async(ops.entry(m, "id"), "expired")
         return len(old)
@@ -165,10 +169,14 @@ class Chat(Cell):
     async def _expire_checked(self, older_than_ms: int) -> Value:
         old: list[Value] = [
             m
-            for m in await self.messages.among(("ms", "<", lambda: std.now_ms() - older_than_ms))
+            for m in preempt.paced(
+                await self.messages.among(("ms", "<", lambda: std.now_ms() - older_than_ms))
+            )
             if ops.lt(ops.entry(m, "ms"), std.now_ms() - older_than_ms)
         ]
         for m in old:
+            if preempt.due:
+                preempt.poll()
             if await self.get_status_async(ops.entry(m, "id")) != "expired":
                 await self.transition_async(ops.entry(m, "id"), "expired")
         return len(old)

@@ -14,6 +14,7 @@ from ._somart import (
     handler,
     invariant,
     ops,
+    preempt,
     require_failed,
     std,
 )
@@ -26,6 +27,7 @@ class Inventory(Cell):
     """cell Inventory — app.cell:4"""
 
     soma_name = "Inventory"
+    soma_loops = ("report",)
     if TYPE_CHECKING:
         app: App
 
@@ -106,4 +108,4 @@ class Inventory(Cell):
     @handler("report", returns="List", changes=False)
     def report(self) -> Value:
         """on report() — app.cell:64"""
-        return [self.stock_of(item) for item in self.stock.keys()]
+        return [self.stock_of(item) for item in preempt.paced(self.stock.keys())]

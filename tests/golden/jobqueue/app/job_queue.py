@@ -16,6 +16,7 @@ from ._somart import (
     every,
     handler,
     ops,
+    preempt,
     std,
 )
 
@@ -27,6 +28,7 @@ class JobQueue(Cell):
     """cell JobQueue — app.cell:4"""
 
     soma_name = "JobQueue"
+    soma_loops = ("claim", "stats", "sweep", "_every_1")
     soma_scale = ScaleSpec(
         replicas=10, shard="jobs", consistency="strong", tolerance=2, memory="1Gi"
     )
@@ -84,6 +86,8 @@ class JobQueue(Cell):
             return await self._claim_checked(worker)
         self.workers.set(worker, std.now_ms())
         for entry in await self.jobs.among(("state of id", "==", "queued"), few=True):
+            if preempt.due:
+                preempt.poll()
             if await self.get_status_async(ops.entry(entry, "id")) == "queued":
                 await self.transition_async(ops.entry(entry, "id"), "claimed")
                 await self.transition_async(ops.entry(entry, "id"), "running")
@@ -103,6 +107,8 @@ class JobQueue(Cell):
     async def _claim_checked(self, worker: str) -> Value:
         self.workers.set(worker, std.now_ms())
         for entry in await self.jobs.among(("state of id", "==", "queued"), few=True):
+            if preempt.due:
+                preempt.poll()
             if await self.get_status_async(ops.entry(entry, "id")) == "queued":
                 await self.transition_async(ops.entry(entry, "id"), "claimed")
                 await self.transition_async(ops.entry(entry, "id"), "running")
@@ -178,10 +184,14 @@ class JobQueue(Cell):
         """on sweep() — app.cell:83"""
         overdue: list[Value] = [
             j
-            for j in await self.jobs.among(("expires_ms", "<=", lambda: std.now_ms()))
+            for j in preempt.paced(
+                await self.jobs.among(("expires_ms", "<=", lambda: std.now_ms()))
+            )
             if ops.le(ops.entry(j, "expires_ms"), std.now_ms())
         ]
         for j in overdue:
+            if preempt.due:
+                preempt.poll()
             status = await self.get_status_async(ops.entry(j, "id"))
             if status != "completed" and status != "cancelled" and status != "expired":
                 await self.transition_async(ops.entry(j, "id"), "expired")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Arrow, Cell, MachineDecl, Prop, SlotDecl, Value, handler, ops, std
+from ._somart import Arrow, Cell, MachineDecl, Prop, SlotDecl, Value, handler, ops, preempt, std
 
 if TYPE_CHECKING:
     from .program import App
@@ -14,6 +14,7 @@ class Orders(Cell):
     """cell Orders — app.cell:4"""
 
     soma_name = "Orders"
+    soma_loops = ("mine",)
     if TYPE_CHECKING:
         app: App
 
@@ -88,11 +89,15 @@ class Orders(Cell):
         """on mine(req: Request) — app.cell:49"""
         return [
             self._shown(ops.entry(o, "id"))
-            for o in [
-                o
-                for o in self.orders.among(("customer", "==", lambda: ops.entry(req, "user")))
-                if ops.eq(ops.entry(o, "customer"), ops.entry(req, "user"))
-            ]
+            for o in preempt.paced(
+                [
+                    o
+                    for o in preempt.paced(
+                        self.orders.among(("customer", "==", lambda: ops.entry(req, "user")))
+                    )
+                    if ops.eq(ops.entry(o, "customer"), ops.entry(req, "user"))
+                ]
+            )
         ]
 
     @handler(

@@ -16,6 +16,7 @@ from ._somart import (
     every,
     handler,
     ops,
+    preempt,
     require_failed,
     std,
 )
@@ -28,6 +29,7 @@ class PricingEngine(Cell):
     """cell PricingEngine — app.cell:4"""
 
     soma_name = "PricingEngine"
+    soma_loops = ("blotter", "stats", "revalue", "freeze", "_every_1")
     soma_scale = ScaleSpec(
         replicas=50, shard="trades", consistency="strong", tolerance=2, cpu=4, memory="8Gi"
     )
@@ -170,7 +172,8 @@ class PricingEngine(Cell):
         return {
             "trades": await self.trades.len(),
             "events": [
-                f"{ops.text(k)}: {ops.text(self.events.get(k))}" for k in self.events.keys()
+                f"{ops.text(k)}: {ops.text(self.events.get(k))}"
+                for k in preempt.paced(self.events.keys())
             ],
         }
 
@@ -179,11 +182,13 @@ class PricingEngine(Cell):
         """on revalue() — app.cell:102"""
         open_: list[Value] = [
             t
-            for t in await self.blotter()
+            for t in preempt.paced(await self.blotter())
             if ops.eq(t.get("status"), "pending") or ops.eq(t.get("status"), "confirmed")
         ]
         positions: dict[str, Value] = std.group_by(open_, "symbol")
         for group in ops.iterate(positions):
+            if preempt.due:
+                preempt.poll()
             quantity = std.sum_by(ops.entry(group, "value"), "quantity")
             mark = (
                 _value
@@ -202,6 +207,8 @@ class PricingEngine(Cell):
         """on freeze() — app.cell:115"""
         frozen = 0
         for t in await self.blotter():
+            if preempt.due:
+                preempt.poll()
             if (
                 ops.ne(t.get("status"), "settled")
                 and ops.ne(t.get("status"), "cancelled")

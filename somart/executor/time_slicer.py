@@ -1,0 +1,269 @@
+"""Time slicing: a handler that computes for long takes turns with the event loop (decision 062).
+
+A handler that cannot wait starts on the event loop. If it is still computing after
+`PREEMPT_SECONDS`, it is `Preempted` and runs again as a `SlicedRun`. One that may both loop and
+wait is a `SlicedRun` from its start, because its external effects rule out a restart.
+"""
+
+from __future__ import annotations
+
+import math
+import types
+from collections.abc import (
+    AsyncIterator,
+    Callable,
+    Coroutine,
+    Generator,
+    Hashable,
+    Iterable,
+    Sequence,
+)
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextvars import copy_context
+from functools import partial
+from time import monotonic
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from ..base import limits
+from ..context.job_context import ATTEMPT
+from ..errors import SomaError
+from ..txn import preempt
+from ..txn.transaction import Preempted, Transaction
+from ..values import Value
+from .handler_thread import HandlerThread, Outcome, capture
+
+if TYPE_CHECKING:
+    from ..txn.cell import Cell
+
+_IDLE_THREADS = 4
+_LEAST_SECONDS = 0.001
+"""How long a run may compute although the event loop is overdue, so that short ones never queue."""
+_SWITCH_THREAD = object()
+
+
+class TimeSlicer:
+    """Decides when an app's handlers are preempted. They are named as in `RunPlan.name`.
+
+    `unlocked` returns the context in which a run lets the other handlers of its cell run.
+    """
+
+    def __init__(
+        self, cells: Iterable[Cell], unlocked: Callable[[], AbstractAsyncContextManager[None]]
+    ) -> None:
+        self.unlocked = unlocked
+        self.long: dict[Hashable, tuple[Sequence[Value], int]] = {}
+        """The handlers whose last run was long, with its arguments and its printed lines."""
+        self.runs: dict[Transaction, SlicedRun] = {}
+        self.paused = 0
+        self._loop_free = {
+            (cell.soma_path, info.name)
+            for cell in cells
+            for info in cell.soma_handlers.values()
+            if info.method not in cell.soma_loops
+        }
+        self._idle: list[HandlerThread] = []
+        self._turn = trio.Lock()
+        self._busy_since: float | None = None
+        """The time of the first poll since the event loop last ran its other tasks."""
+        self._watched: tuple[Transaction, float] | None = None
+        preempt.due = True
+
+    def may_loop(self, name: Hashable) -> bool:
+        """Return False for a handler that is known to reach no poll."""
+        return name not in self._loop_free
+
+    def take_printed(self, name: Hashable, args: Sequence[Value]) -> int:
+        """Return the number of lines that this call printed before it was preempted."""
+        given, printed = self.long.get(name, ((), 0))
+        if not printed or list(given) != list(args):
+            return 0
+        self.long[name] = (), 0
+        return printed
+
+    # --- polls ------------------------------------------------------------------------------------
+
+    def poll(self, transaction: Transaction) -> None:
+        """Pause a `SlicedRun` whose slice is over, or raise Preempted in a run that is too long."""
+        now, run = monotonic(), self.runs.get(transaction)
+        if self._busy_since is None:
+            self._busy_since = now
+            trio.lowlevel.current_trio_token().run_sync_soon(self._note_loop_ran)
+        if run and run.thread and now - self._busy_since >= limits.TIME_SLICE_SECONDS:
+            if now - run.resumed_at >= _LEAST_SECONDS:
+                run.thread.pause()
+            return
+        preempt.start_timer()
+        if not transaction.preemptible:
+            return
+        if self._watched is None or self._watched[0] is not transaction:
+            self._watched = transaction, now
+        elif now - self._watched[1] >= limits.PREEMPT_SECONDS:
+            raise Preempted
+
+    def before_effect(self, transaction: Transaction) -> None:
+        """Raise Preempted if a run may turn out long after it can no longer be restarted."""
+        cause = transaction.cause
+        if cause is not None and self.may_loop((cause.cell, cause.handler)):
+            raise Preempted
+        transaction.preemptible = False
+
+    def _note_loop_ran(self) -> None:
+        self._busy_since = self._watched = None
+
+    async def next_slice(self) -> None:
+        """Wait for a run's turn. Between two slices, the other tasks get up to one themselves."""
+        async with self._turn:
+            end = monotonic() + limits.TIME_SLICE_SECONDS
+            await trio.lowlevel.checkpoint()
+            await trio.lowlevel.checkpoint()  # I/O that the first has found ready
+            while trio.lowlevel.current_statistics().tasks_runnable and monotonic() < end:
+                await trio.lowlevel.checkpoint()
+
+    def begin_slice(self) -> None:
+        """Start the clock of a slice that follows `next_slice`."""
+        self._busy_since = monotonic()
+        trio.lowlevel.current_trio_token().run_sync_soon(self._note_loop_ran)
+        preempt.start_timer()
+
+    # --- sliced runs ------------------------------------------------------------------------------
+
+    async def run(
+        self, transaction: Transaction, name: Hashable, body: Coroutine[Any, Any, Value]
+    ) -> Value:
+        """Run a transaction's body in slices. Raises SomaError if it computes for too long."""
+        run = self.runs[transaction] = SlicedRun(self)
+        try:
+            return await run.drive(body)
+        except _Stopped as stopped:
+            raise SomaError(str(stopped)).with_traceback(stopped.__traceback__) from None
+        finally:
+            del self.runs[transaction]
+            if run.seconds < limits.TIME_SLICE_SECONDS and not transaction.final:
+                self.long.pop(name, None)
+
+    def take_thread(self) -> HandlerThread | None:
+        """Return a thread without work, or None if the system has no more."""
+        try:
+            return self._idle.pop() if self._idle else HandlerThread()
+        except RuntimeError:
+            return None
+
+    def release_thread(self, thread: HandlerThread) -> None:
+        """Keep a thread whose work has ended for the next run, or end it."""
+        if len(self._idle) < _IDLE_THREADS:
+            self._idle.append(thread)
+        else:
+            thread.close()
+
+    def close(self) -> None:
+        """End the idle threads."""
+        while self._idle:
+            self._idle.pop().close()
+
+
+class _Stopped(BaseException):
+    """Ends a computation. This is not an `Exception`, so that the program cannot catch it."""
+
+
+class SlicedRun:
+    """Drives a coroutine for its task, and runs each step in a thread in which it can pause.
+
+    `thread` is set during such a step. `seconds` is the time that these steps have taken.
+    """
+
+    def __init__(self, slicer: TimeSlicer) -> None:
+        self._slicer = slicer
+        self._task = trio.lowlevel.current_task()
+        self._context = copy_context()  # only one thread can be in the task's own
+        self._waits = 0
+        self.thread: HandlerThread | None = None
+        self.resumed_at = self.seconds = 0.0
+
+    async def drive(self, body: Coroutine[Any, Any, Value]) -> Value:
+        """Do what `await body` does."""
+        resume = partial(body.send, None)
+        while True:
+            request, error = await self._step(partial(self._context.run, resume))
+            try:
+                if isinstance(error, StopIteration):
+                    return error.value
+                if error is not None:
+                    raise error
+            finally:
+                del error  # it would keep this frame, and the frame the error
+            try:
+                answer = None if request is _SWITCH_THREAD else await _suspend(request)
+                resume = partial(body.send, answer)
+            except BaseException as thrown:
+                resume = partial(body.throw, thrown)
+
+    @asynccontextmanager
+    async def waiting(self) -> AsyncIterator[None]:
+        """Run an external wait on the event loop's thread: it has many steps and no polls."""
+        is_own = trio.lowlevel.current_task() is self._task
+        self._waits += is_own
+        try:
+            if is_own:
+                await _suspend(_SWITCH_THREAD)
+            async with self._slicer.unlocked():
+                yield
+        finally:
+            self._waits -= is_own
+            if is_own:
+                await _suspend(_SWITCH_THREAD)
+
+    async def _step(self, work: partial[Any]) -> Outcome:
+        thread = self.thread = None if self._waits else self._slicer.take_thread()
+        if thread is None:
+            return capture(work)
+        self.resumed_at = monotonic()
+        outcome = thread.run(work)
+        while True:
+            self.seconds += monotonic() - self.resumed_at
+            if outcome is not None:
+                break
+            error = await self._pause()
+            self._slicer.begin_slice()
+            self.resumed_at = monotonic()
+            outcome = thread.resume(error)
+        self.thread = None
+        self._slicer.release_thread(thread)
+        return outcome
+
+    async def _pause(self) -> BaseException | None:
+        """Let others run. Return the exception that is to end the computation, if any."""
+        slicer = self._slicer
+        if slicer.paused >= limits.LONG_COMPUTATIONS:
+            return _Stopped(f"{slicer.paused} long computations are running already: retry later")
+        slicer.paused += 1
+        try:
+            async with slicer.unlocked():
+                await slicer.next_slice()
+        except BaseException as error:  # such as trio.Cancelled, which must unwind the handler
+            return error
+        finally:
+            slicer.paused -= 1
+        return self._overrun()
+
+    def _overrun(self) -> _Stopped | None:
+        """Apply the limits that hold where no cancel scope has a deadline."""
+        attempt = ATTEMPT.get()
+        if attempt is None:
+            longest = limits.COMPUTE_SECONDS
+        elif attempt.stop_requested and not attempt.seconds_left():
+            return _Stopped("the job was cancelled")
+        elif attempt.compute_seconds < math.inf:
+            longest = attempt.compute_seconds
+        else:
+            longest = limits.JOB_COMPUTE_SECONDS if attempt.seconds_left() == math.inf else math.inf
+        if self.seconds <= longest:
+            return None
+        return _Stopped(f"the handler has computed for more than {longest:g} s: is a loop endless?")
+
+
+@types.coroutine
+def _suspend(request: Any) -> Generator[Any, Any, Any]:
+    """Pass `request` to whatever drives this coroutine, and return its answer."""
+    return (yield request)

@@ -1,0 +1,65 @@
+"""The points at which a running handler can be preempted (decision 062).
+
+Generated code has `if preempt.due: preempt.poll()` in each loop and each recursive handler. A timer
+sets the flag, so a loop pays only for reading it. It stays false in a process without a
+`TimeSlicer`, such as the simulator's.
+"""
+
+from __future__ import annotations
+
+import time
+from _thread import start_new_thread
+from collections.abc import Iterable, Iterator
+from itertools import chain
+
+from ..base import limits
+from ..values import Value
+from .transaction import CURRENT
+
+_ITEMS_PER_POLL = 64
+
+due = False
+
+
+def poll() -> None:
+    """Let the app pause, restart or stop the running handler."""
+    transaction = CURRENT.get(None)
+    if transaction is None or transaction.app.slicer is None:
+        start_timer()
+    else:
+        transaction.app.slicer.poll(transaction)
+
+
+def paced(items: Iterable[Value]) -> Iterable[Value]:
+    """Return `items` for a loop without statements, such as a comprehension, polling on the way."""
+    if due:
+        poll()
+    if type(items) is not list:
+        return _polling(items)
+    if len(items) <= _ITEMS_PER_POLL:
+        return items
+    starts = _polling(range(0, len(items), _ITEMS_PER_POLL))
+    return chain.from_iterable(items[start : start + _ITEMS_PER_POLL] for start in starts)
+
+
+def _polling(items: Iterable[Value]) -> Iterator[Value]:
+    for item in items:
+        if due:
+            poll()
+        yield item
+
+
+def start_timer() -> None:
+    """Clear `due` for one time slice. Only polls renew the timer, so an idle node never wakes."""
+    global due
+    due = False
+    try:
+        start_new_thread(_expire, ())
+    except RuntimeError:  # without a thread, polling all the time is slow but correct
+        due = True
+
+
+def _expire() -> None:
+    global due
+    time.sleep(limits.TIME_SLICE_SECONDS)
+    due = True
