@@ -19,12 +19,13 @@ from typing import Any
 from somart.base.limits import HISTORY_KEEP
 from somart.base.text_decoding import TextDecodingError, decode_text
 
+from .frontend import editions
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.lazy_dataclass import Frozen
 from .frontend.source import Source, Span
 
-FILE_NAME = "soma.toml"
-SIZE_MAX = 1024 * 1024  # bytes; a manifest is written by hand
+FILE_NAME = editions.MANIFEST
+SIZE_MAX = editions.MANIFEST_BYTES
 PORT_MAX = 65_535
 REQUIREMENT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\s*(?:$|[\[(<>=!~;@])")
 REFERENCE = '"env:NAME" or "file:PATH"'
@@ -194,7 +195,9 @@ ENGINES = ("embedded", "etcd")
 ETCD_KEYS = ("endpoints", "etcd_prefix", "etcd_ca", "etcd_cert", "etcd_key")
 _SERVE = "cors max_body timeout static host port types grace docs trusted_proxies log_format"
 KEYS: dict[str, frozenset[str]] = {
-    "package": frozenset({"name", "version", "description", "author", "authors", "entry"}),
+    "package": frozenset(
+        {"name", "version", "description", "author", "authors", "entry", "edition"}
+    ),
     "serve": frozenset(_SERVE.split()),
     "auth": frozenset({"secret", "keys", "session_hours", "session_max_hours"}),
     "cluster": frozenset({"seeds", "node_id", "engine", "profile", *ETCD_KEYS, *INTERVALS}),
@@ -274,6 +277,7 @@ class _ManifestReader:
 
     def manifest(self, path: Path, stem: str) -> tuple[Manifest, tuple[Diagnostic, ...]]:
         self._unknown_keys()
+        self._check_edition()
         agent = self._table("agent")
         models = {
             name: self._model(f"models.{name}", table)
@@ -304,6 +308,17 @@ class _ManifestReader:
             source=self.source,
         )
         return manifest, tuple(self.found)
+
+    def _check_edition(self) -> None:
+        """Report an unknown edition. The loader reads a valid one, into `Program.edition`."""
+        edition = editions.declared_edition(self.data)
+        if edition is None or edition in editions.EDITIONS:
+            return
+        known = " or ".join(f'"{name}"' for name in editions.EDITIONS)
+        message = f"soma.toml: unknown edition {edition!r}; this version of Soma supports {known}"
+        fix = f'write `edition = "{editions.LATEST}"`, or upgrade Soma'
+        span = span_of_key(self.source, "package" if "edition" not in self.data else "", "edition")
+        self.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
 
     def _package(self, stem: str) -> PackageSection:
         table = self._table("package")
@@ -592,7 +607,7 @@ class _ManifestReader:
 
     def _unknown_keys(self) -> None:
         for section, value in self.data.items():
-            if section not in KEYS and section not in OPEN:
+            if section not in KEYS and section not in OPEN and section != "edition":
                 self._unknown("section", section, section, None, (*KEYS, *OPEN))
             elif section in KEYS and isinstance(value, dict):
                 for key in value:

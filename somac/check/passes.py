@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
+from ..frontend.editions import under_edition
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from .advice import advise
@@ -129,4 +130,4 @@ def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
         found.extend(check_cell(cell, context))
     for find in PROGRAM_PASSES:
         found.extend(find(context))
-    return tuple(found)
+    return tuple(under_edition(diagnostic, program.edition) for diagnostic in found)

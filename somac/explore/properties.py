@@ -89,7 +89,7 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
     cells = tuple(
         replace(cell, sections=(*cell.sections, *added.get(id(cell), ()))) for cell in program.cells
     )
-    return Program(program.source, program.sources, cells, program.protocols), wrong
+    return program.with_cells(cells), wrong
 
 
 def _string_entries(table: object) -> dict[str, str]:
@@ -161,7 +161,7 @@ def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
         return replace(one, sections=tuple(map(section, one.sections)))
 
     cells = tuple(map(cell, program.cells))
-    return Program(program.source, program.sources, cells, program.protocols), rules
+    return program.with_cells(cells), rules
 
 
 # --- Properties as predicates ---------------------------------------------------------------------

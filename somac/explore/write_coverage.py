@@ -38,7 +38,7 @@ def instrument_coverage(program: Program) -> tuple[Program, list[CoverageBlock]]
     """Return the program with `print(PASSED, number)` before each block, and the blocks."""
     marker = _Instrumenter(program)
     cells = tuple(marker.within(cell) for cell in program.cells)
-    return Program(program.source, program.sources, cells, program.protocols), marker.parts
+    return program.with_cells(cells), marker.parts
 
 
 class _Instrumenter:

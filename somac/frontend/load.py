@@ -12,6 +12,7 @@ from somart.base.text_decoding import TextDecodingError, decode_text, normalize_
 from . import limits
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
+from .editions import edition_of
 from .lazy_dataclass import Frozen
 from .parser import parse
 from .program import Program
@@ -106,6 +107,7 @@ class _Loader:
             tuple(self.sources),
             tuple(c for m in self.modules for c in m.cells),
             tuple(p for m in self.modules for p in m.protocols),
+            edition_of(main.path),
         )
         return LoadResult(program, found)
 
