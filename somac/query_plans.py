@@ -13,6 +13,7 @@ from .frontend import nodes as n
 from .frontend.lazy_dataclass import Frozen
 from .frontend.printer import expr_text
 from .frontend.program import Program, sections
+from .frontend.source import Span
 from .resolve import resolve
 from .resolve.bodies import Body
 from .resolve.index_queries import (
@@ -158,15 +159,19 @@ def _rows(conditions: Sequence[ColumnPredicate]) -> str:
     return f"with {' and '.join(texts)} "
 
 
+def _is_asked(program: Program, span: Span, line: int | None) -> bool:
+    return line is None or (span.source is program.source and span.line == line)
+
+
 def _declared(program: Program, line: int | None) -> Iterator[str]:
-    """Describe the indexes that the main file's slots declare, and the handlers that use them."""
+    """Describe the indexes that slots declare, and the handlers that use them."""
     users: dict[tuple[int, tuple[str, ...]], dict[str, None]] = {}
     for body in resolve(program).bodies():
         for one in analyze_queries(program).of(body):
             users.setdefault((id(one.slot[1]), index_of(one)), {})[body.name] = None
     for cell in program.all_cells:
         for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
-            if slot.span.source is not program.source or line not in (None, slot.span.line):
+            if not _is_asked(program, slot.span, line):
                 continue
             for columns in declared_indexes(slot):
                 name = slot.span.source.path.rsplit("/", 1)[-1]
@@ -178,12 +183,12 @@ def _declared(program: Program, line: int | None) -> Iterator[str]:
 
 
 def plans_text(program: Program, line: int | None = None) -> str:
-    """Return the plans for one line or all of the main file, or "" if there are none."""
+    """Return the plans for one line of the main file or the whole program, or "" if there are none."""
     texts = list(_declared(program, line))
     indexed = bool(texts)
     for plan in plans(program):
         span = plan.place.span
-        if span.source is not program.source or line not in (None, span.line):
+        if not _is_asked(program, span, line):
             continue
         name = span.source.path.rsplit("/", 1)[-1]
         first = f"{name}:{span.line}  {plan.body.name}  {expr_text(plan.place)}"

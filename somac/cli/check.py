@@ -56,7 +56,7 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
     loaded = load(path)
     if loaded.program is None:
         found = with_suggestions(loaded)
-        return CheckOutput([["", _rendered(found)], ["", _explain_hint(found)]], 1), []
+        return CheckOutput([["", _rendered(found)], ["", _explain_hint(found)]], 1), None
     manifest, about_manifest = load_manifest(path)
     wrong = [d for d in about_manifest if d.severity is Severity.ERROR]
     doubtful = [d for d in about_manifest if d.severity is not Severity.ERROR]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
+from ..frontend.load import load
 from ..resolve.python_modules import own_files
 from .compile_pipeline import CompilationUnit
 from .source_discovery import MANIFEST
@@ -16,7 +17,7 @@ class FileWatcher:
     """Polls the modification times of a program's files."""
 
     def __init__(self, path: str, unit: CompilationUnit | None) -> None:
-        """Watch the files of `unit`, or only `path` if the program could not be loaded."""
+        """Watch the files of `unit`, or those that `path` names if it could not be loaded."""
         self._times = {file: _modified(file) for file in _files_of(path, unit)}
 
     def changed(self) -> str:
@@ -28,7 +29,7 @@ class FileWatcher:
 
 def _files_of(path: str, unit: CompilationUnit | None) -> list[Path]:
     if unit is None:
-        return [Path(path)]
+        return [Path(file) for file in (path, *load(path).files, Path(path).parent / MANIFEST)]
     sources = (Path(source.path) for source in unit.program.sources)
     return [*sources, unit.path.parent / MANIFEST, *own_files(unit.program)]
 

@@ -73,7 +73,7 @@ def explain_code(code: str) -> int:
 
 
 def _explain_reads(path: str, line: str | None) -> int:
-    """Print the query plans of one line, or of the whole file if `line` is None."""
+    """Print the query plans of one line, or of the whole program if `line` is None."""
     from ..query_plans import plans_text
 
     unit = read(path)

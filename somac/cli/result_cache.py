@@ -197,10 +197,9 @@ def _entry_file(path: str, form: str, whole: bool) -> Path:
 
 @cache
 def _compiler_fingerprint() -> str:
-    """Return a fingerprint of the checker's files, so that changing them invalidates the cache."""
+    """Return a fingerprint of the compiler's files, so that changing them invalidates the cache."""
     package = Path(__file__).resolve().parent.parent
-    parts = ("frontend", "check", "cli", "resolve")
-    return _fingerprint([package, *(package / part for part in parts)])
+    return _fingerprint([package], below=True)
 
 
 @cache

@@ -36,11 +36,12 @@ def serve_watching(path: str, words: Sequence[str]) -> int:
             changed = watch.changed()
             unit = read_runnable(path) if changed else None
             errors = _errors(unit)
+            if changed:  # the fix may be in a file that is newly imported
+                watch = FileWatcher(path, unit)
             new = [error for text, error in errors.items() if text not in known]
             if unit is not None and not (child.poll() is None and report_diagnostics(new)):
                 known = errors
                 print_stderr(f"{changed} changed: starting again")
-                watch = FileWatcher(path, unit)
                 _stop_child(child)
                 child = subprocess.Popen(command)
             elif changed and child.poll() is None:

@@ -26,6 +26,8 @@ class LoadResult(Frozen):
 
     program: Program | None
     diagnostics: tuple[Diagnostic, ...]
+    files: tuple[str, ...] = ()
+    """The files that were read, and those that could not be."""
 
 
 class _ImportFailed(Exception):
@@ -93,15 +95,17 @@ class _Loader:
         self.modules: list[n.Module] = []
         self.diagnostics: list[Diagnostic] = []
         self.seen: set[Path] = set()
+        self.files: list[str] = []
 
     def run(self, main: Source) -> LoadResult:
         """Load the main file and its imports, depth first in source order."""
         self.seen.add(Path(main.path).resolve())
+        self.files.append(main.path)
         self.module(main)
         errors = any(d.severity is Severity.ERROR for d in self.diagnostics)
         found = tuple(self.diagnostics)
         if errors:
-            return LoadResult(None, found)
+            return LoadResult(None, found, tuple(self.files))
         program = Program(
             main,
             tuple(self.sources),
@@ -109,7 +113,7 @@ class _Loader:
             tuple(p for m in self.modules for p in m.protocols),
             edition_of(main.path),
         )
-        return LoadResult(program, found)
+        return LoadResult(program, found, tuple(self.files))
 
     def module(self, main: Source) -> None:
         """Parse `main` and its imports from a worklist. This order is the order of their cells."""
@@ -134,6 +138,7 @@ class _Loader:
         if resolved in self.seen:
             return None
         self.seen.add(resolved)
+        self.files.append(str(path))
         try:
             if len(self.seen) > limits.IMPORTED_FILES:
                 raise OSError(None, f"more than {limits.IMPORTED_FILES} files")

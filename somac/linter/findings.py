@@ -15,13 +15,14 @@ WARNING, INFO = "warning", "info"
 
 
 class Lint(Frozen):
-    """One lint finding. `severity` is "warning" or "info"."""
+    """One lint finding. `severity` is "warning" or "info". `file` is "" for the main file."""
 
     rule: str
     severity: str
     line: int
     message: str
     suggestion: str
+    file: str = ""
 
 
 class LintContext:

@@ -12,6 +12,7 @@ def json_report(lints: Sequence[Lint]) -> str:
     """Return `{"lints": […]}` with two-space indentation and sorted keys."""
     rows = [
         {
+            **({"file": lint.file} if lint.file else {}),
             "line": lint.line,
             "message": lint.message,
             "rule": lint.rule,
@@ -28,7 +29,7 @@ def text_report(lints: Sequence[Lint], path: str) -> str:
     lines = []
     for lint in lints:
         lines.append(f"{lint.severity}: {lint.message} [{lint.rule}]")
-        lines.append(f"  --> {path}:{lint.line}")
+        lines.append(f"  --> {lint.file or path}:{lint.line}")
         lines.append(f"  = hint: {lint.suggestion}")
     lines.append(f"{len(lints)} lint(s)." if lints else "✓ No lints.")
     return "\n".join(lines)

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 
 from ..autofix import find_fixes
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.text_edits import Edit
 from .documents import DocumentAnalysis
 from .hover import word_at
-from .indexer import job_callback_names
+from .indexer import build_symbol_index, job_callback_names
+from .projects import load_importers
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 
 NAME = re.compile(r"[A-Za-z_]\w*\Z", re.ASCII)
@@ -72,3 +74,26 @@ def rename(symbol_index: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Oc
             for other in symbol_index.named(old_end, [SymbolKind.HANDLER]):
                 changes += [(mention, new_end) for mention in symbol_index.mentions[other]]
     return changes
+
+
+def rename_everywhere(
+    found: DocumentAnalysis, at: Occurrence, new: str, unsaved: Mapping[Path, str]
+) -> list[tuple[Occurrence, str]]:
+    """Return the same as `rename`, for all programs that import the symbol's declaration."""
+    changes = rename(found.symbol_index, at.symbol, new)
+    declared = found.symbol_index.declaration(at.symbol)
+    if declared is None or at.symbol.kind is SymbolKind.VARIABLE:
+        return changes
+    file = Path(declared.source.path).resolve()
+    for loaded in load_importers(declared.source.path, at.source.path, unsaved):
+        if loaded.program is None:
+            raise CannotRename(f"fix the errors in {loaded.files[0]} first: it may use this name")
+        index = build_symbol_index(loaded.program)
+        path = next(one.path for one in loaded.program.sources if Path(one.path).resolve() == file)
+        if (same := index.at(path, declared.start)) is not None:
+            changes += rename(index, same.symbol, new)
+    return list(
+        {
+            (Path(one.source.path).resolve(), one.start): (one, text) for one, text in changes
+        }.values()
+    )

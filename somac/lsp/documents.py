@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from ..autofix import explain
@@ -13,6 +13,7 @@ from ..frontend.load import load_text
 from ..frontend.program import Program
 from ..manifest import load_manifest
 from .indexer import build_symbol_index
+from .projects import load_entry
 from .symbol_index import SymbolIndex
 
 
@@ -24,10 +25,14 @@ class DocumentAnalysis:
     diagnostics: tuple[Diagnostic, ...]
     program: Program | None = None
     symbol_index: SymbolIndex = field(default_factory=SymbolIndex)
+    importer: Program | None = None
+    """The project's program if it imports the document. `program` is then a view of it."""
 
 
 def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
     """Parse and check a document. `unsaved` holds the contents of the other open files."""
+    if (imported := _analyze_as_import(path, text, unsaved)) is not None:
+        return imported
     loaded = load_text(text, path, unsaved)
     if loaded.program is None:
         return DocumentAnalysis(text, explain(loaded))
@@ -35,6 +40,21 @@ def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> Docum
     wrong = [found for found in about_manifest if found.severity is Severity.ERROR]
     found = (*wrong, *explain(loaded, check(loaded.program, manifest), manifest))
     return DocumentAnalysis(text, found, loaded.program, build_symbol_index(loaded.program))
+
+
+def _analyze_as_import(
+    path: str, text: str, unsaved: Mapping[Path, str]
+) -> DocumentAnalysis | None:
+    """Analyze a file as a part of its project's program, whose other files it may use."""
+    loaded = load_entry(path, {**unsaved, Path(path).resolve(): text})
+    program = None if loaded is None else loaded.program
+    source = program and next((one for one in program.sources if one.path == path), None)
+    if program is None or source is None:
+        return None
+    found = check(program, load_manifest(program.source.path)[0])
+    own = tuple(one for one in found if one.span is not None and one.span.source is source)
+    viewed = replace(program, source=source, answers={})
+    return DocumentAnalysis(text, own, viewed, build_symbol_index(program), program)
 
 
 @dataclass

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import sys
 import threading
 from collections.abc import Iterator
@@ -41,6 +42,8 @@ SWITCH_SECONDS = 0.0002
 """The longest time that the analysis thread may hold the GIL while a request waits."""
 STACK_BYTES = 512 * 1024 * 1024  # Address space only. Deep nesting needs deep recursion.
 MOST_PROPOSALS = 100
+_LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n|\Z)")
+"""A line as the protocol defines it."""
 SEVERITIES = {
     Severity.ERROR: lsp.DiagnosticSeverity.Error,
     Severity.WARNING: lsp.DiagnosticSeverity.Warning,
@@ -72,7 +75,8 @@ class SomaServer(LanguageServer):
     """The language server for one editor session."""
 
     def __init__(self) -> None:
-        super().__init__("soma", __version__)
+        # pygls applies incremental changes to lines that also end at U+2028 and form feeds.
+        super().__init__("soma", __version__, lsp.TextDocumentSyncKind.Full)
         self.documents: dict[str, Document] = {}
         self.pending: dict[str, asyncio.Task[None]] = {}
         self.proofs = VerificationCache()
@@ -98,7 +102,7 @@ class SomaServer(LanguageServer):
 
     async def _analyze(self, uri: str, document: Document) -> None:
         await asyncio.sleep(PAUSE_SECONDS)
-        work = partial(analyze_document, document.path, document.text, self._unsaved())
+        work = partial(analyze_document, document.path, document.text, self.unsaved())
         try:
             found = await asyncio.get_running_loop().run_in_executor(self.scholar, work)
         finally:  # A cancelled analysis leaves garbage too.
@@ -108,7 +112,7 @@ class SomaServer(LanguageServer):
             lsp.PublishDiagnosticsParams(uri, list(self._diagnostics(document, found)))
         )
 
-    def _unsaved(self) -> dict[Path, str]:
+    def unsaved(self) -> dict[Path, str]:
         """Return the editor's contents of all open files, by path."""
         return {Path(other.path).resolve(): other.text for other in self.documents.values()}
 
@@ -130,7 +134,9 @@ class SomaServer(LanguageServer):
 
     def offset(self, uri: str, position: lsp.Position) -> int:
         """Convert an LSP position to a character offset."""
-        return self.workspace.get_text_document(uri).offset_at_position(position)
+        lines = _LINE.findall(self.documents[uri].text)
+        place = self.workspace.position_codec.position_from_client_units(lines, position)
+        return sum(map(len, lines[: place.line])) + place.character
 
     def range(self, source: Source, start: int, end: int) -> lsp.Range:
         """Convert offsets to an LSP range, in UTF-16 units unless the client chose otherwise."""
@@ -144,10 +150,12 @@ class SomaServer(LanguageServer):
 
     def location(self, mention: Occurrence) -> lsp.Location:
         """Return the LSP location of an occurrence, which may be in an imported file."""
-        return lsp.Location(
-            from_fs_path(str(Path(mention.source.path).resolve())) or "",
-            self.range(mention.source, mention.start, mention.end),
+        path = Path(mention.source.path)
+        same = (
+            u for u, one in self.documents.items() if Path(one.path).resolve() == path.resolve()
         )
+        uri = next(same, None) or from_fs_path(os.path.abspath(path)) or ""
+        return lsp.Location(uri, self.range(mention.source, mention.start, mention.end))
 
     def edits(self, source: Source, edits: tuple[Edit, ...]) -> list[lsp.TextEdit]:
         """Convert source edits to LSP text edits."""
@@ -277,7 +285,8 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
             "fix the program's errors first: its names cannot be resolved until then"
         )
     try:
-        places = code_actions.rename(found[0].symbol_index, found[1].symbol, params.new_name)
+        work = partial(code_actions.rename_everywhere, *found, params.new_name, ls.unsaved())
+        places = await asyncio.get_running_loop().run_in_executor(ls.scholar, work)
     except code_actions.CannotRename as error:
         raise JsonRpcInvalidParams(str(error)) from error
     changes: dict[str, list[lsp.TextEdit]] = {}

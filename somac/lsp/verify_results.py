@@ -26,7 +26,8 @@ class VerificationCache:
 
     def renew(self, path: str, found: DocumentAnalysis) -> None:
         """Verify the program and cache the report, unless it or its manifest failed to load."""
-        manifest, diagnostics = load_manifest(path)
-        if found.program is None or any(d.severity is Severity.ERROR for d in diagnostics):
+        program = found.importer or found.program
+        manifest, diagnostics = load_manifest(path if program is None else program.source.path)
+        if program is None or any(d.severity is Severity.ERROR for d in diagnostics):
             return
-        self._reports[path] = verify([found.program], manifest, delivers, self._memory)
+        self._reports[path] = verify([program], manifest, delivers, self._memory)

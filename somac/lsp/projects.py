@@ -1,0 +1,45 @@
+"""Finds the programs that a file is part of, since a file does not say who imports it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from itertools import islice
+from pathlib import Path
+
+from ..frontend.load import LoadResult, load_text, read_source
+from ..manifest import FILE_NAME, load_manifest
+
+SEARCHED_FILES = 500
+"""How many files of a project are searched for importers."""
+
+
+def project_folder(path: str) -> Path | None:
+    """Return the nearest folder around a file that has a soma.toml."""
+    return next((folder for folder in Path(path).parents if (folder / FILE_NAME).is_file()), None)
+
+
+def load_entry(path: str, unsaved: Mapping[Path, str]) -> LoadResult | None:
+    """Load the entry of a file's project. Return None if there is none, or it is that file."""
+    folder = project_folder(path)
+    if folder is None:
+        return None
+    entry = folder / load_manifest(folder / FILE_NAME)[0].package.entry
+    return None if entry == Path(path) else _load(entry, unsaved)
+
+
+def load_importers(path: str, near: str, unsaved: Mapping[Path, str]) -> Iterator[LoadResult]:
+    """Load each file that is or imports `path`, among the open ones and the project of `near`."""
+    folder, wanted = project_folder(near) or Path(near).parent, Path(path).resolve()
+    listed = islice(folder.rglob("*.cell"), SEARCHED_FILES)
+    for file in {file.resolve(): file for file in (*unsaved, *sorted(listed))}.values():
+        loaded = _load(file, unsaved)
+        if loaded is not None and wanted in (Path(read).resolve() for read in loaded.files):
+            yield loaded
+
+
+def _load(file: Path, unsaved: Mapping[Path, str]) -> LoadResult | None:
+    try:
+        text = unsaved.get(file.resolve())
+        return load_text(read_source(file) if text is None else text, str(file), unsaved)
+    except OSError:
+        return None

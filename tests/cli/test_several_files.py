@@ -1,0 +1,72 @@
+"""Commands and the language server follow a program's imports."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from somac.cli.file_watcher import FileWatcher
+from somac.lsp.code_actions import CannotRename, rename_everywhere
+from somac.lsp.documents import analyze_document
+
+MAIN = 'use "lib/a"\nuse "lib/b"\ncell Main { on run() { _long() } }\n'
+A = """cell A {
+    memory { s: Map<String, Map> }
+    on _long() { s.values |> filter(x => len(x.t) > _five()) }
+    on idle() { }
+}
+"""
+B = "cell B { on _five() { 5 } }\n"
+
+
+@pytest.fixture
+def project(tmp_path):
+    (tmp_path / "lib").mkdir()
+    files = {"main.cell": MAIN, "lib/a.cell": A, "lib/b.cell": B}
+    files["soma.toml"] = '[package]\nname = "p"\nentry = "main.cell"\n'
+    for name, text in files.items():
+        (tmp_path / name).write_text(text, "utf-8")
+    return tmp_path
+
+
+@pytest.mark.parametrize("broken", ["cell B { on _five() { 5 + } }", None])
+def test_check_sees_that_an_imported_file_was_repaired(soma, project, broken):
+    file = project / "lib" / "b.cell"
+    file.unlink() if broken is None else file.write_text(broken, "utf-8")
+    assert soma("check", "main.cell").code == 1
+    watcher = FileWatcher(str(project / "main.cell"), None)
+    file.write_text(B, "utf-8")
+    assert soma("check", "main.cell").code == 0
+    assert watcher.changed() == str(file)
+
+
+def test_explain_and_lint_report_on_imported_files(soma, project):
+    assert "a.cell:3  _long" in soma("explain", "main.cell").out
+    lints = json.loads(soma("lint", "main.cell", "--json").out)["lints"]
+    assert ("lib/a.cell", 4, "empty_handler") in [(x["file"], x["line"], x["rule"]) for x in lints]
+    assert "--> lib/a.cell:4" in soma("lint", "main.cell").out
+
+
+def test_an_imported_file_is_analyzed_with_its_siblings(project):
+    path = str(project / "lib" / "a.cell")
+    found = analyze_document(path, A, {})
+    assert not [one for one in found.diagnostics if "_five" in one.message]
+    symbol = found.symbol_index.at(path, A.index("_five")).symbol
+    assert Path(found.symbol_index.declaration(symbol).source.path).name == "b.cell"
+    wrong = analyze_document(path, A.replace("_five", "_six"), {})
+    assert [one.span.line for one in wrong.diagnostics if "_six" in one.message] == [3]
+
+
+def test_a_rename_reaches_every_importer_or_is_rejected(project):
+    other = project / "tool.cell"
+    other.write_text('use "lib/b"\ncell Tool { on go() { _five() } }\n', "utf-8")
+    path = str(project / "lib" / "b.cell")
+    found = analyze_document(path, B, {})
+    at = found.symbol_index.at(path, B.index("_five"))
+    changed = [Path(one.source.path).name for one, _ in rename_everywhere(found, at, "_v", {})]
+    assert sorted(changed) == ["a.cell", "b.cell", "tool.cell"]
+    (project / "lib" / "a.cell").write_text("cell A {", "utf-8")
+    with pytest.raises(CannotRename, match=r"main\.cell"):
+        rename_everywhere(found, at, "_v", {})
