@@ -183,7 +183,7 @@ def _declared(program: Program, line: int | None) -> Iterator[str]:
 
 
 def plans_text(program: Program, line: int | None = None) -> str:
-    """Return the plans for one line of the main file or the whole program, or "" if there are none."""
+    """Return the plans for one line of the main file, or for the whole program."""
     texts = list(_declared(program, line))
     indexed = bool(texts)
     for plan in plans(program):

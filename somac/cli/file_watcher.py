@@ -29,7 +29,7 @@ class FileWatcher:
 
 def _files_of(path: str, unit: CompilationUnit | None) -> list[Path]:
     if unit is None:
-        return [Path(file) for file in (path, *load(path).files, Path(path).parent / MANIFEST)]
+        return [Path(path), *map(Path, load(path).files), Path(path).parent / MANIFEST]
     sources = (Path(source.path) for source in unit.program.sources)
     return [*sources, unit.path.parent / MANIFEST, *own_files(unit.program)]
 

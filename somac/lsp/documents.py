@@ -48,7 +48,8 @@ def _analyze_as_import(
     """Analyze a file as a part of its project's program, whose other files it may use."""
     loaded = load_entry(path, {**unsaved, Path(path).resolve(): text})
     program = None if loaded is None else loaded.program
-    source = program and next((one for one in program.sources if one.path == path), None)
+    sources = () if program is None else program.sources
+    source = next((one for one in sources if one.path == path), None)
     if program is None or source is None:
         return None
     found = check(program, load_manifest(program.source.path)[0])
