@@ -14,6 +14,26 @@ CODES: tuple[CodeInfo, ...] = (
         "cell property sticky { } cell A { memory { s: Map<String, Int> [sticky] } }",
     ),
     CodeInfo(
+        "W108",
+        "Unique cannot be enforced",
+        "Under `eventual` and `causal` consistency, each node accepts writes without waiting for"
+        " the others, so two nodes could store the same value. `unique` has no effect there. Move"
+        " the slot into a `strong` cell, or make the value the slot's key.",
+        "cell A { memory { s: Map<String, Map> [persistent, unique(email)] }"
+        " scale { replicas: 3, consistency: eventual } }",
+        "cell A { memory { s: Map<String, Map> [persistent, unique(email)] }"
+        " scale { replicas: 3, consistency: strong } }",
+    ),
+    CodeInfo(
+        "W109",
+        "Unknown field in unique",
+        "`unique` names a field that the slot's rows do not have, so it never rejects a write.",
+        "cell type User { email: String }"
+        " cell A { memory { s: Map<String, User> [unique(emial)] } }",
+        "cell type User { email: String }"
+        " cell A { memory { s: Map<String, User> [unique(email)] } }",
+    ),
+    CodeInfo(
         "E101",
         "Contradictory properties",
         "Two properties of a slot are mutually exclusive: one declares that it contradicts the"

@@ -43,6 +43,7 @@ from .time_units import check_time_units
 from .transitions import check_state_machines
 from .type_mismatches import check_type_misuse
 from .unauthenticated_writes import check_unauthenticated_writes
+from .unique_constraints import check_unique
 from .unknown_annotations import check_annotations, check_definitions
 from .unknown_fields import check_fields
 from .unused_expressions import check_stray
@@ -69,6 +70,7 @@ def check_children(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 CELL_PASSES: tuple[CellPass, ...] = (
     check_structure,
     check_properties,
+    check_unique,
     check_annotations,
     check_children,
     check_determinism,

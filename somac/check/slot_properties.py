@@ -11,6 +11,7 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, sections
 from ..frontend.spelling import misspelt
 from ..resolve.index_queries import INDEXED
+from ..resolve.unique_fields import UNIQUE
 from .slot_property_arguments import wrong_value
 
 UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
@@ -91,6 +92,7 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
 
 ADDED: tuple[PropertyInfo, ...] = (
     PropertyInfo(INDEXED, parameterised=True, promise="rows are found by these fields"),
+    PropertyInfo(UNIQUE, parameterised=True, promise="no two rows agree in these fields"),
 )
 """Properties added after the first release, whose names existing programs may already use.
 

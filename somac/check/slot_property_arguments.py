@@ -11,6 +11,7 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.spelling import nearest
 from ..resolve.index_queries import INDEXED
+from ..resolve.unique_fields import UNIQUE
 
 EVICTION = ("lru", "lfu", "fifo", "random")
 TIMES = ("ttl", "retain")
@@ -29,7 +30,8 @@ def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
         if word not in EVICTION:
             near = nearest(word, EVICTION) or EVICTION[0]
             return _wrong(prop, owner, f"one of {', '.join(EVICTION)}", f"evict({near})")
-    if name == INDEXED and not (prop.args and all(isinstance(arg, n.Str) for arg in prop.args)):
+    has_fields = prop.args and all(isinstance(arg, n.Str) for arg in prop.args)
+    if name in (INDEXED, UNIQUE) and not has_fields:
         wrong = _wrong(prop, owner, "names of fields", f"{name}(customer)")
         return replace(wrong, severity=Severity.WARNING)  # earlier versions ignored it
     if isinstance(value, n.Bool) and not value.value:

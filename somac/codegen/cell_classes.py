@@ -20,6 +20,7 @@ from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside
 from ..resolve.progress_streams import stream_calls
 from ..resolve.scale_settings import scale_of
+from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
@@ -47,6 +48,7 @@ class Slot(NamedTuple):
     properties: list[Property]
     shared: bool
     indexes: Sequence[Sequence[str]]
+    unique: Sequence[Sequence[str]]
 
 
 class Transition(NamedTuple):
@@ -238,14 +240,18 @@ class CellLowering:
         for slot in declared:
             if last[slot.name] is slot:
                 implied = [(name,) for name in self._routines.implied(slot)]
+                program, shared = self._routines.program, self._routines.shares(self._cell, slot)
+                enforced = can_enforce_unique(self._cell, shared)
+                unique = unique_fields(program, slot) if enforced else ()
                 yield Slot(
                     slot.span,
                     self._names.slots[slot.name],
                     slot.name,
                     type_text(slot.type),
                     [*map(_property, slot.properties), *implied],
-                    self._routines.shares(self._cell, slot),
-                    analyze_queries(self._routines.program).indexes(slot),
+                    shared,
+                    with_unique(analyze_queries(program).indexes(slot), unique),
+                    unique,
                 )
 
     def _machines(self) -> Iterator[StateMachine]:

@@ -34,6 +34,7 @@ REQUIREMENTS = {
     "python_multipart": "python-multipart>=0.0.37",
     "anyio": "anyio>=4",
     "httpx": "httpx>=0.27",
+    "re2": "google-re2>=1.1",
     "zoneinfo": "tzdata>=2024.1",
 }
 """The requirement that a package needs for each module that its runtime may import."""
@@ -148,6 +149,11 @@ FEATURES = (
             "backends.tables.index_scan": ("scan_index",),
         },
         error="this package has no indexes because no query of its program uses one",
+    ),
+    Feature(
+        markers=("unique",),
+        boundary={"txn.unique_fields": ("UniqueFields",)},
+        error="this package cannot enforce `unique` because no slot of its program declares it",
     ),
     Feature(
         markers=("MachineDecl",),

@@ -59,6 +59,10 @@ _PURE: dict[str, str] = {
         len 1 Int, concat 0, split 0 List, replace 0 String, contains 0 Bool, starts_with 0 Bool,
         ends_with 0 Bool, lowercase 1 String, uppercase 1 String, trim 1 String, index_of 0 Int,
         substring 0, join 0, escape_html 0 String, str_len 1 Int, str_at 2 Int, str_eq 2 Bool""",
+    "regular expressions": """
+        regex_test 2 Bool, regex_find 2, regex_find_all 2 List, regex_split 2 List,
+        regex_replace 3 String, regex_count 2 Int, regex_match 2 Int""",
+    "formatting": "format_number 2 String, normalize 1 String",
     "lists": """
         list 0 List, push 0 List, nth 0, range 0 List, reverse 1 List, sort 1 List,
         flatten 1 List, zip 0 List, enumerate 1 List, distinct 1 List, top 0, bottom 0,
@@ -103,7 +107,8 @@ _EFFECTS: dict[tuple[str, str], str] = {
 _LATE = """
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
-    drop slice first last progress sse_progress"""
+    drop slice first last progress sse_progress regex_test regex_find regex_find_all regex_split
+    regex_replace regex_count regex_match format_number normalize"""
 _LATE_NAMES = frozenset(_LATE.split())
 
 _LAMBDA_ONLY = "filter 0 List, find 0, any 0 Bool, all 0 Bool, count 0 Int, reduce 0"
@@ -141,10 +146,11 @@ _MOST: dict[int, str] = {
         zip distinct top take drop bottom merge group_by sum_by avg_by min_by max_by pluck
         random write_file write_csv read_files par_read_files html render_each transition
         publish http_get http_post filter find any all count sign_in check_password sha256
-        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv progress""",
+        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv progress
+        regex_test regex_find regex_find_all regex_split regex_count regex_match normalize""",
     3: """
         clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce
-        format_time parse_time http_request slice""",
+        format_time parse_time http_request slice regex_replace format_number""",
     4: "filter_by hmac",
 }
 _PAIRS = {
@@ -203,7 +209,7 @@ NATIVE: dict[str, Builtin] = {
     name: Builtin(name, least, result=result, family="native", native_only=True)
     for name, least, result in _rows(_NATIVE)
 }
-"""The builtins that exist only in `[native]` handlers."""
+"""The builtins of `[native]` handlers. Other handlers have their own `regex_…` builtins."""
 
 _NATIVE_SHARED = """
     sqrt log exp pow abs min max random len nth range floor ceil round map filter reduce to_float

@@ -18,6 +18,7 @@ MANIFEST_BYTES = 1024 * 1024  # a manifest is written by hand
 ERRORS: frozenset[str] = frozenset(
     [
         # one line for each group of codes
+        *("W108", "W109"),  # `unique` without effect
     ]
 )
 """The codes that are warnings without an edition and errors with one."""

@@ -306,6 +306,19 @@ ENDED_AT_ONCE = 200
 invisible until they are deleted.
 """
 
+DECIMAL_DIGITS = 100
+"""The most digits of a Decimal before its point, and after it."""
+
+REGEX_PATTERN_CHARS = 10_000
+REGEX_CACHED = 64
+"""The longest regular expression, and how many compiled ones are cached."""
+
+REGEX_STEPS = 500_000_000
+"""The size of a compiled pattern times the bytes of the subject, which bounds one search."""
+
+REGEX_SECONDS = 2
+"""The CPU time for finding all matches in one String."""
+
 STORED_DEPTH = 200
 """Maximum nesting of a value in a persistent slot, so that it can be read with any stack size."""
 

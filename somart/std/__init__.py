@@ -88,6 +88,15 @@ from .numeric import min_ as min
 from .numeric import pow_ as pow
 from .numeric import round_ as round
 from .randomness import random, uuid
+from .regular_expressions import (
+    regex_count,
+    regex_find,
+    regex_find_all,
+    regex_match,
+    regex_replace,
+    regex_split,
+    regex_test,
+)
 from .responses import html, redirect, response, sse
 from .row_queries import (
     agg,
@@ -124,6 +133,7 @@ from .strings import (
 )
 from .strings import len_ as len
 from .templates import load_template, render, render_each
+from .text_format import format_number, normalize
 from .time_format import format_time, parse_time
 from .unsupported import (
     approve,
@@ -222,6 +232,7 @@ __all__ = [
     "flatten",
     "floor",
     "format_date",
+    "format_number",
     "format_time",
     "from_csv",
     "from_json",
@@ -271,6 +282,7 @@ __all__ = [
     "merge",
     "min",
     "min_by",
+    "normalize",
     "now",
     "now_ms",
     "nth",
@@ -293,6 +305,13 @@ __all__ = [
     "redirect",
     "reduce",
     "reduce_async",
+    "regex_count",
+    "regex_find",
+    "regex_find_all",
+    "regex_match",
+    "regex_replace",
+    "regex_split",
+    "regex_test",
     "regress_sgd",
     "remember",
     "render",

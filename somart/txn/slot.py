@@ -30,6 +30,7 @@ from ..values.slot_keys import key_for_write
 from .eviction_cursor import EvictionCursor
 from .slot_queries import SlotQueries, first_by_scan
 from .transaction import CURRENT, Transaction, drive
+from .unique_fields import UniqueFields
 
 if TYPE_CHECKING:
     from .async_slot import SharedSlot
@@ -75,8 +76,10 @@ class Slot:
         self._parses = not _holds_strings(decl.type_text)
         self._timed = self.rules.timed
         self._evicts = self.rules.evict is not None
+        self._unique = [UniqueFields(decl.name, fields) for fields in decl.unique]
         self._free = not self._invariants and not (
-            self.rules.timed
+            self._unique
+            or self.rules.timed
             or self.rules.has_size_limits
             or self.rules.immutable
             or self.rules.versioned
@@ -287,6 +290,8 @@ class Slot:
         try:
             stored = storable(value)
             self._limit_element(stored)
+            for unique in self._unique:
+                unique.check(transaction, self._log, key, stored)
             self._ensure_capacity(transaction, "append()", log_first=True)
             self._add(transaction, self._log, key, self._entry(stored), new=True)
             self._check("append()", "")
@@ -298,6 +303,8 @@ class Slot:
 
     def _set(self, transaction: Transaction, key: str, value: Value, make: Make) -> None:
         self._limit_sizes(key, value)
+        for unique in self._unique:
+            unique.check(transaction, self._table, key, value)
         old = transaction.get(self._table, key)
         if old is None:
             self._ensure_capacity(transaction, f'set("{key}")', log_first=False)
@@ -424,6 +431,7 @@ class SlotDecl(Generic[S]):
         props: Sequence[Prop] = (),
         shared: Literal[False] = False,
         indexes: Sequence[Columns] = (),
+        unique: Sequence[Columns] = (),
     ) -> None: ...
 
     @overload
@@ -435,6 +443,7 @@ class SlotDecl(Generic[S]):
         *,
         shared: Literal[True],
         indexes: Sequence[Columns] = (),
+        unique: Sequence[Columns] = (),
     ) -> None: ...
 
     def __init__(
@@ -444,12 +453,14 @@ class SlotDecl(Generic[S]):
         props: Sequence[Prop] = (),
         shared: bool = False,
         indexes: Sequence[Columns] = (),
+        unique: Sequence[Columns] = (),
     ) -> None:
         self.name = name
         self.type_text = type_text
         self.props = tuple(props)
         self.shared = shared
         self.indexes = tuple(indexes)
+        self.unique = tuple(unique)
         self.attribute = name
 
     def __set_name__(self, owner: type[Cell], attribute: str) -> None:

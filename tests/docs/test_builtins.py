@@ -63,7 +63,7 @@ def program(examples: list[BuiltinDoc]) -> str:
     """Return a program with a handler for each example, and one that prints all the results."""
     handlers, shows = [], []
     for number, entry in enumerate(examples):
-        native = entry.name in NATIVE
+        native = entry.name not in BUILTINS
         rows = "" if native or "rows" not in entry.example else ROWS
         mark = " [native]" if native else ""
         handlers.append(f"on example{number}(){mark} {{ {rows} {entry.example} }}")

@@ -1,0 +1,138 @@
+"""Regular expressions on RE2, which does not backtrack, so no input makes a search exponential."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import lru_cache
+from time import thread_time
+from typing import Any
+
+import re2  # type: ignore[import-untyped]
+
+from ..base import limits
+from ..errors import invalid_value, type_error
+from ..values.string_format import excerpt
+from ..values.value_types import Value
+
+_REFERENCE = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))")
+_UNSUPPORTED = re.compile(r"\(\?<?[=!]|\\[1-9]")
+
+
+@lru_cache(maxsize=limits.REGEX_CACHED)
+def _compiled(pattern: str) -> Any:
+    options = re2.Options()
+    options.log_errors = False
+    return re2.compile(pattern.encode(), options)
+
+
+class _Search:
+    """A pattern and a subject. Both are UTF-8, whose offsets RE2 need not convert."""
+
+    def __init__(self, name: str, subject: Value, pattern: Value) -> None:
+        self._name = name
+        for value in (subject, pattern):
+            if type(value) is not str:
+                raise invalid_value(f"{name} expects a String, got {excerpt(value)}")
+        if len(pattern) > limits.REGEX_PATTERN_CHARS:
+            most = limits.REGEX_PATTERN_CHARS
+            raise invalid_value(f"{name}: the pattern has more than {most:,} characters")
+        try:
+            self.subject, self.regex = subject.encode(), _compiled(pattern)
+        except UnicodeEncodeError:
+            raise invalid_value(f"{name}: the String is not valid Unicode") from None
+        except re2.error as error:
+            reason = error.args[0].decode(errors="replace")
+            if _UNSUPPORTED.search(pattern):
+                reason += " (lookaround and backreferences are not supported)"
+            raise invalid_value(f"{name}: invalid pattern {excerpt(pattern)}: {reason}") from None
+        if self.regex.programsize * len(self.subject) > limits.REGEX_STEPS:
+            most = limits.REGEX_STEPS // self.regex.programsize
+            raise invalid_value(f"{name}: this pattern can search at most {most:,} bytes")
+
+    def matches(self) -> Iterator[Any]:
+        """Yield the matches that do not overlap."""
+        # Each search is linear, but may read to the end of the subject, so all are quadratic.
+        subject, position, deadline = self.subject, 0, thread_time() + limits.REGEX_SECONDS
+        while position <= len(subject) and (found := self.regex.search(subject, position)):
+            yield found
+            start, position = found.span()
+            if start == position:  # after an empty match, go on at the next character
+                position += 1
+                while position < len(subject) and subject[position] & 0xC0 == 0x80:
+                    position += 1
+            if thread_time() > deadline:
+                raise invalid_value(
+                    f"{self._name}: finding all matches takes more than {limits.REGEX_SECONDS} s;"
+                    " search a shorter String"
+                )
+
+    def split(self) -> Iterator[tuple[str, Any]]:
+        """Yield each match with the String before it, and then the rest with None."""
+        end = 0
+        for found in self.matches():
+            yield _decoded(self.subject[end : found.start()]), found
+            end = found.end()
+        yield _decoded(self.subject[end:]), None
+
+
+def _decoded(part: bytes) -> str:
+    return part.decode(errors="replace")  # `\C` matches a part of a character
+
+
+def regex_test(subject: Value, pattern: Value, *_: Value) -> bool:
+    search = _Search("regex_test", subject, pattern)
+    return search.regex.search(search.subject) is not None
+
+
+def regex_match(subject: Value, pattern: Value, *_: Value) -> int:
+    """Return 1 or 0, as the builtin of this name does in `[native]` handlers."""
+    search = _Search("regex_match", subject, pattern)
+    return int(search.regex.search(search.subject) is not None)
+
+
+def regex_count(subject: Value, pattern: Value, *_: Value) -> int:
+    return sum(1 for _ in _Search("regex_count", subject, pattern).matches())
+
+
+def regex_find(subject: Value, pattern: Value, *_: Value) -> Value:
+    """Return the first match followed by its groups, or `()` if there is none."""
+    found = next(_Search("regex_find", subject, pattern).matches(), None)
+    if found is None:
+        return None
+    return [None if part is None else _decoded(part) for part in (found[0], *found.groups())]
+
+
+def regex_find_all(subject: Value, pattern: Value, *_: Value) -> list[Value]:
+    return [_decoded(found[0]) for found in _Search("regex_find_all", subject, pattern).matches()]
+
+
+def regex_split(subject: Value, pattern: Value, *_: Value) -> list[Value]:
+    return [before for before, _ in _Search("regex_split", subject, pattern).split()]
+
+
+def regex_replace(subject: Value, pattern: Value, new: Value, *_: Value) -> str:
+    """Replace all matches. In `new`, `$1` and `${name}` refer to groups, and `$$` gives `$`."""
+    search = _Search("regex_replace", subject, pattern)
+    if type(new) is not str:
+        raise invalid_value(f"regex_replace expects a String, got {excerpt(new)}")
+    template, pieces = list(_template(new, search.regex)), []
+    for before, found in search.split():
+        pieces.append(before)
+        if found is not None:
+            pieces += [p if isinstance(p, str) else _decoded(found[p] or b"") for p in template]
+    return "".join(pieces)
+
+
+def _template(new: str, regex: Any) -> Iterator[str | int]:
+    """Yield the literal parts of a replacement, and the numbers of the groups that it refers to."""
+    groups = {str(number): number for number in range(regex.groups + 1)}
+    groups |= {name.decode(): number for name, number in regex.groupindex.items()}
+    end = 0
+    for reference in _REFERENCE.finditer(new):
+        yield new[end : reference.start()]
+        name, end = reference[1] or reference[2], reference.end()
+        if name is not None and name not in groups:
+            raise type_error(f"regex_replace: the pattern has no group {name}; write $$ for a $")
+        yield "$" if name is None else groups[name]
+    yield new[end:]

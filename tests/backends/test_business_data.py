@@ -1,0 +1,61 @@
+"""Unique fields, key ranges, tuple keys and Decimals on every engine."""
+
+from pathlib import Path
+
+import pytest
+import trio
+from engine_hosts import run
+from etcd_apps import program
+
+from somart import SomaError
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def spec():
+    return program(Path(__file__).with_name("business_data.cell"))
+
+
+async def race(call, email):
+    """Register one address through all nodes at once, and return the statuses."""
+    statuses = []
+
+    async def register(number):
+        try:
+            await call("put", f"{email}{number}", {"email": email})
+            statuses.append(200)
+        except SomaError as error:
+            statuses.append(error.status)
+
+    async with trio.open_nursery() as clients:
+        for number in range(6):
+            clients.start_soon(register, number)
+    return sorted(statuses)
+
+
+async def unique_fields(call):
+    assert await race(call, "scanned") == [200] + [409] * 5
+    for start in (0, 100, 200):  # enough rows for an index, in transactions that etcd accepts
+        await call("fill", start)
+    assert await race(call, "indexed") == [200] + [409] * 5
+    with pytest.raises(SomaError, match=r"unique\(email\) of slot 'users' violated"):
+        await call("put", "u1", {"email": "u2@example.com"})
+    await call("put", "u1", {"email": "u1@example.com", "team": 1, "seat": 1})
+    for row in ({"team": 1, "seat": 2}, {"team": 1}, {"team": 1, "email": None}):
+        await call("put", str(row), row)
+    with pytest.raises(SomaError, match="the same team and seat"):
+        await call("put", "x", {"team": 1, "seat": 2})
+    assert "the same email" in await call("twice", "new")
+    await call("hand_over", "first", "third")
+    await call("remove", "third")
+    await call("put", "fourth", {"email": "new"})
+
+
+def test_business_data(host, spec):
+    """The scenarios share one test, because starting the nodes takes most of the time."""
+
+    async def test(call):
+        await unique_fields(call)
+
+    run(host, spec, test, seconds=90)
