@@ -30,11 +30,13 @@ from .values.arithmetic import (
 )
 from .values.compare import comparable, equal, incomparable, order
 from .values.each_steps import Steps, resumable, within, within_async
-from .values.field_access import entry, field, method
+from .values.field_access import argument, entry, field, index, method
 from .values.value_types import Lambda, Value
 
 __all__ = [
     "add",
+    "apply",
+    "argument",
     "assign_div",
     "call",
     "constraint",
@@ -49,6 +51,7 @@ __all__ = [
     "gt",
     "in_range",
     "in_steps",
+    "index",
     "int_div",
     "int_mod",
     "iterate",
@@ -287,10 +290,17 @@ def call(f: Value, argument: Value, name: str = "", meant: str | None = None) ->
     raise undefined_function(name, meant)
 
 
+def apply(f: Value, arguments: list[Value], name: str, meant: str | None = None) -> Value:
+    """Call the lambda in the variable `name` with several arguments, which it takes as a List."""
+    if type(f) is Lambda and f.param.count(",") + 1 == len(arguments):
+        return f.fn(arguments)
+    raise uncallable(f, name, len(arguments), meant)
+
+
 def uncallable(f: Value, name: str, got: int, meant: str | None = None) -> SomaError:
-    """Return the error for calling a variable with any number of arguments other than one."""
+    """Return the error for calling a variable with the wrong number of arguments."""
     if type(f) is Lambda:
-        return wrong_arity(name, 1, got)
+        return wrong_arity(name, f.param.count(",") + 1, got)
     return undefined_function(name, meant)
 
 

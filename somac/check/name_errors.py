@@ -244,6 +244,8 @@ class NameChecker:
                 argument_counts.too_few_arguments(BUILTINS[name], got, node),
                 foreign_syntax_of(node),
             )
+        if "." in name:
+            return self._unknown_handler(node, *name.split("."))
         near = nearest(name, self.handlers_below | BUILTINS.keys())
         suggestion = None if near in self.handlers_below else foreign_syntax_of(node)
         if suggestion is not None and suggestion.edits:
@@ -263,6 +265,11 @@ class NameChecker:
         meant = f" (did you mean '{near}'?)" if near and hint is None else ""
         edits = rename_edits(node, name, near) if near and near == elsewhere.get(name) else ()
         return self._error("E202", f"undefined function: {name}{meant}", node, fix, hint, edits)
+
+    def _unknown_handler(self, node: n.Node, cell: str, name: str) -> Diagnostic:
+        near = nearest(name, handlers_of(self.program.cells_by_name[cell]))
+        fix = f"write `{cell}.{near}(…)`" if near else f"define `on {name}(…)` in cell '{cell}'"
+        return self._error("E202", f"cell '{cell}' has no handler '{name}'", node, fix)
 
     def _delegate(self, node: n.Node, args: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
         cell_name, name = literal_string(args[0]), literal_string(args[1])
@@ -312,7 +319,10 @@ class NameChecker:
         self.settled.add(id(node.target))
         got = len(node.args) if isinstance(node, n.Method) else 0
         operation = OPERATIONS.get(node.name)
-        if operation is None:
+        if node.name == n.INDEX:
+            message = f"'{slot.name}' is a slot here, but a variable elsewhere in this handler"
+            yield self._error("E204", message, node, "rename the variable")
+        elif operation is None:
             near = nearest(node.name, OPERATIONS)
             message = f"unknown method '{node.name}' on memory slot '{slot.name}'"
             suggestion = _method_suggestion(node)
@@ -340,6 +350,8 @@ class NameChecker:
         if isinstance(node, n.Field) or self.body.native:
             return
         name = node.name
+        if name in (n.INDEX, n.ARGUMENT):
+            return
         if self._has_unknown_root(node):
             return  # already reported as an undefined name
         if name in argument_counts.METHODS:

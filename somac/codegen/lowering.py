@@ -1004,6 +1004,9 @@ class RoutineLowering:
             return self.slot_operation(found, node.name, node.args)
         target, *args = self.operands((node.target, *node.args))
         listed = ", ".join(a.text for a in args)
+        if node.name in (n.INDEX, n.ARGUMENT):
+            helper = "index" if node.name == n.INDEX else "argument"
+            return PyExpr(f"{self.use('ops')}.{helper}({target.text}, {listed})")
         text = f"{self.use('ops')}.method({target.text}, {string(node.name)}, [{listed}]"
         if isinstance(node.target, n.Name):
             text += f", {string(node.target.name)}"
@@ -1174,9 +1177,11 @@ class RoutineLowering:
         var, named = self.py(target.var), string(name)
         known = self.kinds.variable(target.var) == k.LAMBDA
         meant = "" if known else self._suggestion_argument(name, piped)
-        if len(values) != 1:
-            error = f"ops.uncallable({var}, {named}, {len(values)}{meant})"
-            return self.after(values, self.fail(error))
+        if not values:
+            return self.fail(f"ops.uncallable({var}, {named}, 0{meant})")
+        if len(values) > 1:
+            text = f"{self.use('ops')}.apply({var}, [{self.argument_list(values)}], {named}{meant})"
+            return self.awaited(text, self.effects.lambdas.waits)
         text = f"{self.use('ops')}.call({var}, {values[0].text}, {named}{meant})"
         return self.awaited(text, self.effects.lambdas.waits)
 
@@ -1196,7 +1201,7 @@ class RoutineLowering:
             least = f", {source.least}" if source.least < len(source.params) else ""
             error = f"wrong_arity({string(name)}, {len(source.params)}, {len(values)}{least})"
             return self.after(values, self.fail(error))
-        method = self.routines.names.of(routine.cell).handlers[name]
+        method = self.routines.names.of(routine.cell).handlers[routine.source.name]
         if routine.in_steps:
             return self._call_in_steps(routine, name, values)
         listed = ", ".join(v.text for v in values)
@@ -1219,7 +1224,7 @@ class RoutineLowering:
         """
         if self.routine.source.kind not in ("assert", "property"):
             return self.after(values, self.type_error(several_transactions(name).message))
-        method = self.routines.names.of(routine.cell).handlers[name]
+        method = self.routines.names.of(routine.cell).handlers[routine.source.name]
         text = f"{self.cell_path(routine.cell)}.{method}({self.argument_list(values)})"
         if not routine.is_async:
             return PyExpr(f"{self.use('ops')}.within({text})")
@@ -1758,6 +1763,12 @@ class RoutineLowering:
                 key = string(name)
                 tests += self._tests(inner, f"{entered}.get({key})", entered=f"{entered}[{key}]")
             return tests
+        if isinstance(pattern, n.ListPattern):
+            size = f"len({entered}) {'==' if pattern.rest is None else '>='} {len(pattern.items)}"
+            tests = [f"isinstance({place}, list)", size]
+            for i, inner in enumerate(pattern.items):
+                tests += self._tests(inner, f"{entered}[{i}]")
+            return tests
         if isinstance(pattern, n.VariantPattern):
             isinstance_test = f"isinstance({place}, {self.use('Variant')})"
             return [isinstance_test, *self._variant_tests(pattern, entered)]
@@ -1818,6 +1829,11 @@ class RoutineLowering:
             for name, inner in pattern.fields:
                 key = string(name)
                 found += self._bindings(inner, f"{entered}.get({key})", f"{entered}[{key}]")
+        elif isinstance(pattern, n.ListPattern):
+            for i, inner in enumerate(pattern.items):
+                found += self._bindings(inner, f"{entered}[{i}]")
+            if pattern.rest is not None:
+                found += self._bindings(pattern.rest, f"{entered}[{len(pattern.items)}:]")
         elif isinstance(pattern, n.VariantPattern):
             for i, inner in enumerate(pattern.items):
                 found += self._bindings(inner, f"{entered}.items[{i}]")

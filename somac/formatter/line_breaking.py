@@ -196,7 +196,7 @@ class _LineBreaker:
         word = self.words[start]
         if word in _LEADING and not self.spacing.opens_arguments(start + 1):
             return start + 1
-        place = start + (2 if word == "let" else 1)
+        place = start + (2 if word in ("let", "const") else 1)
         return place + 1 if place < end and self.words[place] in _ASSIGNING else start
 
     # --- Expressions ------------------------------------------------------------------------------
@@ -209,6 +209,7 @@ class _LineBreaker:
         name = first
         while name < end - 3 and self.words[name] in ("!", "-"):
             name += 1
+        name = self._last_parameter(name)
         if end - name > 2 and self._is_lambda(name, end):
             self.plain(first, name + 2)
             self.value(name + 2, end, depth, tail)
@@ -224,6 +225,10 @@ class _LineBreaker:
             self.out.start_line(depth + 1)
             self.plain(start, start + 1)
             self.value(start + 1, stop, depth + 1, tail if stop == end else 0)
+
+    def _last_parameter(self, first: int) -> int:
+        """Return the token before the `=>` if a lambda starts at `first`."""
+        return self.partner[first] if first in self.marks.parameters else first
 
     def _is_lambda(self, first: int, end: int) -> bool:
         """Return whether the range is exactly one lambda. A block lambda ends at its `}`."""
@@ -400,8 +405,8 @@ class _LineBreaker:
             return False
         if not self.joined(end - 1, end + 1) or not self.fits(opener, first, 1):
             return False
-        if self.words[first + 1] == "=>":
-            first += 2
+        if self.words[self._last_parameter(first) + 1] == "=>":
+            first = self._last_parameter(first) + 2
             if first in self.marks.bodies:
                 return True
         if self.marks.constructs.get(first) == end:

@@ -7,11 +7,11 @@ from .token_roles import TokenRoles
 from .tokens import FormatTokens
 
 _INFIX = frozenset(["|>", "||", "&&", "??", "==", "!=", "<", ">", "<=", ">=", *"+-*/%"])
-_SIGNS = _INFIX | frozenset(["=", "+=", "-=", "*=", "/=", "->", "=>", "!", ".", "..", ":"])
+_SIGNS = _INFIX | frozenset(["=", "+=", "-=", "*=", "/=", "->", "=>", "!", ".", "..", "...", ":"])
 _NO_VALUES = _SIGNS | OPENERS.keys() | (RESERVED - {"true", "false"})
-_NO_ITEMS = (_SIGNS - {"!"}) | CLOSERS.keys() | frozenset(["?", "else", "per", ""])
+_NO_ITEMS = (_SIGNS - {"!", "..."}) | CLOSERS.keys() | frozenset(["?", "else", "per", ""])
 _CLOSE_BEFORE = frozenset([")", "]", ".", "..", ":", "?"])
-_CLOSE_AFTER = frozenset(["(", "[", ".", ".."])
+_CLOSE_AFTER = frozenset(["(", "[", ".", "..", "..."])
 
 
 class Spacing:
@@ -48,7 +48,13 @@ class Spacing:
         """Return whether a bracket contains comma-separated items."""
         if self.words[index] == "{":
             return index in self.marks.lists
-        return self.words[index] == "[" or self.opens_arguments(index)
+        if index in self.marks.indexes:
+            return False
+        return (
+            self.words[index] == "["
+            or index in self.marks.parameters
+            or self.opens_arguments(index)
+        )
 
     def _put_commas(self) -> None:
         """Put a comma between all items, and remove trailing commas."""
@@ -71,12 +77,19 @@ class Spacing:
     def _begins_item(self, index: int) -> bool:
         word = self.words[index]
         if word == "{":
-            return self.words[index - 1] == "}" and index not in self.marks.bodies
+            named = index in self.marks.lists and self.words[index - 1][0].isupper()
+            return (
+                not named
+                and index not in self.marks.bodies
+                and (index in self.marks.lists or self.words[index - 1] == "}")
+            )
+        if index in self.marks.indexes:
+            return False
         return word != "(" or not self.opens_arguments(index)
 
     def _space_before(self, index: int) -> bool:
         """Return whether a space precedes the token."""
-        if index == 0:
+        if index == 0 or index in self.marks.indexes:
             return False
         if index in self.marks.tight:  # `/` directly before `/*` would change the meaning.
             return bool(self.rear[index - 1] or self.lead[index])

@@ -21,6 +21,8 @@ class TokenRoles:
     arms: set[int] = field(default_factory=set)  # starts a `match` arm
     statements: set[int] = field(default_factory=set)  # starts an expression statement
     lists: set[int] = field(default_factory=set)  # a `{` with comma-separated items
+    indexes: set[int] = field(default_factory=set)  # the `[` of `xs[i]`
+    parameters: set[int] = field(default_factory=set)  # the `(` of `(a, b) => …`
     rows: set[int] = field(default_factory=set)  # a `{` that has commas only on one line
     bodies: set[int] = field(default_factory=set)  # a `{` after a construct's header
     constructs: dict[int, int] = field(default_factory=dict)  # start to end of `if`, `match`, etc.
@@ -56,6 +58,9 @@ class _RoleAssigner:
             n.Each: self.construct,
             n.Match: self.match,
             n.Record: self.record,
+            n.Call: self.call,
+            n.Method: self.method,
+            n.Const: self.head,
             n.MapPattern: self.record,
             n.VariantPattern: self.record,
             n.VariantDecl: self.record,
@@ -83,18 +88,21 @@ class _RoleAssigner:
         }
 
     def module(self, module: n.Module) -> None:
-        for item in (*module.uses, *module.cells, *module.protocols):
+        items = (*module.consts, *module.cells, *module.protocols)
+        for item in (*module.uses, *items):
             self.marks.entries.add(self.at[item.span.start])
         for use in module.uses:
             first = self.at[use.span.start]
             self.marks.tight.update(range(first + 2, self.after[use.span.end]))
-        visitors, stack = self.visitors, list[n.Node]([*module.cells, *module.protocols])
+        visitors, stack = self.visitors, list[n.Node](items)
         while stack:
             node = stack.pop()
             visitor = visitors.get(type(node))
             if visitor is not None:
                 visitor(node)  # type: ignore[operator]
-            if type(node) is not n.Str:  # Interpolations have no tokens of their own.
+            if isinstance(node, n.Lambda):
+                stack.append(self.lambda_body(node))
+            elif type(node) is not n.Str:  # Interpolations have no tokens of their own.
                 stack.extend(children(node))
 
     # --- Shared helpers ---------------------------------------------------------------------------
@@ -154,6 +162,21 @@ class _RoleAssigner:
         end = self.after[node.span.end] - 1
         if self.words[end] == "}":
             self.marks.lists.add(self.pieces.partner[end])
+
+    def call(self, node: n.Call) -> None:
+        if node.sugar:
+            self.record(node)
+
+    def method(self, node: n.Method) -> None:
+        if node.name == n.INDEX:
+            opener = self.pieces.partner[self.after[node.span.end] - 1]
+            self.marks.indexes.add(opener)
+
+    def lambda_body(self, node: n.Lambda) -> n.Node:
+        start = self.at[node.span.start]
+        if self.words[start] == "(":
+            self.marks.parameters.add(start)
+        return node.written
 
     def statement(self, node: n.ExprStmt) -> None:
         self.marks.statements.add(self.at[node.span.start])

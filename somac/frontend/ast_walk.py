@@ -7,9 +7,14 @@ inspects no others. Traversal is iterative, and the parser limits the depth of t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, TypeVar, cast
 
+from . import nodes as n
 from .nodes import Node
+
+N = TypeVar("N", bound=Node)
 
 _PLAIN = frozenset({"str", "int", "float", "bool", "None", "tuple", "Span"})
 _WORD = re.compile(r"\w+")
@@ -69,3 +74,37 @@ def walk(node: Node, enter: Callable[[Node], bool] | None = None) -> Iterator[No
             if below:
                 below.reverse()
                 stack.extend(below)
+
+
+def rewrite(root: N, change: Callable[[Node], Node], nodes: Sequence[Node] = ()) -> N:
+    """Return a tree in which `change` has replaced each node, children first.
+
+    Unchanged subtrees are shared. `nodes` is the result of `walk(root)`, if the caller has it.
+    """
+    changed: dict[int, Node] = {}
+
+    def updated(value: Any) -> Any:
+        return tuple(map(updated, value)) if type(value) is tuple else changed.get(id(value), value)
+
+    for node in reversed(nodes or list(walk(root))):
+        new = node
+        if changed and any(id(child) in changed for child in children(node)):
+            fields = {name: updated(getattr(node, name)) for name in child_fields(type(node))}
+            new = replace(node, **fields)
+        new = change(new)
+        if new is not node:
+            changed[id(node)] = new
+    return cast(N, changed.get(id(root), root))
+
+
+def bound_names(node: Node) -> tuple[str, ...]:
+    """Return the names of the variables that `node` itself declares or assigns."""
+    if isinstance(node, n.Let | n.Assign | n.For | n.Binding):
+        return (node.name,)
+    if isinstance(node, n.Lambda):
+        return (node.param,)
+    if isinstance(node, n.PrefixPattern):
+        return (node.rest,)
+    if isinstance(node, n.PropertyTest):
+        return (node.variable,)
+    return tuple(param.name for param in node.params) if isinstance(node, n.Handler) else ()

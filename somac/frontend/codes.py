@@ -77,8 +77,8 @@ _ALL = (
     CodeInfo(
         "E012",
         "expected an expression",
-        "A value is missing, or a statement such as `return` or `let` is used as a value. There"
-        " are no map literals; use `map(…)`. `return` always takes a value; use `return ()` to"
+        "A value is missing, or a statement such as `return` or `let` is used as a value."
+        " `return` always takes a value; use `return ()` to"
         " return nothing.",
         _handler("return"),
         _handler("return ()"),
@@ -130,6 +130,7 @@ _ALL = (
         "expression too long",
         f"An expression can have at most {limits.OPERATORS} operators and {limits.POSTFIXES}"
         f" chained field accesses or method calls, and an `if` at most {limits.ELSE_IFS} branches."
+        f" A record literal can have at most {limits.SPREADS} spreads."
         " Split it into several statements.",
         _handler("let a = b" + ".c" * (limits.POSTFIXES + 1)),
         _handler("let a = b.c"),
@@ -141,6 +142,29 @@ _ALL = (
         " integers at run time.",
         _handler("let a = " + "9" * (limits.INTEGER_DIGITS + 1)),
         _handler("let a = 99999999999999999999"),
+    ),
+    CodeInfo(
+        "E024",
+        "duplicate field or parameter",
+        "A record literal has two fields of the same name, or a lambda two such parameters.",
+        _handler("{ a: 1, a: 2 }"),
+        _handler("{ a: 1, b: 2 }"),
+    ),
+    CodeInfo(
+        "E025",
+        "invalid use of a constant",
+        "A constant cannot be assigned, and cannot share its name with a variable, slot, variant,"
+        " cell or other constant. In a pattern or a slot property, its value must be a literal.",
+        "const MAX = 3\n" + _handler("let MAX = 4"),
+        "const MAX = 3\n" + _handler("let more = MAX + 1"),
+    ),
+    CodeInfo(
+        "E026",
+        "value is not constant",
+        "A constant consists of literals, operators, other constants and calls of pure builtins."
+        " Use a handler for a value that depends on memory, the clock or the environment.",
+        "const START = now()\ncell Main { }",
+        "const DAY = 24 * 1h\ncell Main { }",
     ),
     CodeInfo(
         "E040",

@@ -11,6 +11,7 @@ from somart.base.text_decoding import TextDecodingError, decode_text, normalize_
 
 from . import limits
 from . import nodes as n
+from .desugar import desugar
 from .diagnostics import Diagnostic, Severity
 from .editions import edition_of
 from .lazy_dataclass import Frozen
@@ -113,7 +114,8 @@ class _Loader:
             tuple(p for m in self.modules for p in m.protocols),
             edition_of(main.path),
         )
-        return LoadResult(program, found, tuple(self.files))
+        program, invalid = desugar(program, tuple(c for m in self.modules for c in m.consts))
+        return LoadResult(None if invalid else program, (*found, *invalid), tuple(self.files))
 
     def module(self, main: Source) -> None:
         """Parse `main` and its imports from a worklist. This order is the order of their cells."""

@@ -60,6 +60,8 @@ class Unit(Node):
     """The unit literal, `()`."""
 
 
+Literal = Int | Float | Str | Bool | Percent | Duration
+
 SCALAR_LITERAL_TYPES: dict[type[Node], str] = {
     Int: "Int",
     Duration: "Int",
@@ -77,15 +79,47 @@ class Name(Node):
 
 
 class Lambda(Node):
+    """A lambda. It always takes one value.
+
+    In `(a, b) => e`, `param` is "a, b", and the body is a block that first binds `a` and `b` to the
+    parts of that value (see `ARGUMENT`).
+    """
+
     param: str
     body: Expr | Block
 
+    @property
+    def params(self) -> list[str]:
+        return self.param.split(", ")
+
+    @property
+    def written(self) -> Expr | Block:
+        """The body as it appears in the source."""
+        if len(self.params) == 1 or not isinstance(self.body, Block):
+            return self.body
+        rest = self.body.statements[len(self.params) :]
+        if len(rest) == 1 and isinstance(rest[0], ExprStmt) and rest[0].span == self.body.span:
+            return rest[0].value
+        return Block(rest, span=self.body.span)
+
 
 class Call(Node):
-    """A call, `f(a, b)`. A capitalized name constructs a tuple variant."""
+    """A call, `f(a, b)`. A capitalized name constructs a tuple variant.
+
+    In a loaded program, `name` may be qualified with a cell: "Users.find".
+    """
 
     name: str
     args: tuple[Expr, ...]
+
+    @property
+    def sugar(self) -> bool:
+        """Whether this was written as a record literal.
+
+        `{ a: 1, ...u, b }` is `merge(map("a", 1), with(u, "b", b))`. Handlers and variables never
+        shadow these builtins.
+        """
+        return self.span.source.text.startswith("{", self.span.start)
 
 
 class Field(Node):
@@ -95,12 +129,27 @@ class Field(Node):
     name: str
 
 
+INDEX = "[]"
+"""The name of the method that `target[key]` calls."""
+
+ARGUMENT = "()"
+"""The name of the method that returns one of a lambda's arguments, given its index and their count.
+"""
+
+
 class Method(Node):
     """A method call, `target.name(args)`."""
 
     target: Expr
     name: str
     args: tuple[Expr, ...]
+
+
+def is_call(node: Node) -> bool:
+    """Return whether a pipe passes its value to `node`, which is `f(…)` or `Cell.f(…)`."""
+    if isinstance(node, Method) and isinstance(node.target, Name):
+        return node.target.name[0].isupper() and node.name != INDEX
+    return isinstance(node, Call)
 
 
 class Propagate(Node):
@@ -253,6 +302,13 @@ class MapPattern(Node):
     fields: tuple[tuple[str, Pattern], ...]
 
 
+class ListPattern(Node):
+    """A List pattern, `[a, b]`. With a `rest`, as in `[a, ...more]`, the List may be longer."""
+
+    items: tuple[Pattern, ...]
+    rest: Binding | Wildcard | None = None
+
+
 class VariantPattern(Node):
     """A pattern such as `V`, `T::V`, `V(p)` or `V { x, .. }`.
 
@@ -268,7 +324,14 @@ class VariantPattern(Node):
 
 
 Pattern = (
-    Wildcard | Binding | LiteralPattern | RangePattern | PrefixPattern | MapPattern | VariantPattern
+    Wildcard
+    | Binding
+    | LiteralPattern
+    | RangePattern
+    | PrefixPattern
+    | MapPattern
+    | ListPattern
+    | VariantPattern
 )
 
 
@@ -698,8 +761,16 @@ class DataRule(Node):
     value: Expr
 
 
+class Const(Node):
+    """`const NAME = value`. Loading replaces its uses with the value and removes it."""
+
+    name: str
+    value: Expr
+
+
 Section = (
     Face
+    | Const
     | Memory
     | Interior
     | Handler
@@ -755,3 +826,4 @@ class Module(Node):
     uses: tuple[Use, ...]
     cells: tuple[Cell, ...]
     protocols: tuple[Protocol, ...] = ()
+    consts: tuple[Const, ...] = ()

@@ -208,7 +208,14 @@ class Resolution:
         return isinstance(self.call(body, node, node.name, node.args), HandlerCall)
 
     def handler(self, cell: n.Cell, name: str) -> Body | None:
-        """Look up a handler in `cell`, then in the top-level cells in source order."""
+        """Look up a handler in `cell`, then in the top-level cells in source order.
+
+        A qualified name, such as "Users.find", is looked up only in the cell that it names.
+        """
+        if "." in name:
+            qualifier, _, name = name.partition(".")
+            named = self.program.cells_by_name.get(qualifier)
+            return None if named is None else self.own_handler(named, name)
         own = self.own_handler(cell, name)
         if own is not None:
             return own

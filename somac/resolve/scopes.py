@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
+from ..frontend.ast_walk import bound_names, children, walk
 from .call_syntax import pipe_parts
 
 
@@ -372,15 +372,8 @@ class ScopeResolver:
 
 def _binds(node: n.Node) -> frozenset[str]:
     """Return the names that an expression binds internally."""
-    found = set()
-    for inner in walk(node):
-        if isinstance(inner, n.Lambda):
-            found.add(inner.param)
-        elif isinstance(inner, n.Binding | n.Let | n.For):
-            found.add(inner.name)
-        elif isinstance(inner, n.PrefixPattern):
-            found.add(inner.rest)
-    return frozenset(found)
+    inner = (below for below in walk(node) if not isinstance(below, n.Assign))
+    return frozenset(name for below in inner for name in bound_names(below))
 
 
 _VISITORS: dict[type[n.Node], Callable[..., None]] = {

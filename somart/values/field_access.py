@@ -8,7 +8,7 @@ from ..errors import type_error
 from .byte_strings import base64_of
 from .json_codec import looks_like_json
 from .string_format import debug, text
-from .value_types import Value
+from .value_types import Value, type_name
 
 
 def field(v: Value, name: str) -> Value:
@@ -105,6 +105,32 @@ def _map_method(v: dict[str, Value], name: str, args: Sequence[Value]) -> Value:
 
 def _list_size(v: list[Value], name: str) -> int | None:
     return None if name == "get" else len(v)
+
+
+def index(v: Value, key: Value) -> Value:
+    """Evaluate `v[key]`. A missing Map entry is `()`, but a position out of range is an error."""
+    if type(v) is dict:
+        return v.get(key if type(key) is str else text(key))
+    if type(v) not in (list, str, bytes):
+        raise type_error(f"cannot index {type_name(v)}")
+    if type(key) is not int:
+        raise type_error(f"an index into a {type_name(v)} must be an Int, not {type_name(key)}")
+    if not -len(v) <= key < len(v):
+        raise type_error(f"index {key} is out of range for a {type_name(v)} of length {len(v)}")
+    return v[key]
+
+
+_PAIRS = (("acc", "val"), ("key", "value"), ("index", "value"), ("left", "right"))
+"""The fields of the pairs that `reduce`, Map entries, `enumerate` and `zip` produce."""
+
+
+def argument(v: Value, position: int, count: int) -> Value:
+    """Return one of the `count` arguments that a lambda with several parameters gets in `v`."""
+    if type(v) is list and len(v) == count:
+        return v[position]
+    if type(v) is dict and count == 2 and (names := tuple(v)) in _PAIRS:
+        return v[names[position]]
+    raise type_error(f"a lambda with {count} parameters cannot take one {type_name(v)}")
 
 
 def list_item(v: list[Value], index: Value) -> Value:

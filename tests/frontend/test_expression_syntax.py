@@ -76,8 +76,7 @@ def test_a_parenthesis_after_a_name_is_a_call_on_any_line() -> None:
 def test_a_brace_after_a_capitalised_name_is_a_record() -> None:
     assert expr_of("P { a: 1 b: c, }") == n.Record("P", (("a", n.Int(1)), ("b", c)))
     assert expr_of("P\n{}") == n.Record("P", ())
-    assert body_errors("if a == Done { b }")
-    assert body_of("if a == (Done) { b }")
+    assert body_of("if a == Done { b }") == body_of("if a == (Done) { b }")
 
 
 def test_literals_and_primaries() -> None:
@@ -157,7 +156,7 @@ def test_emit_begins_a_statement() -> None:
     assert body_errors("emit = 5")
 
 
-@pytest.mark.parametrize("text", ["5s", "50%", "a.b = 1", "a %= 2", "{ a }", "x[0] = 1", "(a, b)"])
+@pytest.mark.parametrize("text", ["5s", "50%", "a.b = 1", "a %= 2", "P { a }", "x[0] = 1", "(a, b)"])
 def test_invalid_statements(text: str) -> None:
     assert body_errors(text)
 

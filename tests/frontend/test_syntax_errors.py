@@ -71,9 +71,6 @@ def test_contextual_keywords_are_shown_as_words() -> None:
         ("cell A { on f() { print(7%3) } }", "a `%` glued to a number is a percentage: "
          "write `7 % 3`"),
         ("cell A { on f() { a; } }", "statements need no separator: leave it out"),
-        ("cell A { on f() { let m = {a: 1} } }", "there are no map literals: use map(k, v, …)"),
-        ("cell A { on f() { g((a, b) => 1) } }", "a lambda has exactly one parameter, without "
-         "parentheses: `x => …`"),
         ("cell A { on f() { each x in xs { } } }", "`each` begins with the number of items in one "
          "transaction: `each 1000 row in rows`"),
     ],

@@ -29,6 +29,8 @@ from .parse_tree import RuleMismatch
 if TYPE_CHECKING:
     from ..foreign_syntax import RepairedSource
 
+_TOP_LEVEL = {"use": "use", "cell": "item", "protocol": "item", "const": "item"}
+
 
 class ParseResult(Frozen):
     """The result of parsing. `module` is None if and only if a diagnostic is an error."""
@@ -59,6 +61,7 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
         tuple(uses),
         tuple(i for i in items if isinstance(i, n.Cell)),
         tuple(i for i in items if isinstance(i, n.Protocol)),
+        tuple(i for i in items if isinstance(i, n.Const)),
         span=Span(source, 0, len(source.text)),
     )
     return ParseResult(module, ())
@@ -127,7 +130,7 @@ class _Parser:
     def __init__(self, source: Source, scanned: ScanResult | None = None) -> None:
         self.source = source
         self.uses: list[n.Use] = []
-        self.items: list[n.Cell | n.Protocol] = []
+        self.items: list[n.Cell | n.Protocol | n.Const] = []
         self.scan: ScanResult = scanned or scan(source.text)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
@@ -149,7 +152,7 @@ class _Parser:
         index, tokens = 0, self.scan.tokens
         most = limits.DIAGNOSTICS if thorough else 1
         while index < len(tokens) and self.failures < most:
-            rule = {"use": "use", "cell": "item", "protocol": "item"}.get(self.scan.word(index))
+            rule = _TOP_LEVEL.get(self.scan.word(index))
             if rule == "use" and self.items:
                 rule = None
             if rule is None:

@@ -13,7 +13,7 @@ from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..operators import PRECEDENCE
 from ..source import Source, Span
 from . import fast_matcher
-from .expected_tokens import expectation
+from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
 from .literals import (
     _AMOUNT,
@@ -33,6 +33,7 @@ class InvalidSyntax(Exception):
 
 
 Operand = tuple[n.Expr, int, int]  # with start and end offsets, including parentheses
+_BLOCK_LIKE = re.compile(r"\{\s*\w*\s*\}")
 
 
 class AstBuilder:
@@ -96,6 +97,10 @@ class AstBuilder:
             return n.Use((), self.plain_string(target), span=self.span(tree))
         parts = tuple(word(t) for t in target.kids if t.name == "any_name")
         return n.Use(parts, span=self.span(tree))
+
+    def visit_const(self, tree: ParseTree) -> n.Const:
+        name, value = tree.kids
+        return n.Const(word(name), self.build(value), span=self.span(tree))
 
     # --- cells ---
 
@@ -473,9 +478,20 @@ class AstBuilder:
 
     def visit_block(self, tree: ParseTree) -> n.Block:
         statements: tuple[n.Stmt, ...] = self.all(tree.kids)
+        for before, statement in pairwise(tree.kids):
+            if self.text[statement.start] == "{":
+                self._reject_stray_block(before, statement)
         if any(isinstance(statement, n.Each) for statement in statements):
             statements = self._in_steps(tree, statements)
         return n.Block(statements, span=self.span(tree))
+
+    def _reject_stray_block(self, before: ParseTree, statement: ParseTree) -> None:
+        """Reject `User { name }` and `loop { }`, which would be a name and a record literal."""
+        same_line = "\n" not in self.text[before.end : statement.start]
+        if same_line and _BLOCK_LIKE.match(self.text, statement.start):
+            brace = ParseTree("", statement.start, statement.start + 1, [], self.text)
+            hint = "a record with only one field names it twice: `{ name: name }`"
+            raise self.reject("E011", f"expected {STATEMENT}, found '{{'", brace, hint)
 
     def _in_steps(self, tree: ParseTree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
         """Move the statements that follow each `each` into its `rest`."""
@@ -540,13 +556,14 @@ class AstBuilder:
         return n.Each(int(word(size)), self.build(iterable), step, span=span)
 
     def visit_later(self, tree: ParseTree) -> n.Later:
-        name, arguments, *options = tree.kids
+        name = ".".join(word(kid) for kid in tree.kids if kid.name == "name")
+        arguments, *options = (kid for kid in tree.kids if kid.name != "name")
         listed: tuple[n.Option, ...] = self.all(options[0].kids) if options else ()
-        return n.Later(word(name), self.build(arguments), listed, span=self.span(tree))
+        return n.Later(name, self.build(arguments), listed, span=self.span(tree))
 
     def visit_cancel(self, tree: ParseTree) -> n.Cancel:
-        name, arguments = tree.kids
-        return n.Cancel(word(name), self.build(arguments), span=self.span(tree))
+        *names, arguments = tree.kids
+        return n.Cancel(".".join(map(word, names)), self.build(arguments), span=self.span(tree))
 
     def visit_later_option(self, tree: ParseTree) -> n.Option:
         name, value, *until = tree.kids
@@ -658,18 +675,21 @@ class AstBuilder:
         Postfix operators of the call apply to the pipe's result, unless `right` is parenthesized.
         """
         expr, start, end = right
-        if isinstance(expr, n.Call | n.Name):
-            return self._pipe(left, right)
         chain: list[n.Field | n.Method | n.Propagate] = []
         inner: n.Expr = expr
-        while isinstance(inner, n.Field | n.Method | n.Propagate):
+        while isinstance(inner, n.Field | n.Method | n.Propagate) and not n.is_call(inner):
             chain.append(inner)
             inner = inner.value if isinstance(inner, n.Propagate) else inner.target
-        if not isinstance(inner, n.Call) or self.text[start] == "(":
+        if isinstance(inner, n.Call) and inner.sugar:
+            message = "expected a function call after '|>', found a record literal"
+            raise self.reject("E012", message, ParseTree("", start, end, [], self.text))
+        if isinstance(expr, n.Name) or n.is_call(expr):
+            return self._pipe(left, right)
+        if not n.is_call(inner) or self.text[start] == "(":
             return None
         result: n.Expr = n.Pipe(left[0], inner, span=self.place(left[1], end))
         for outer in reversed(chain):
-            span = self.place(left[1], end)
+            span = Span(self.source, result.span.start, outer.span.end)
             if isinstance(outer, n.Field):
                 result = n.Field(result, outer.name, span=span)
             elif isinstance(outer, n.Method):
@@ -711,6 +731,9 @@ class AstBuilder:
             if trailer.name == "propagate":
                 expr = n.Propagate(expr, span=span)
                 continue
+            if trailer.name == "index":
+                expr = n.Method(expr, n.INDEX, self.all(trailer.kids), span=span)
+                continue
             name, *arguments = trailer.kids
             if arguments:
                 expr = n.Method(expr, word(name), self.build(arguments[0]), span=span)
@@ -733,15 +756,59 @@ class AstBuilder:
 
     def visit_record(self, tree: ParseTree) -> n.Record:
         name, *fields = tree.kids
-        return n.Record(word(name), self.all(fields), span=self.span(tree))
+        pairs = tuple((word(field.kids[0]), self._field_value(field)) for field in fields)
+        return n.Record(word(name), pairs, span=self.span(tree))
 
-    def visit_record_field(self, tree: ParseTree) -> tuple[str, n.Expr]:
-        name, value = tree.kids
-        return word(name), self.build(value)
+    def _field_value(self, tree: ParseTree) -> n.Expr:
+        last = tree.kids[-1]
+        value: n.Expr = (
+            n.Name(word(last), span=self.span(last))
+            if tree.name == "shorthand"
+            else self.build(last)
+        )
+        return value
+
+    def visit_map_literal(self, tree: ParseTree) -> n.Expr:
+        """Build the builtin calls that a record literal stands for (see `Call.sugar`)."""
+        parts: list[tuple[str, list[n.Expr]]] = []
+        seen: set[str] = set()
+        for entry in tree.kids:
+            first = entry.kids[0]
+            if entry.name == "spread":
+                parts.append(("with", [self.build(first)]))
+                continue
+            key = n.Str(word(first), (word(first),), span=self.span(first))
+            key = self.visit_string(first) if entry.name == "string_field" else key
+            if key.value in seen:
+                raise self.reject("E024", f"field '{key.value}' is given twice", first)
+            seen.add(key.value)
+            parts = parts or [("map", [])]
+            parts[-1][1].extend((key, self._field_value(entry)))
+        if len(parts) > limits.SPREADS:
+            raise self.reject("E022", f"more than {limits.SPREADS} spreads in one record", tree)
+        span = self.span(tree)
+        result, *more = (n.Call(f, tuple(args), span=span) for f, args in parts or [("map", [])])
+        for part in more:
+            result = n.Call("merge", (result, part), span=span)
+        return result
 
     def visit_lambda(self, tree: ParseTree) -> n.Lambda:
-        param, body = tree.kids
-        return n.Lambda(word(param), self.build(body), span=self.span(tree))
+        head, body = tree.kids
+        names = head.kids or [head]
+        param, value = ", ".join(map(word, names)), self.build(body)
+        if len(names) == 1:
+            return n.Lambda(param, value, span=self.span(tree))
+        lets: list[n.Stmt] = []
+        for index, name in enumerate(names):
+            if word(name) != "_" and word(name) in map(word, names[:index]):
+                raise self.reject("E024", f"parameter '{word(name)}' is given twice", name)
+            at = self.span(name)
+            position = (n.Int(index, span=at), n.Int(len(names), span=at))
+            part = n.Method(n.Name(param, span=at), n.ARGUMENT, position, span=at)
+            lets.append(n.Let(word(name), part, span=at))
+        span = self.span(body)
+        rest = value.statements if isinstance(value, n.Block) else (n.ExprStmt(value, span=span),)
+        return n.Lambda(param, n.Block((*lets, *rest), span=span), span=self.span(tree))
 
     def visit_list(self, tree: ParseTree) -> n.ListLit:
         return n.ListLit(self.all(tree.kids), span=self.span(tree))
@@ -836,6 +903,14 @@ class AstBuilder:
 
     def visit_map_pattern(self, tree: ParseTree) -> n.MapPattern:
         return n.MapPattern(self.all(tree.kids), span=self.span(tree))
+
+    def visit_list_pattern(self, tree: ParseTree) -> n.ListPattern:
+        items = list(tree.kids)
+        rest: n.Binding | n.Wildcard | None = None
+        if items and items[-1].name == "rest_pattern":
+            last = items.pop()
+            rest = self.only(last) if last.kids else n.Wildcard(span=self.span(last))
+        return n.ListPattern(self.all(items), rest, span=self.span(tree))
 
     def visit_field_pattern(self, tree: ParseTree) -> tuple[str, n.Pattern]:
         name, *pattern = tree.kids

@@ -52,10 +52,8 @@ _WORDS = {
     "cell": "is a `}` missing before this cell?",
 }
 _SIGNS = {
-    "[": "there is no indexing: use nth(xs, i) or m.get(k)",
     "=": "only a plain variable can be assigned; a comparison is `==`",
-    "=>": "a lambda has exactly one parameter, without parentheses: `x => …`",
-    ":": "there are no map literals: use map(k, v, …)",
+    "=>": "a lambda is written `x => …` or `(a, b) => …`",
 }
 
 
@@ -89,8 +87,6 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
         return "`each` begins with the number of items in one transaction: `each 1000 row in rows`"
     if word == "," and "=>" in (scan.word(i) for i in range(index, index + 6)):
         return _SIGNS["=>"]
-    if word == "{" and rule == "expr":
-        return "there are no map literals: use map(k, v, …)"
     if word == ":" and (known := _colon(scan, index)):
         return known
     if word == "=" and rule != "BLOCK_END":

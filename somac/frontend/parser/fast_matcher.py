@@ -38,7 +38,8 @@ class _Anything:
 _ANYTHING = _Anything()
 _BLANKS = frozenset(["_", "BLANKS", "LINE_COMMENT", "BLOCK_COMMENT"])
 _NONE: list[ParseTree] = []  # the children of a token
-_READ_TWICE = "arguments"  # a call that starts a statement is parsed twice
+# A call that starts a statement is parsed twice, and so is a list that touches a value.
+_READ_TWICE = ("arguments", "index")
 
 # How often a member of a sequence occurs. A plain TOKEN yields no tree and needs no matcher.
 TOKEN, ONCE, OPTIONAL, REPEATED = range(4)
@@ -97,7 +98,7 @@ class _Matchers:
         if name in TRANSPARENT:
             return self.choice(rule) if isinstance(rule, OneOf) else self.row(self.parts(rule))
         made = self.row(self.parts(rule), name)
-        return _memoized(made) if name == _READ_TWICE else made
+        return _memoized(made, name) if name in _READ_TWICE else made
 
     def row(self, members: list[Member], name: str | None = None) -> Matcher:
         self.rows.append(members)
@@ -250,14 +251,14 @@ def _lookahead(matcher: Matcher, negative: bool) -> Matcher:
     return match
 
 
-def _memoized(matcher: Matcher) -> Matcher:
+def _memoized(matcher: Matcher, name: str) -> Matcher:
     """Memoize a matcher by position. Without this, nested calls take exponential time."""
 
     def match(kinds: list[str], text: TokenStream, index: int, trees: list[ParseTree]) -> int:
-        known = text.memo.get(index)
+        known = text.memo.get((name, index))
         if known is None:
             found: list[ParseTree] = []
-            known = text.memo[index] = matcher(kinds, text, index, found), found
+            known = text.memo[name, index] = matcher(kinds, text, index, found), found
         trees += known[1]
         return known[0]
 

@@ -17,7 +17,7 @@ DURATION, PERCENT, END = "DURATION", "PERCENT", "END"
 
 _SIGNS = (
     *("|>", "||", "&&", "??", "==", "!=", "<=", ">=", "+=", "-=", "*=", "/=", "->", "=>", ".."),
-    *"-+*/%<>!?=.,:(){}[]",
+    *("...", *"-+*/%<>!?=.,:(){}[]"),
 )
 _NAMES: dict[str, tuple[str, ...]] = {
     "name": (LOWER, UPPER),
@@ -67,7 +67,7 @@ class TokenStream:
         self.ends = [end for _, _, end in scanned.tokens]
         words = [text[start:end] for _, start, end in scanned.tokens]
         self.kinds = [*map(TokenKinds(known).__getitem__, words), END]
-        self.memo: dict[int, tuple[int, list[ParseTree]]] = {}
+        self.memo: dict[tuple[str, int], tuple[int, list[ParseTree]]] = {}
 
 
 def _kind(word: str) -> str:

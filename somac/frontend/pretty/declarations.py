@@ -17,6 +17,7 @@ _BARE_OPTION = re.compile(r"\[[^\[\]\"]*\]|[A-Za-z0-9_.%-]+")
 def module_text(module: n.Module) -> str:
     """Return the source text of a module, with protocols after the cells."""
     parts = ["\n".join(_use(u) for u in module.uses)] if module.uses else []
+    parts += [_section(const, 0) for const in module.consts]
     parts += [cell_text(cell) for cell in module.cells]
     parts += [_protocol(p) for p in module.protocols]
     return "\n\n".join(parts) + "\n" if parts else ""
@@ -83,6 +84,8 @@ def _plain_section(section: n.Section, indent: int) -> str:
             return _braces("scale", [_scale_entry(e) for e in entries], indent)
         case n.Cost(entries):
             return _braces("cost", [f"{k}: {_amount(v)}" for k, v in entries], indent)
+        case n.Const(name, value):
+            return f"const {name} = {_expr(value, indent)}"
         case n.DataRule(name, value):
             return f"rule {quoted(name)} {_expr(value, indent)}"
         case n.Variants(variants):

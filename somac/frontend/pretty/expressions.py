@@ -61,8 +61,9 @@ class ExpressionPrinter:
                 return text, 0
             case n.Unary(op, operand):
                 return op + self._prefixed(op, operand), PREFIX
-            case n.Lambda(param, body):
-                return f"{param} => {self.body(body)}", -1
+            case n.Lambda(param):
+                head = f"({param})" if len(expr.params) > 1 else param
+                return f"{head} => {self.body(expr.written)}", -1
             case n.IfExpr():
                 return self._if_expr(expr), -1
             case n.Match():
@@ -94,9 +95,9 @@ class ExpressionPrinter:
     def _piped(self, right: n.Expr, level: int) -> str:
         """Print the right side of a pipe. Parentheses keep `f` in `f().x` from being piped into."""
         inner: n.Expr = right
-        while isinstance(inner, n.Field | n.Method | n.Propagate):
+        while isinstance(inner, n.Field | n.Method | n.Propagate) and not n.is_call(inner):
             inner = inner.value if isinstance(inner, n.Propagate) else inner.target
-        if inner is not right and isinstance(inner, n.Call):
+        if inner is not right and n.is_call(inner):
             return f"({self.expr(right)})"
         return self.expr(right, level)
 
@@ -112,6 +113,8 @@ class ExpressionPrinter:
             match expr:
                 case n.Field(target, name):
                     trailers.append(f".{name}")
+                case n.Method(target, n.INDEX, args):
+                    trailers.append(f"[{self.args(args)}]")
                 case n.Method(target, name, args):
                     trailers.append(f".{name}({self.args(args)})")
                 case n.Propagate(target):
@@ -129,6 +132,9 @@ class ExpressionPrinter:
         match expr:
             case n.Name(name):
                 return name
+            case n.Call() if expr.sugar:
+                inside = ", ".join(self._entries(expr))
+                return f"{{ {inside} }}" if inside else "{}"
             case n.Call(name, args):
                 return f"{name}({self.args(args)})"
             case n.Str():
@@ -152,6 +158,24 @@ class ExpressionPrinter:
                 return f"try {{ {self.expr(body)} }}"
         raise AssertionError(f"not a primary: {type(expr).__name__}")
 
+    def _entries(self, call: n.Call) -> list[str]:
+        """Print the entries of a record literal."""
+        if call.name == "merge":
+            return [
+                text
+                for part in call.args
+                if isinstance(part, n.Call)
+                for text in self._entries(part)
+            ]
+        first = int(call.name == "with")
+        texts = [f"...{self.expr(spread)}" for spread in call.args[:first]]
+        for key, value in zip(call.args[first::2], call.args[first + 1 :: 2], strict=True):
+            plain = isinstance(key, n.Str) and not key.triple and is_name(key.value)
+            name, text = self.expr(key).strip('"') if plain else self.expr(key), self.expr(value)
+            short = key.span == value.span and text == name and len(call.args) > 2
+            texts.append(name if short else f"{name}: {text}")
+        return texts
+
     def args(self, args: tuple[n.Expr, ...]) -> str:
         return ", ".join(self.expr(a) for a in args)
 
@@ -166,7 +190,10 @@ class ExpressionPrinter:
         return f"({text})" if text.startswith("[") else text
 
     def body(self, body: n.Expr | n.Block) -> str:
-        return self.block(body) if isinstance(body, n.Block) else self.expr(body)
+        if isinstance(body, n.Block):
+            return self.block(body)
+        text = self.expr(body)
+        return f"({text})" if text.startswith("{}") else text
 
     def _if_expr(self, expr: n.IfExpr) -> str:
         parts = []
@@ -215,7 +242,8 @@ class ExpressionPrinter:
         statements = _as_written(statements)
         texts = [self.stmt(s) for s in statements]
         for i in reversed(range(len(texts) - 1)):  # the added `(` may affect an earlier one
-            if texts[i + 1].startswith("(") and _NAME_END.search(texts[i]):
+            end = {"(": _NAME_END, "{": _UPPER_END}.get(texts[i + 1][0])
+            if end is not None and end.search(texts[i]):
                 texts[i] = self.stmt(statements[i], closed=True)
         return texts
 
@@ -279,7 +307,9 @@ class ExpressionPrinter:
     def _expr_stmt(self, expr: n.Expr, closed: bool) -> str:
         text = self.expr(expr)
         word = _IDENTIFIER.match(text)
-        invalid = text[0] == "-" or _AMOUNT_START.match(text) or isinstance(expr, n.IfExpr)
+        invalid = (
+            text.startswith(("-", "{}")) or _AMOUNT_START.match(text) or isinstance(expr, n.IfExpr)
+        )
         if closed or invalid or (word and word.group() in ("emit", "signal", "later", "cancel")):
             return f"({text})"
         return text
@@ -350,6 +380,9 @@ def pattern_text(pattern: n.Pattern) -> str:
             return f"{quoted(prefix)} + {rest}"
         case n.MapPattern(fields):
             return f"{{{_fields(fields)}}}"
+        case n.ListPattern(items, tail):
+            more = [] if tail is None else [f"...{pattern_text(tail)}"]
+            return f"[{', '.join([*map(pattern_text, items), *more])}]"
         case n.VariantPattern(name, type_name, shape, items, fields, rest):
             full = name if type_name is None else f"{type_name}::{name}"
             if shape == "tuple":

@@ -1,0 +1,191 @@
+"""Constants: validates `const` declarations and replaces each use with a copy of the value."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from . import limits
+from . import nodes as n
+from .ast_walk import bound_names, rewrite, walk
+from .builtins import BUILTINS
+from .diagnostics import Diagnostic, Severity
+from .program import Program, sections
+
+_SCALARS = n.Int | n.Float | n.Bool | n.Duration | n.Percent
+_NOT_CONSTANT = n.Lambda | n.Block | n.Match | n.Try | n.Propagate
+
+
+class Constants:
+    """The constants of a program. Those at the top level of any file are visible in all files."""
+
+    def __init__(self, program: Program, top: tuple[n.Const, ...]) -> None:
+        self.program = program
+        self.errors: list[Diagnostic] = []
+        self._scopes: dict[int, ConstantScope] = {}
+        outermost = ConstantScope(self, top, None)
+        for cell in program.cells:
+            self._declare(cell, outermost)
+        for scope in (outermost, *self._scopes.values()):
+            for name in scope.declared:
+                scope.value(name)
+
+    def _declare(self, cell: n.Cell, outer: ConstantScope) -> None:
+        scope = self._scopes[id(cell)] = ConstantScope(self, sections(cell, n.Const), outer)
+        for interior in sections(cell, n.Interior):
+            for child in interior.cells:
+                self._declare(child, scope)
+
+    def scope(self, cell: n.Cell) -> ConstantScope:
+        return self._scopes[id(cell)]
+
+    def report(self, code: str, message: str, node: n.Node, fix: str) -> None:
+        if len(self.errors) < limits.DIAGNOSTICS:
+            self.errors.append(Diagnostic(code, Severity.ERROR, message, node.span, fix=fix))
+
+
+class ConstantScope:
+    """The constants that are visible in one cell, or at the top level."""
+
+    def __init__(
+        self, constants: Constants, declared: Iterable[n.Const], outer: ConstantScope | None
+    ) -> None:
+        self.constants = constants
+        self.program = program = constants.program
+        self.outer = outer
+        self.declared: dict[str, n.Const] = {}
+        self._values: dict[str, n.Expr] = {}
+        self._open: set[str] = set()  # the constants that are being expanded
+        taken = (
+            ("another constant", self.declared),
+            ("a slot", program.slots),
+            ("a variant", program.variants),
+            ("a cell", program.cells_by_name),
+        )
+        for const in declared:
+            for what, names in taken:
+                if const.name in names:
+                    message = f"constant '{const.name}' has the name of {what}"
+                    constants.report("E025", message, const, "rename one of them")
+            self.declared[const.name] = const
+
+    def _owner(self, name: str) -> ConstantScope | None:
+        if name in self.declared:
+            return self
+        return None if self.outer is None else self.outer._owner(name)
+
+    # --- Uses -------------------------------------------------------------------------------------
+
+    def check_variables(self, nodes: Iterable[n.Node]) -> None:
+        """Report the variables that have the name of a constant."""
+        for node in nodes:
+            for name in filter(self._owner, bound_names(node)):
+                message = f"'{name}' is a constant and cannot be assigned or redeclared"
+                self.constants.report("E025", message, node, "use another name for the variable")
+
+    def substitute(self, node: n.Node) -> n.Node:
+        """Return the value of the constant that `node` names, or else `node`."""
+        if isinstance(node, n.Property):
+            return replace(node, args=tuple(self._property_argument(a) for a in node.args))
+        if not isinstance(node, n.Name | n.VariantPattern | n.Record):
+            return node
+        value = self._copy(node.name, node)
+        if value is None or isinstance(node, n.Name):
+            return value or node
+        if isinstance(node, n.Record):
+            message = f"'{node.name}' is a constant, but the `{{` after it starts a record"
+            self.constants.report("E025", message, node, f"write `({node.name})`")
+        elif node.shape == "unit" and (literal := _literal(value)) is not None:
+            return n.LiteralPattern(literal, span=node.span)
+        else:
+            message = f"constant '{node.name}' is not a literal and cannot be a pattern"
+            self.constants.report("E025", message, node, f"write `x if x == {node.name}`")
+        return node
+
+    def qualified(self, node: n.Field) -> n.Node:
+        """Return the value of `Cell.NAME` if that is a constant, or else `node`."""
+        cells = self.program.cells_by_name
+        if not (isinstance(node.target, n.Name) and node.target.name in cells):
+            return node
+        scope = self.constants.scope(cells[node.target.name])
+        return (scope._copy(node.name, node) if node.name in scope.declared else None) or node
+
+    def _property_argument(self, argument: n.Literal) -> n.Literal:
+        """Substitute in `capacity(MAX)`. Lowercase words there are fields and policies."""
+        written = argument.span.source.text[argument.span.start : argument.span.end]
+        value = self._copy(written, argument) if written[:1].isupper() else None
+        literal = None if value is None else _literal(value)
+        if value is not None and literal is None:
+            message = f"constant '{written}' is not a literal and cannot be used in a property"
+            self.constants.report("E025", message, argument, "write the value as one literal")
+        return literal or argument
+
+    def _copy(self, name: str, use: n.Node) -> n.Expr | None:
+        """Return new nodes for a constant's value, since analyses identify nodes by their id."""
+        owner = self._owner(name)
+        if owner is None:
+            return None
+        return rewrite(owner.value(name), lambda node: replace(node, span=use.span))
+
+    # --- Declarations -----------------------------------------------------------------------------
+
+    def value(self, name: str) -> n.Expr:
+        """Return the value of a constant of this scope, with other constants expanded."""
+        if name not in self._values:
+            const = self.declared[name]
+            if name in self._open:
+                return self._invalid(const, const, "is defined in terms of itself")
+            if len(self._open) >= limits.CONSTANT_DEPTH:
+                reason = f"is nested in more than {limits.CONSTANT_DEPTH} others"
+                return self._invalid(const, const, reason)
+            self._open.add(name)
+            self._values[name] = self._validated(const, rewrite(const.value, self._expand))
+            self._open.remove(name)
+        return self._values[name]
+
+    def _expand(self, node: n.Node) -> n.Node:
+        if isinstance(node, n.Str):  # an unknown name must not refer to a variable at the use
+            parts = (f"{{{p.text}}}" if self._is_text(p) else p for p in node.parts)  # type: ignore[union-attr]
+            return replace(node, parts=tuple(parts))
+        return self.qualified(node) if isinstance(node, n.Field) else self.substitute(node)
+
+    def _is_text(self, part: str | n.Hole) -> bool:
+        return isinstance(part, n.Hole) and any(map(self._problem, walk(part)))
+
+    def _validated(self, const: n.Const, value: n.Expr) -> n.Expr:
+        nodes = list(walk(value))
+        if len(nodes) > limits.CONSTANT_NODES:
+            return self._invalid(const, const, f"has more than {limits.CONSTANT_NODES} parts")
+        piped = {id(node.right) for node in nodes if isinstance(node, n.Pipe)}
+        for node in nodes:
+            called = id(node) in piped and isinstance(node, n.Name)
+            reason = self._problem(n.Call(getattr(node, "name", ""), ()) if called else node)
+            if reason is not None:
+                return self._invalid(const, node, reason)
+        return value
+
+    def _problem(self, node: n.Node) -> str | None:
+        """Return why `node` cannot be part of a constant, or None."""
+        if isinstance(node, _NOT_CONSTANT):
+            return "must consist of literals, operators, constants and pure builtins"
+        if not isinstance(node, n.Name | n.Call) or node.name in self.program.variants:
+            return None
+        if isinstance(node, n.Name):
+            return f"uses '{node.name}', which is not a constant"
+        builtin = BUILTINS.get(node.name)
+        if builtin is None or builtin.effect != "pure":
+            return f"calls '{node.name}', which is not a pure builtin"
+        if (builtin.late or builtin.lambda_only) and node.name in self.program.handlers:
+            return f"calls '{node.name}', which is a handler"
+        return None
+
+    def _invalid(self, const: n.Const, node: n.Node, reason: str) -> n.Expr:
+        fix = "compute the value in a handler, and call that"
+        self.constants.report("E026", f"constant '{const.name}' {reason}", node, fix)
+        return n.Unit(span=const.span)
+
+
+def _literal(value: n.Expr) -> n.Literal | None:
+    if isinstance(value, n.Str):
+        return None if any(isinstance(part, n.Hole) for part in value.parts) else value
+    return value if isinstance(value, _SCALARS) else None

@@ -1,0 +1,107 @@
+"""Rewrites the syntax whose meaning depends on the whole program, so later phases never see it.
+
+Constants become their values, `Users.find(id)` becomes a call, and `slot[key]` becomes a slot
+operation. The formatter works on single files before this step, and so keeps what was written.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from . import nodes as n
+from .ast_walk import bound_names, rewrite, walk
+from .constants import Constants, ConstantScope
+from .diagnostics import Diagnostic
+from .program import Program, slots_of
+
+_SUGAR = re.compile(r"\bconst\b|\S\[")
+
+
+def desugar(program: Program, top: tuple[n.Const, ...]) -> tuple[Program, list[Diagnostic]]:
+    """Return the program without sugar, and the errors. `top` are its top-level constants."""
+    cells = "|".join(re.escape(cell.name) for cell in program.all_cells)
+    qualified = re.compile(rf"\b(?:{cells})\s*[./]")
+    if not any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources):
+        return program, []
+    constants = Constants(program, top)
+    rewritten = tuple(_cell(program, constants, cell) for cell in program.cells)
+    return program.with_cells(rewritten), constants.errors
+
+
+def _cell(program: Program, constants: Constants, cell: n.Cell) -> n.Cell:
+    rewriter = _CellRewriter(program, cell, constants.scope(cell))
+    found: list[n.Section] = []
+    for section in cell.sections:
+        if isinstance(section, n.Interior):
+            inner = tuple(_cell(program, constants, child) for child in section.cells)
+            found.append(replace(section, cells=inner))
+        elif not isinstance(section, n.Const):
+            found.append(rewriter.section(section))
+    return replace(cell, sections=tuple(found))
+
+
+class _CellRewriter:
+    """Rewrites the sections of one cell."""
+
+    def __init__(self, program: Program, cell: n.Cell, constants: ConstantScope) -> None:
+        self.program = program
+        self.constants = constants
+        self.slots = slots_of(cell)
+        self.variables: dict[str, int] = {}  # the offset from which a name may be a variable
+        self.native = False
+
+    def section(self, section: n.Section) -> n.Section:
+        nodes = list(walk(section))
+        self.variables = {}
+        for node in nodes:
+            start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
+            for name in bound_names(node):
+                self.variables[name] = min(start, self.variables.get(name, start))
+        self.native = isinstance(section, n.Handler) and "native" in section.annotations
+        self.constants.check_variables(nodes)
+        return rewrite(section, self._node, nodes)
+
+    def _node(self, node: n.Node) -> n.Node:
+        if isinstance(node, n.Method):
+            if node.name == n.INDEX:
+                return self._index(node)
+            return self._qualified(node, node.args)
+        if isinstance(node, n.Pipe) and isinstance(node.right, n.Field):
+            return replace(node, right=self._qualified(node.right, ()))
+        if isinstance(node, n.Field) and self._is_cell(node.target):
+            return self.constants.qualified(node)
+        return self.constants.substitute(node)
+
+    def _is_variable(self, node: n.Name) -> bool:
+        return self.variables.get(node.name, node.span.end) <= node.span.start
+
+    def _slot(self, node: n.Expr) -> n.Slot | None:
+        if not isinstance(node, n.Name) or self._is_variable(node):
+            return None
+        others = self.program.slots.get(node.name)
+        return self.slots.get(node.name) or (others[0][1] if others else None)
+
+    def _is_cell(self, node: n.Expr) -> bool:
+        return (
+            isinstance(node, n.Name)
+            and node.name in self.program.cells_by_name
+            and not self._is_variable(node)
+            and node.name not in self.program.variants
+            and self._slot(node) is None
+        )
+
+    def _qualified(self, node: n.Field | n.Method, args: tuple[n.Expr, ...]) -> n.Expr:
+        if not (isinstance(node.target, n.Name) and self._is_cell(node.target)):
+            return node
+        return n.Call(f"{node.target.name}.{node.name}", args, span=node.span)
+
+    def _index(self, node: n.Method) -> n.Expr:
+        slot = self._slot(node.target)
+        if slot is not None and slot.type.name == "List":
+            return replace(node, target=n.Field(node.target, "list", span=node.target.span))
+        if slot is not None:
+            return replace(node, name="get")
+        if self.native:
+            return n.Call("nth", (node.target, *node.args), span=node.span)
+        return node
