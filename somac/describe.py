@@ -12,7 +12,7 @@ from .frontend.ast_walk import walk
 from .frontend.builtins import BUILTINS
 from .frontend.printer import calendar_text, type_text
 from .frontend.program import Program, handlers_of, sections
-from .resolve.jobs import job_only_handlers
+from .resolve.jobs import internal_handlers
 from .resolve.scale_settings import scale_of
 
 BACKENDS = (
@@ -28,7 +28,7 @@ BACKENDS = (
 
 def describe(program: Program) -> dict[str, Any]:
     """Return a program's outline for tools, as JSON data with sorted keys."""
-    inner = job_only_handlers(program)
+    inner = internal_handlers(program)
     found: dict[str, Any] = {
         "cells": [_cell(cell, inner) for cell in program.live],
         "file": program.source.path,

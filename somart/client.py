@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from types import TracebackType
 from typing import Any, TypeVar
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote, urlencode, urlsplit
 
 Value = Any
 R = TypeVar("R")
@@ -72,11 +72,14 @@ class _Session:
         self._idle: deque[HTTPConnection] = deque()
 
     def _ask(self, name: str, given: Mapping[str, Value], returns: str) -> Value:
-        """Call a handler. Raises ServiceError, or OSError if the service is unreachable."""
-        body = json.dumps(given, ensure_ascii=False, allow_nan=False, default=_as_base64).encode()
+        """Call a handler by its name or its route, such as `GET /items/{id}`.
+
+        Raises ServiceError, or OSError if the service is unreachable.
+        """
+        method, target, body = _request(name, given)
         connection = self._connection()
         try:
-            connection.request("POST", f"{self._root}/{quote(name)}", body, self._headers)
+            connection.request(method, self._root + target, body, self._headers)
             response = connection.getresponse()
             content = response.read()
         except HTTPException as error:
@@ -161,6 +164,33 @@ async def _in_thread(work: Callable[[], R]) -> R:
     except RuntimeError:
         return await asyncio.to_thread(work)
     return await trio.to_thread.run_sync(work)
+
+
+def _request(name: str, given: Mapping[str, Value]) -> tuple[str, str, bytes | None]:
+    """Return the method, the target and the body of a call."""
+    method, is_route, template = name.partition(" ")
+    if not is_route:
+        return "POST", f"/{quote(name)}", _as_json(given).encode()
+    rest = dict(given)
+    words = [_as_word(rest.pop(s[1:-1])) if s[:1] == "{" else s for s in template.split("/")]
+    if "" in words[1:-1] or (words[-1] == "" and template[-1] != "/"):
+        raise ValueError(f"a path variable of {name} is empty")
+    path = "/".join(quote(word, safe="") for word in words)
+    is_plain = not any(isinstance(value, dict | list | bytes) for value in rest.values())
+    if method == "GET" or (method == "DELETE" and is_plain) or not rest:
+        query = urlencode({key: _as_word(one) for key, one in rest.items() if one is not None})
+        return method, f"{path}?{query}" if query else path, None
+    return method, path, _as_json(rest).encode()
+
+
+def _as_word(value: Value) -> str:
+    """Return a value as it is written in a URL: as JSON, but a string without its quotes."""
+    text = _as_json(value)
+    return str(json.loads(text)) if text.startswith('"') else text
+
+
+def _as_json(value: Value) -> str:
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, default=_as_base64)
 
 
 def _as_base64(value: object) -> str:

@@ -10,6 +10,7 @@ from . import (
     codes_memory,
     codes_names,
     codes_python,
+    codes_routes,
     codes_state_machines,
     codes_time,
     codes_types,
@@ -25,5 +26,6 @@ TABLES = (
     codes_html.CODES,
     codes_jobs.CODES,
     codes_python.CODES,
+    codes_routes.CODES,
 )
 CODES: dict[str, CodeInfo] = {info.code: info for table in TABLES for info in table}

@@ -16,7 +16,7 @@ from ..resolve.access_control import PUBLIC, access_of, uses_authentication
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, is_irrevocable
 from ..resolve.callgraph import CallGraph
-from ..resolve.jobs import job_only_handlers
+from ..resolve.jobs import internal_handlers
 from ..resolve.name_resolution import BuiltinCall
 from .context import CheckContext, advice
 
@@ -28,8 +28,8 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on each handler that writes and that anyone may call."""
     if not uses_authentication(context.program):
         return
-    writing = _writing_bodies(context)
-    inner = job_only_handlers(context.program)
+    writing = writing_bodies(context)
+    inner = internal_handlers(context.program)
     for cell in context.program.live:
         for handler in handlers_of(cell).values():
             hook = handler.name in HOOKS and not handler.params
@@ -45,7 +45,7 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
             )
 
 
-def _writing_bodies(context: CheckContext) -> set[int]:
+def writing_bodies(context: CheckContext) -> set[int]:
     """Return the root ids of the bodies that may have a side effect, directly or indirectly."""
     graph = CallGraph(context.program)
     callers: dict[int, list[int]] = {}
@@ -66,7 +66,7 @@ def _writes(context: CheckContext, body: Body) -> bool:
     resolution = context.resolution
     nodes = resolution.nodes(body)
     for node in nodes:
-        if isinstance(node, n.Emit) or (isinstance(node, n.PythonCall) and not node.pure):
+        if isinstance(node, n.Emit | n.Later) or (isinstance(node, n.PythonCall) and not node.pure):
             return True
         target = node.target if isinstance(node, n.Method) and node.name in WRITES else None
         if target is not None and resolution.slot(body, target) is not None:

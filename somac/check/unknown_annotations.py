@@ -14,6 +14,7 @@ from ..frontend.program import Program, python_of, sections
 from ..frontend.spelling import misspelt, nearest
 from ..resolve.access_control import KINDS, NAMED, SIGNED, names_of
 from ..resolve.jobs import OUTSIDE
+from ..resolve.routes import is_route_annotation
 from .context import CheckContext, advice, error
 from .duplicate_declarations import signatures
 from .slot_properties import PropertyTable, misspelt_property
@@ -65,6 +66,8 @@ def _check_handler_annotation(note: str, handler: n.Handler) -> Iterator[Diagnos
 
     For example, `[role]` names no role, and `[user(ann)]` would admit every authenticated user.
     """
+    if is_route_annotation(note, handler):
+        return
     word, names, _ = note.partition("(")
     takes = word in NAMED
     known = OF_HANDLERS if python_of(handler) is None else (*OF_HANDLERS, *OF_PYTHON)

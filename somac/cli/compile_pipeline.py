@@ -55,6 +55,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     from ..check.each_loops import step_errors
     from ..check.jobs import later_errors
     from ..check.native_handlers import native_errors
+    from ..check.routes import route_errors
     from ..check.schedules import time_errors
     from ..check.slot_properties import misspelt_on_slots
     from ..check.unknown_annotations import access_errors
@@ -64,7 +65,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
         return None
     program = unit.program
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
-    errors += (*time_errors(program), *access_errors(program))
+    errors += (*time_errors(program), *access_errors(program), *route_errors(program))
     if report_diagnostics(errors):
         return None
     warnings = (*duplicate_handlers(program), *misspelt_on_slots(program))

@@ -19,6 +19,7 @@ from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside
 from ..resolve.progress_streams import stream_calls
+from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
 from ..resolve.scale_settings import scale_of
 from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
 from .code_writer import CodeLine, CodeWriter, Method
@@ -339,7 +340,12 @@ class CellLowering:
         """Return the keywords of `@handler`: its response, who may call it and how it runs."""
         returns = self._module.answers.value(routine)
         access, function = access_of(handler), python_of(handler)
+        route = route_of(handler)
         return {
+            "http_route": route and f"{route.method} {route.path}",
+            "status": status_of(handler),
+            "embed": route and EMBED in handler.annotations,
+            "error_handler": ERROR_HANDLER in handler.annotations,
             "returns": None if returns is None else type_text(returns),
             "answers": self._module.answers.of(routine),
             "user": access and access.user,

@@ -138,6 +138,16 @@ FEATURES = (
         error="this package has no progress streams because its program uses none",
     ),
     Feature(
+        markers=("http_route",),
+        boundary={"http.route_table": ("Endpoint", "RouteMatch", "RouteTable")},
+        error="this package has no route table because its program declares no routes",
+    ),
+    Feature(
+        markers=("error_handler",),
+        boundary={"http.error_handler": ("shape_error",)},
+        error="this package cannot call an `[error_handler]` because its program declares none",
+    ),
+    Feature(
         markers=("webhooks",),
         boundary={"http.auth.webhook_signatures": ("WebhookVerifier",)},
         error="this package cannot verify webhooks because its soma.toml configures none",

@@ -12,6 +12,7 @@ from ..frontend import nodes as n
 from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, names_of
+from ..resolve.routes import route_of, routed_handlers
 from .name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .parameters import default_text
 from .response_types import ResponseAnalysis
@@ -45,7 +46,7 @@ class ClientMethod(NamedTuple):
     title: str
     params: list[str]
     result: str
-    path: str
+    path: str  # the handler's path, or its route: `GET /items/{id}`
     body: dict[str, str]  # the Python parameter for each field of the request
     returns: str  # the Soma type that the response is decoded as, or ""
 
@@ -93,8 +94,10 @@ def reachable_cells(program: Program) -> list[n.Cell]:
     """Return the cells that are reachable over HTTP, with the served cell first.
 
     The served cell is the one with `on request`, which then handles all other paths, or else the
-    first that has a handler.
+    first that has a handler. In a program with routes, only the cells that have one are reachable.
     """
+    if routed := routed_handlers(program):
+        return list({cell.name: cell for cell, _ in routed}.values())
     cells = [cell for cell in program.live if handlers_of(cell)]
     for cell in cells:
         if CATCH_ALL in handlers_of(cell):
@@ -129,6 +132,8 @@ class _ClientBuilder:
         handlers = handlers_of(cell)
         hooks = [name for name in _HOOKS if name in handlers and not handlers[name].params]
         hidden = {CATCH_ALL, *(hooks[:1] if served else ())}
+        if any(handler.routes for handler in handlers.values()):
+            hidden = {name for name, handler in handlers.items() if not handler.routes}
         for name, handler in handlers.items():
             streams = _STREAM in self._answers.of(self._routines.of(handler.body))
             inner = name.startswith("_") or id(handler.body) in self._routines.inner
@@ -144,7 +149,8 @@ class _ClientBuilder:
         returns = "" if value is None or result == "Value" else type_text(value)
         params, body = self._parameters(handler)
         title = f"{handler.name}({params_text(handler.params)})"
-        path = prefix + handler.name
+        route = route_of(handler)
+        path = prefix + handler.name if route is None else f"{route.method} {route.path}"
         return ClientMethod(name, title, ["self", *params], result, path, body, returns)
 
     def _parameters(self, handler: n.Handler) -> tuple[list[str], dict[str, str]]:

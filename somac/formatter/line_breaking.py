@@ -182,6 +182,10 @@ class _LineBreaker:
             self.plain(start, end)
             return
         value = start
+        route = next((i for i in self.outside(start, end) if i in self.marks.routes), None)
+        if route is not None:
+            self._routed_handler(start, route, end, depth)
+            return
         if start in self.marks.arms:
             arrow = next(i for i in self.outside(start, end) if self.words[i] == "->")
             self.value(start, arrow, depth, len(" -> {"))
@@ -190,6 +194,20 @@ class _LineBreaker:
             value = self._value_of(start, end)
         self.plain(start, value)
         self.value(value, end, depth, 0)
+
+    def _routed_handler(self, start: int, route: int, end: int, depth: int) -> None:
+        """Write a handler whose annotations begin at `route`, on their own line if necessary."""
+        body = self.partner[route] + 1
+        tail = len(" {") if body < end else 0
+        if self.fits(start, body, tail):
+            self.value(start, end, depth, 0)
+            return
+        self.value(start, route, depth, 0)
+        self.out.start_line(depth + 1)
+        self.value(route, body, depth + 1, tail)
+        if body < end:
+            self.out.start_line(depth)
+            self.bracket(body, depth, 0)
 
     def _value_of(self, start: int, end: int) -> int:
         """Return where the value starts in an assignment, `return`, `require` or the like."""

@@ -28,6 +28,7 @@ class TokenRoles:
     constructs: dict[int, int] = field(default_factory=dict)  # start to end of `if`, `match`, etc.
     types: set[int] = field(default_factory=set)  # `<` and `>` around type arguments
     words: set[int] = field(default_factory=set)  # contextual keywords
+    routes: set[int] = field(default_factory=set)  # a `[` of annotations that include a route
     tight: set[int] = field(default_factory=set)  # stays attached to the previous token
 
 
@@ -67,6 +68,7 @@ class _RoleAssigner:
             n.ExprStmt: self.statement,
             n.TypeRef: self.type,
             n.Option: self.option,
+            n.Route: self.route,
             n.Cell: self.cell,
             n.Protocol: self.protocol,
             n.Memory: self.memory,
@@ -132,6 +134,13 @@ class _RoleAssigner:
             found.append(index)
             index = max(index, self.pieces.partner[index]) + 1
         return found
+
+    def route(self, node: n.Route) -> None:
+        index = self.at[node.span.start]
+        self.marks.words.add(index)  # no comma follows the method
+        while self.words[index] != "[":
+            index -= 1
+        self.marks.routes.add(index)
 
     def section(self, node: n.Face | n.Interior | n.Runtime) -> None:
         self.begin(tuple(children(node)))

@@ -538,6 +538,13 @@ class Annotation(Node):
     names: tuple[str, ...]
 
 
+class Route(Node):
+    """A handler annotation such as `GET "/articles/{slug}"`. The path is not interpolated."""
+
+    method: str
+    path: str
+
+
 class Handler(Node):
     """A handler. `annotations` lists all as written; those with arguments are also in `named`."""
 
@@ -547,6 +554,7 @@ class Handler(Node):
     body: Block
     returns: TypeRef | None = None
     named: tuple[Annotation, ...] = ()
+    routes: tuple[Route, ...] = ()
 
     @property
     def least(self) -> int:

@@ -10,6 +10,7 @@ from ..frontend.program import Program, handlers_of, python_of
 from .access_control import PUBLIC, access_of
 from .bodies import Body
 from .name_resolution import Resolution, resolve
+from .routes import unrouted_handlers
 
 DONE, FAILED = "_done", "_failed"
 """The name suffixes of the callbacks that receive a job's result and its final error. They are
@@ -102,14 +103,14 @@ def _number(value: n.Expr | n.Forever) -> int:
     return value.value if isinstance(value, n.Int) else value.milliseconds
 
 
-def job_only_handlers(program: Program) -> frozenset[int]:
-    """Return the ids of the bodies that only jobs may run: `[outside]` handlers and callbacks.
+def internal_handlers(program: Program) -> frozenset[int]:
+    """Return the ids of the bodies that only the program itself may run.
 
-    Handlers with an access annotation are excluded, because they are open to those callers.
+    These are `[outside]` handlers, job callbacks, and the helpers of a program with routes.
+    Handlers with a route or an access annotation are excluded: they are open to those callers.
     """
-    return frozenset(
-        id(handler.body) for handler in _job_handlers(program) if not _is_open(handler)
-    )
+    handlers = (*_job_handlers(program), *unrouted_handlers(program))
+    return frozenset(id(handler.body) for handler in handlers if not _is_open(handler))
 
 
 def _job_handlers(program: Program) -> Iterator[n.Handler]:
@@ -124,4 +125,4 @@ def _job_handlers(program: Program) -> Iterator[n.Handler]:
 
 
 def _is_open(handler: n.Handler) -> bool:
-    return access_of(handler) is not None or PUBLIC in handler.annotations
+    return bool(handler.routes) or access_of(handler) is not None or PUBLIC in handler.annotations

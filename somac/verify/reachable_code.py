@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
 from ..resolve.bodies import Body
-from ..resolve.jobs import job_calls, job_only_handlers
+from ..resolve.jobs import internal_handlers, job_calls
 from .callgraph import CallGraph
 
 
@@ -74,7 +74,7 @@ def _job_targets(program: Program) -> dict[int, list[n.Node]]:
 
 
 def _entry_points(program: Program) -> Iterator[n.Node]:
-    inner = job_only_handlers(program)
+    inner = internal_handlers(program)
     for cell in program.live:
         for name, handler in handlers_of(cell).items():
             if not (name.startswith("_") or id(handler.body) in inner):

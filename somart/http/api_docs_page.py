@@ -40,11 +40,15 @@ for (const form of document.forms) form.addEventListener("submit", async event =
   if (body) {
     asked.body = body.value;
     asked.headers["Content-Type"] = "application/json";
-  } else {
-    const given = [...form.querySelectorAll("input")].filter(field => field.value !== "");
-    const query = new URLSearchParams(given.map(field => [field.name, field.value]));
-    if (given.length) address += "?" + query;
   }
+  const query = new URLSearchParams();
+  for (const field of form.querySelectorAll("input")) {
+    const variable = "{" + field.name + "}";
+    if (address.includes(variable)) {
+      address = address.replace(variable, encodeURIComponent(field.value));
+    } else if (field.value !== "") query.append(field.name, field.value);
+  }
+  if (String(query)) address += "?" + query;
   const stop = new AbortController();
   asked.signal = stop.signal;
   try {
@@ -114,7 +118,7 @@ def _operation(path: str, method: str, operation: Json, document: Json) -> str:
         schema = operation["requestBody"]["content"][JSON_TYPE]["schema"]
         example = json.dumps(sample(schema, document), indent=2, ensure_ascii=False)
         rows = example.count("\n") + 1
-        fields = f'<textarea name="body" rows="{rows}">{escape(example)}</textarea>'
+        fields += f'<textarea name="body" rows="{rows}">{escape(example)}</textarea>'
     answers = "".join(
         f"<tr><td>{escape(status)}</td><td>{escape(_describe_response(answer, document))}</td></tr>"
         for status, answer in operation["responses"].items()

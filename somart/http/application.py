@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
+from ..base.log_escaping import printable
 from ..context import trace_context
 from ..context.call_context import call_scope
 from ..errors import UNAVAILABLE, SomaError, as_soma_error
@@ -18,7 +19,7 @@ from ..executor import reentrant_calls
 from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
 from ..model.error_location import locate
-from ..model.program_spec import HandlerInfo
+from ..model.program_spec import HandlerInfo, HttpRoute
 from ..txn.cell import handler_info
 from ..txn.program import served_cell as served_cell
 from ..txn.sessions import CURRENT_SESSION, Session
@@ -34,6 +35,7 @@ from .authenticator import NOBODY, Authenticator, Caller
 from .cors import CorsPolicy, is_forwarded
 from .dashboard.routes import Dashboard
 from .dashboard.signed_commands import NO_BUS_HEADER
+from .error_handler import shape_error
 from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
@@ -47,6 +49,7 @@ from .response_builder import (
     reply,
     validation_reply,
 )
+from .route_table import Endpoint, RouteTable
 from .routing import (
     DOCS,
     DOCUMENT,
@@ -161,7 +164,15 @@ class Site:
             for name in c.soma_handlers
         }
         self._contracts = ContractRegistry(app.spec)
+        endpoints = [
+            Endpoint(info.route, cell, self._contracts.of(info))
+            for (cell, _), info in self._handlers.items()
+            if info.route is not None
+        ]
+        self._routes = RouteTable(endpoints) if endpoints else None
         self._router = self._make_router()
+        shaping = (place for place, info in self._handlers.items() if info.error_handler)
+        self._error_handler = next(shaping, None)
         self._document: dict[str, Any] | None = None
         credentials = options.credentials or credentials_of(app.spec)
         proxies = TrustedProxies(app.spec.manifest.serve.proxies)
@@ -190,11 +201,13 @@ class Site:
             if info.requests or info.access
         }
         infos = {place: info for place, info in infos.items() if not info.inner}
+        signed = {place for place, info in infos.items() if info.access and info.access.signed}
+        if self._routes is not None:
+            infos = {place: info for place, info in infos.items() if info.name == CATCH_ALL}
         own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
         others = [(cell, info.given) for (cell, _), info in infos.items()]
         records, loose = self._contracts.records, self._contracts.loose
-        signed = {place for place, info in infos.items() if info.access and info.access.signed}
-        return Router(self.cell, own, records, loose, others, guarded, signed)
+        return Router(self.cell, own, records, loose, others, guarded, signed, self._routes)
 
     def open(self) -> None:
         """Start serving requests. Called after `on init` has run."""
@@ -236,18 +249,42 @@ class Site:
                     response = await self.dashboard.respond(route.name, request, local, sender)
                 else:
                     response = await self._serve_page(route, request, near)
-        except RequestRejected as refusal:
-            response = rejection_reply(
-                refusal.status, refusal.reason, refusal.closes, refusal.headers
-            )
-        except ValidationError as invalid:
-            response = validation_reply(invalid)
-        except reentrant_calls.CallDepthExceeded:
-            response = rejection_reply(508, "too many calls of this server wait for this one")
-        except Exception as error:  # from the program or the runtime; sent to the client
+        except Exception as error:  # from the client, the program or the runtime
             response = self._error_response(error)
+            if self._error_handler is not None and not request.path.startswith("/__soma"):
+                response = await self._shape_error(self._error_handler, request, error, response)
+        return self._finish(request, response)
+
+    async def _shape_error(
+        self, place: tuple[str, str], request: Request, error: Exception, default: Response
+    ) -> Response:
+        """Return the error handler's response. If that fails, log it and return `default`."""
+        cell, name = place
+        try:
+            return await shape_error(
+                lambda value: self.invoke(name, [value], cell), request, error, default
+            )
+        except Exception as failure:
+            self.log.line(f"error handler '{name}' failed: {printable(str(failure))}")
+            return default
+
+    def _finish(self, request: Request, response: Response) -> Response:
+        """Count a response for its route, and add the CORS headers."""
+        if self._routes is not None and (route := self.route_of(request)) is not None:
+            self._routes.count(route, response.status)
         self.allow_origin(request, response)
         return response
+
+    def route_of(self, request: Request) -> HttpRoute | None:
+        """Return the declared route that a request has matched, or None."""
+        call = request.route
+        if self._routes is None or not isinstance(call, HandlerCall | GuardedRoute):
+            return None
+        return self._handlers[call.cell or self.cell, call.handler].route
+
+    def _success_status(self, request: Request) -> int:
+        route = None if self._routes is None else self.route_of(request)
+        return 200 if route is None else route.status
 
     def _trace(self, request: Request) -> None:
         """Continue the request's trace. Start one only if spans are recorded or logs are JSON."""
@@ -278,7 +315,7 @@ class Site:
         whole site whose pages other sites link to.
         """
         info = self._handlers[route.cell or self.cell, route.handler]
-        return info.name if info.changes and info.name != CATCH_ALL else ""
+        return info.name if info.writes_on_get and info.name != CATCH_ALL else ""
 
     async def _confirm_session(self, request: Request, sender: str) -> None:
         """Wait until this node knows of every committed revocation of the request's session.
@@ -376,7 +413,9 @@ class Site:
             if caller is None:
                 await self._fetch_session(request, sender)
             identity = self._identify_request(info, request, sender, caller)
-            is_async, body = True, self._answers.idempotent(body, identity)
+            is_async, body = True, self._answers.idempotent(
+                body, identity, self._success_status(request)
+            )
         if info.memory_only or not info.is_async:
             body = body if handler_info(body) else memory_only(body)
         by = (caller and caller.user) or self.gate.address(request, sender)
@@ -421,7 +460,7 @@ class Site:
         self, request: Request, transaction: Transaction, value: Value, sender: str
     ) -> Response:
         """Return the response to a committed call, with the cookie for any sign-in or sign-out."""
-        response = value if type(value) is Response else reply(value)
+        response = value if type(value) is Response else reply(value, self._success_status(request))
         session = transaction.session
         if session is not None:
             self.gate.sign(response, session.data, request, sender)
@@ -448,6 +487,8 @@ class Site:
                 request.route = known
             else:
                 route = request.route = self._router.route(request)
+                if isinstance(route, GuardedRoute) and route.is_open:
+                    route = request.route = route.call()
                 if not isinstance(route, HandlerCall):
                     return None
                 ready, args = self.app.ready(route.cell or self.cell, route.handler), route.args
@@ -478,6 +519,7 @@ class Site:
             fast_path.is_open = not (
                 request.method == "HEAD"
                 or self._only_jobs
+                or self._error_handler is not None  # `answer` could not wait for it
                 or self.origins.is_cross_origin(request)
                 or _CALL_HEADER in headers
                 or HEADER in headers
@@ -509,13 +551,14 @@ class Site:
                 _with_token(response, self._causal)
         except Exception as error:  # from the program or the runtime; sent to the client
             response = self._error_response(error)
-        self.allow_origin(request, response)
-        return response
+        return self._finish(request, response)
 
     async def _serve_page(
         self, route: Response | StaticFile | SystemPage, request: Request, local: bool
     ) -> Response:
         if isinstance(route, Response):
+            if route.status == 404 and self._error_handler is not None:
+                raise RequestRejected(404, f"no handler for '{request.target}'", closes=False)
             return route
         if isinstance(route, StaticFile):
             return self._static.respond(route.name, request)
@@ -532,7 +575,14 @@ class Site:
 
         if self._document is None:
             public = {path: self._handlers[at] for path, at in self._router.paths.items()}
-            self._document = document(self.app.spec.manifest, public, self._contracts)
+            public |= {
+                f"/{name}" if cell == self.cell else f"/{cell}/{name}": info
+                for (cell, name), info in self._handlers.items()
+                if info.route is not None
+            }
+            self._document = document(
+                self.app.spec.manifest, public, self._contracts, self._error_handler is not None
+            )
         if name == DOCUMENT:
             return Response(200, to_json(self._document).encode())
         top = request.path == f"/{DOCS}"
@@ -599,6 +649,12 @@ class Site:
                 raise SomaError(f"cluster: this node is no member yet ({outside})", UNAVAILABLE)
 
     def _error_response(self, error: Exception) -> Response:
+        if isinstance(error, RequestRejected):
+            return rejection_reply(error.status, error.reason, error.closes, error.headers)
+        if isinstance(error, ValidationError):
+            return validation_reply(error)
+        if isinstance(error, reentrant_calls.CallDepthExceeded):
+            return rejection_reply(508, "too many calls of this server wait for this one")
         failure = as_soma_error(error)
         response = error_reply(failure)
         response.place = self.error_location(failure)
@@ -630,7 +686,8 @@ class Site:
     async def metrics(self) -> list[MetricFamily]:
         """Return the node's metrics."""
         status = {} if self._node is None else self._node.status()
-        return await metrics(self.app, self.ready and not self._unready_reason(), status)
+        found = await metrics(self.app, self.ready and not self._unready_reason(), status)
+        return found if self._routes is None else [*found, self._routes.metrics()]
 
     def _unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""

@@ -134,7 +134,7 @@ class Authenticator:
         if site in _OWN_PAGES:
             return ""
         if request.method in _READING and _UPGRADE not in request.headers:
-            if not info.changes:
+            if not info.writes_on_get:
                 return ""
             return f"'{info.name}' changes something: with a session it takes POST"
         if not self._origins.trusts(request):

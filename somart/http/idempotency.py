@@ -135,8 +135,13 @@ class IdempotencyStore:
         if ANSWERS in self._strong_names and not shared:
             self._strong = engine.table(ANSWERS, rules)
 
-    def idempotent(self, body: Callable[..., Any], identity: RequestIdentity) -> Callable[..., Any]:
-        """Wrap a handler so that it returns the stored Response, or stores a new one."""
+    def idempotent(
+        self, body: Callable[..., Any], identity: RequestIdentity, status: int = 200
+    ) -> Callable[..., Any]:
+        """Wrap a handler so that it returns the stored Response, or stores a new one.
+
+        `status` is the handler's success status.
+        """
 
         async def run(*args: Value) -> Response:
             transaction = CURRENT.get()
@@ -147,7 +152,7 @@ class IdempotencyStore:
             if found is not None:
                 return _replay(transaction, found, identity.legacy_fingerprint)
             value = body(*args)
-            response = reply(await value if isawaitable(value) else value)
+            response = reply(await value if isawaitable(value) else value, status)
             if response.stream is None:
                 self._store(transaction, identity, response)
             return response

@@ -3,16 +3,17 @@
 It describes the input that validation accepts and the responses that `response_builder` produces.
 Each public handler is one operation: a GET with a query if it writes nothing and its parameters fit
 in a URL, otherwise a POST with a JSON body. The server also accepts path segments and forms, which
-the document omits as redundant.
+the document omits as redundant. A handler with a route has that method and path instead.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
 
-from ..model.program_spec import HandlerInfo, ManifestSpec
+from ..model.program_spec import HandlerInfo, HttpRoute, ManifestSpec
 from ..validation.declared_types import (
     ANYTHING,
     BytesType,
@@ -35,19 +36,33 @@ Json = dict[str, Any]
 VERSION = "3.1.0"
 _SOMETHING: Json = {"type": ["object", "array"]}
 _ANY_STATUS = "default"
+_VARIABLE = re.compile(r"\{(\w+)\}")
 _ELSEWHERE = "All other paths are answered by the program itself (`on request`)."
 
 
 def document(
-    manifest: ManifestSpec, handlers: Mapping[str, HandlerInfo], contracts: ContractRegistry
+    manifest: ManifestSpec,
+    handlers: Mapping[str, HandlerInfo],
+    contracts: ContractRegistry,
+    shapes_errors: bool = False,
 ) -> Json:
-    """Return the OpenAPI document. `handlers` maps paths to the public handlers."""
+    """Return the OpenAPI document. `handlers` maps the paths by name to the public handlers.
+
+    With `shapes_errors`, the program's error handler decides on the bodies of errors.
+    """
     about = [manifest.description, _ELSEWHERE if f"/{CATCH_ALL}" in handlers else ""]
-    paths = {
-        path: _path(path, info, contracts)
-        for path, info in handlers.items()
-        if info.name != CATCH_ALL
-    }
+    paths: Json = {}
+    templates: dict[str, str] = {}
+    for path, handler in handlers.items():
+        route = handler.route
+        if route is not None:
+            # OpenAPI forbids two paths that differ only in the names of their variables.
+            template = templates.setdefault(_VARIABLE.sub("{}", route.path), route.path)
+            operation = _route_operation(path, template, route, handler, contracts)
+            paths.setdefault(template, {})[route.method.lower()] = operation
+        elif handler.name != CATCH_ALL:
+            paths[path] = _path(path, handler, contracts)
+    errors = dict.fromkeys(_SCHEMAS, _SOMETHING) if shapes_errors else _SCHEMAS
     records = {name: record.definition() for name, record in contracts.records.items()}
     info = {"title": manifest.name, "version": manifest.version}
     if text := " ".join(filter(None, about)):
@@ -57,7 +72,7 @@ def document(
         "info": info,
         "paths": paths,
         "components": {
-            "schemas": {**_SCHEMAS, **records},
+            "schemas": {**errors, **records},
             "responses": _RESPONSES,
             **(
                 {"securitySchemes": _SCHEMES} if any(map(_requires_user, handlers.values())) else {}
@@ -79,10 +94,37 @@ def _path(path: str, info: HandlerInfo, contracts: ContractRegistry) -> Json:
     if reading and info.params:
         operation["parameters"] = [_field(contract, at) for at in range(len(info.params))]
     elif info.params:
-        operation["requestBody"] = _body(contract, bool(info.access and info.access.signed))
+        whole = _is_sent_whole(contract, bool(info.access and info.access.signed))
+        operation["requestBody"] = _body(contract, contract.params, whole)
     operation |= _access(info)
     operation["responses"] = _responses(info, contracts, reading)
     return {"get" if reading else "post": operation}
+
+
+def _route_operation(
+    name: str, template: str, route: HttpRoute, info: HandlerInfo, contracts: ContractRegistry
+) -> Json:
+    contract = contracts.of(info)
+    variables = dict(zip(_VARIABLE.findall(route.path), _VARIABLE.findall(template), strict=True))
+    types = dict(zip(contract.params, contract.types, strict=True))
+    in_body = contract.body_params(variables)
+    if route.method in ("GET", "DELETE"):
+        in_body = [param for param in in_body if not types[param].plain]
+    operation: Json = {"operationId": name[1:].replace("/", "."), "summary": signature(info.given)}
+    parameters = [
+        _field(contract, at)
+        | ({"name": variables[param], "in": "path", "required": True} if param in variables else {})
+        for at, param in enumerate(contract.params)
+        if param not in in_body
+    ]
+    if parameters:
+        operation["parameters"] = parameters
+    if in_body:
+        whole = len(in_body) == 1 and not route.embed and not types[in_body[0]].plain
+        operation["requestBody"] = _body(contract, in_body, whole)
+    operation |= _access(info)
+    operation["responses"] = _responses(info, contracts, route.method == "GET")
+    return operation
 
 
 def _requires_user(info: HandlerInfo) -> bool:
@@ -145,15 +187,16 @@ def _is_sent_whole(contract: HandlerContract, signed: bool) -> bool:
     return signed or (isinstance(kind, RecordType) and contract.params[0] not in kind.fields)
 
 
-def _body(contract: HandlerContract, signed: bool) -> Json:
-    names = contract.params
-    if _is_sent_whole(contract, signed):
-        schema, needed = _schema(contract, 0), [names[0]] if _is_required(contract, 0) else []
+def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
+    """Describe a body that holds the parameters `names`, or with `whole` is the only one."""
+    places = {name: contract.params.index(name) for name in names}
+    needed = [name for name, at in places.items() if _is_required(contract, at)]
+    if whole:
+        schema = _schema(contract, places[names[0]])
     else:
-        needed = [name for at, name in enumerate(names) if _is_required(contract, at)]
         schema = {
             "type": "object",
-            "properties": {name: _schema(contract, at) for at, name in enumerate(names)},
+            "properties": {name: _schema(contract, at) for name, at in places.items()},
             "required": needed,
             "additionalProperties": not contract.strict,
         }
@@ -169,11 +212,14 @@ def _body(contract: HandlerContract, signed: bool) -> Json:
 def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
     kind = type_of(info.returns, contracts.records) if info.returns else ANYTHING
     binary = isinstance(kind, BytesType)
-    usual = _response("200", BINARY, {}) if binary else _response("200", JSON_TYPE, _result(kind))
-    found: Json = {"200": usual}
+    success = "200" if info.route is None else str(info.route.status)
+    usual = (
+        _response(success, BINARY, {}) if binary else _response(success, JSON_TYPE, _result(kind))
+    )
+    found: Json = {success: usual}
     for made in info.answers:
         status, _, media = made.partition(" ")
-        if status == "200" and not media:  # `response(200, …)` may have any body
+        if status == success == "200" and not media:  # `response(200, …)` may have any body
             found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
             continue
         answer = _response(status, media or JSON_TYPE, {} if media else _SOMETHING)

@@ -46,19 +46,22 @@ _LATER = (("Retry-After", "1"),)
 _OTHERS = (("Allow", METHODS),)
 
 
-def reply(value: Value) -> Response:
-    """Return the response for a handler's result. Raises SomaError for a bad status or header."""
+def reply(value: Value, status: int = 200) -> Response:
+    """Return the response for a handler's result, with `status` unless the result has its own.
+
+    Raises SomaError for a bad status or header.
+    """
     if type(value) is dict:
         if STATUS in value and has_marker(value, STATUS):
             return _explicit(value)
         if STREAM in value and has_marker(value, STREAM) and value[STREAM] is True:
             return stream_reply(value)
-        return Response(200, json_bytes(value))
+        return Response(status, json_bytes(value))
     if type(value) is bytes:
-        return Response(200, value, BINARY)
+        return Response(status, value, BINARY)
     if is_markup(value):
-        return Response(200, _encode(with_htmx(text(value))), HTML_TYPE)
-    return Response(200, body_of(value))
+        return Response(status, _encode(with_htmx(text(value))), HTML_TYPE)
+    return Response(status, body_of(value))
 
 
 def body_of(value: Value) -> bytes:

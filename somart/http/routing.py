@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -33,6 +34,7 @@ from .body_parsing import (
 )
 from .message import METHODS, TEXT_TYPE, Request, RequestRejected, Response
 from .request_value import body_text
+from .route_table import RouteMatch, RouteTable
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -78,15 +80,16 @@ class SystemPage:
 
 @dataclass(frozen=True, slots=True)
 class GuardedRoute:
-    """A route to a handler that requires authentication or takes the request.
+    """A call of a handler that has a route, requires authentication or takes the request.
 
     Only the path has been parsed. `call` parses the rest once the caller is authorized, and raises
-    the same exceptions as `Router.route`.
+    the same exceptions as `Router.route`. `is_open` means that the caller need not be identified.
     """
 
     handler: str
     call: Callable[[], HandlerCall]
     cell: str = ""
+    is_open: bool = False
 
 
 Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
@@ -107,6 +110,7 @@ class Router:
     * `guarded`: the (cell, handler) pairs that need authentication before the call, mapped to
       whether the handler also takes the request.
     * `signed`: the pairs that take their arguments only from the body.
+    * `table`: the program's declared routes, if it has any.
     """
 
     def __init__(
@@ -118,7 +122,9 @@ class Router:
         others: Iterable[tuple[str, HandlerLike]] = (),
         guarded: Mapping[tuple[str, str], bool] | None = None,
         signed: Container[tuple[str, str]] = (),
+        table: RouteTable | None = None,
     ) -> None:
+        self._table = table
         self._cell = cell
         self._signed = signed
         self._below_watched = guarded or {}
@@ -165,10 +171,13 @@ class Router:
         """
         method = request.method
         if method == "OPTIONS":
-            return Response(204, headers=(("Allow", METHODS),))
+            allowed = "" if self._table is None else self._table.allowed(request.path)
+            return Response(204, headers=(("Allow", allowed or METHODS),))
         if method in ("CONNECT", "TRACE"):
             raise RequestRejected(405, f"method {method} is not served")
         path = path_of(request)
+        if self._table is not None:
+            return self._route_declared(self._table, path, request)
         handler = self._direct.get(path)
         if handler is not None:
             return self._call_handler(handler, [], request)
@@ -176,7 +185,51 @@ class Router:
 
     def direct(self, request: Request) -> HandlerContract | None:
         """Return the unguarded handler at exactly this path, or None. Raises RequestRejected."""
-        return None if request.method == "OPTIONS" else self._direct.get(path_of(request))
+        if request.method == "OPTIONS" or self._table is not None:
+            return None
+        return self._direct.get(path_of(request))
+
+    def _route_declared(self, table: RouteTable, path: str, request: Request) -> Route:
+        """Route a request in a program with routes, where no handler is served at its name."""
+        name = _system_name(path)
+        if name is not None:
+            return _system(name, request)
+        is_static, is_docs = path.startswith("/static/"), path in (f"/{DOCUMENT}", f"/{DOCS}")
+        found = None if path.startswith("/__soma/") else table.find(request.method, path)
+        # A route that begins with a variable does not hide the runtime's paths.
+        if found and not ((is_static or is_docs) and found.endpoint.route.path.startswith("/{")):
+            _, cell, handler = found.endpoint
+            is_open = (cell, handler.name) not in self._below_watched
+            return GuardedRoute(
+                handler.name, partial(self._call_route, found, request), cell, is_open
+            )
+        if is_static:
+            return _static(path, request.method)
+        if self._request is not None:
+            return self._route_request(path, request, self._request)
+        return _system(path[1:], request) if is_docs else table.unmatched(request, path)
+
+    def _call_route(self, found: RouteMatch, request: Request) -> HandlerCall:
+        """Bind a route's arguments. Query fields and a body that it does not take are ignored."""
+        route, cell, handler = found.endpoint
+        if (cell, handler.name) in self._signed:
+            _reject_unsigned(_own_query(handler, request))
+            request = _signed_part(request)
+        query = _own_query(handler, request)
+        in_url = {name for name, _ in query if handler.types[handler.params.index(name)].plain}
+        left = handler.body_params({*found.variables, *in_url})
+        content: Value | Form | None = None
+        if left and request.method in _WITH_CONTENT:
+            content = _content(handler, () if route.embed else left, request)
+            if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
+                content = _without_files(handler, content)
+        with _bounded_validation():
+            args = handler.route_arguments(found.variables, query, content, route.embed)
+        return HandlerCall(handler.name, args, cell)
+
+    def _route_request(self, path: str, request: Request, handler: HandlerLike) -> Route:
+        call = partial(self._call_request, path, request, handler)
+        return GuardedRoute(CATCH_ALL, call) if CATCH_ALL in self._watched else call()
 
     def _route_path(self, path: str, request: Request) -> Route:
         if path.startswith("/static/"):
@@ -197,8 +250,7 @@ class Router:
             call = partial(self._call_guarded, self._cell, handler, words, request)
             return GuardedRoute(handler.name, call)
         if self._request is not None:
-            call = partial(self._call_request, path, request, self._request)
-            return GuardedRoute(CATCH_ALL, call) if CATCH_ALL in self._watched else call()
+            return self._route_request(path, request, self._request)
         found = self._call_qualified(segments, request)
         if found is None and path in (f"/{DOCUMENT}", f"/{DOCS}"):
             return _system(path[1:], request)
@@ -315,9 +367,15 @@ def _bind(
     """Validate the arguments of a request, with bounded work."""
     if len(request.body) < _SMALL_BODY:
         return handler.arguments(words, query, content)
+    with _bounded_validation():
+        return handler.arguments(words, query, content)
+
+
+@contextmanager
+def _bounded_validation() -> Iterator[None]:
     try:
         with bounded_work():
-            return handler.arguments(words, query, content)
+            yield
     except TooMuchWork:
         reason = "the body has too many values to validate: send them in several requests"
         raise RequestRejected(413, reason, closes=False) from None

@@ -72,7 +72,8 @@ class HttpServer:
 
     def _end(self, span: TraceSpan, request: Request, response: Response) -> None:
         """End a request's span, with attributes named per OpenTelemetry's HTTP conventions."""
-        handler = self.site.handler_of(request)
+        route = self.site.route_of(request)
+        handler = self.site.handler_of(request) if route is None else route.path
         attributes = {
             "http.request.method": request.method,
             "http.response.status_code": response.status,

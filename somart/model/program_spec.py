@@ -149,6 +149,19 @@ class AccessPolicy:
 
 
 @dataclass(frozen=True, slots=True)
+class HttpRoute:
+    """A handler's route, with its success `status`.
+
+    With `embed`, the body holds the arguments by name even if there is only one.
+    """
+
+    method: str
+    path: str
+    status: int = 200
+    embed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class HandlerInfo:
     """The external interface of a handler.
 
@@ -164,8 +177,10 @@ class HandlerInfo:
     * `requests`: the parameters that the node fills with the request itself (`req: Request`).
     * `access`: the requirements for external callers.
     * `outside`: whether it runs outside any transaction.
-    * `inner`: whether only jobs run it, so that it is not externally reachable.
+    * `inner`: whether only the program itself runs it, so that it is not externally reachable.
     * `python`: for a handler that is a Python function, `thread` or `process`.
+    * `route`: the method and path at which it is served, instead of at its name.
+    * `error_handler`: whether it shapes the program's error responses.
     """
 
     name: str
@@ -185,6 +200,8 @@ class HandlerInfo:
     outside: bool = False
     inner: bool = False
     python: str = ""
+    route: HttpRoute | None = None
+    error_handler: bool = False
 
     @property
     def capacity(self) -> int | None:
@@ -192,6 +209,11 @@ class HandlerInfo:
         if self.python == "process":
             return os.cpu_count() or 1
         return limits.PYTHON_THREADS if self.python else None
+
+    @property
+    def writes_on_get(self) -> bool:
+        """Whether a GET request may write. The compiler rejects a GET route that does."""
+        return self.changes and self.route is None
 
     @property
     def least(self) -> int:

@@ -19,6 +19,7 @@ from ..model.calendar_schedule import Calendar
 from ..model.program_spec import (
     AccessPolicy,
     HandlerInfo,
+    HttpRoute,
     InvariantInfo,
     RuntimeEntry,
     ScaleSpec,
@@ -71,14 +72,19 @@ def handler(
     outside: bool = False,
     inner: bool = False,
     python: str = "",
+    http_route: str = "",
+    status: int = 200,
+    embed: bool = False,
+    error_handler: bool = False,
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
     Each parameter is a bare name or is written as in the source, `amount: Int = 20`, with the
     default as JSON. `memory_only` marks a coroutine that awaits only memory, and so never blocks on
     a node that holds all the data. `steps` means that the handler may stop at an `each` and return
-    a plan of the remaining work. See `AccessPolicy` for `user`, `roles` and `signed`, and
-    `HandlerInfo` for the rest.
+    a plan of the remaining work. See `AccessPolicy` for `user`, `roles` and `signed`,
+    `HttpRoute` for `http_route` (`GET /items/{id}`), `status` and `embed`, and `HandlerInfo` for
+    the rest.
     """
     names, types, defaults = [], [], {}
     for param in params:
@@ -88,6 +94,7 @@ def handler(
         types.append(declared.strip())
         if default:
             defaults[name_] = json.loads(default)
+    method, _, path = http_route.partition(" ")
     info = HandlerInfo(
         name,
         tuple(names),
@@ -105,6 +112,8 @@ def handler(
         outside=outside,
         inner=inner,
         python=python,
+        route=HttpRoute(method, path, status, embed) if http_route else None,
+        error_handler=error_handler,
     )
     return _declare(info)
 

@@ -77,7 +77,8 @@ class ProgramSpec:
 
 
 def served_cell(spec: ProgramSpec) -> type[Cell] | None:
-    """Return the first cell with `on request`, else the first with any handler, else None."""
+    """Return the first cell with `on request`, else with a route, else with any handler."""
     with_handlers = [cell for cell in spec.live if cell.soma_handlers]
     with_request = (cell for cell in with_handlers if "request" in cell.soma_handlers)
-    return next(with_request, with_handlers[0] if with_handlers else None)
+    routed = (cell for cell in with_handlers if any(h.route for h in cell.soma_handlers.values()))
+    return next(iter((*with_request, *routed, *with_handlers)), None)

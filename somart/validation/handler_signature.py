@@ -8,7 +8,7 @@ field, the value received and the type expected.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
@@ -26,6 +26,7 @@ from .declared_types import (
     TypeMismatch,
     is_bytes,
     is_string,
+    preview_value,
     records_of,
     required,
     type_of,
@@ -130,6 +131,24 @@ class HandlerContract:
                 pass  # the slow path below reports any error in detail
         return _ArgumentBinder(self).fill(words, query, body)
 
+    def route_arguments(
+        self,
+        variables: Mapping[str, str],
+        query: Sequence[tuple[str, str]],
+        body: Value | Form | None,
+        embed: bool,
+    ) -> list[Value]:
+        """Return the arguments for a request to a route, all by name. Raises ValidationError."""
+        return _ArgumentBinder(self).fill_route(variables, query, body, embed)
+
+    def body_params(self, bound: Container[str]) -> list[str]:
+        """Return the parameters besides `bound` that belong in a route's body.
+
+        These are the ones that do not fit in a URL. If there is none, it is all of them.
+        """
+        left = [pair for pair in zip(self.params, self.types, strict=True) if pair[0] not in bound]
+        return [name for name, kind in left if not kind.plain] or [name for name, _ in left]
+
     def values(self, given: Sequence[Value]) -> list[Value]:
         """Validate positional values and return the arguments. Raises ValidationError."""
         if len(given) == len(self.params):
@@ -183,6 +202,38 @@ class _ArgumentBinder:
         self._check_missing(isinstance(body, dict))
         return [self._given[name] for name in self._contract.params]
 
+    def fill_route(
+        self,
+        variables: Mapping[str, str],
+        query: Sequence[tuple[str, str]],
+        body: Value | Form | None,
+        embed: bool,
+    ) -> list[Value]:
+        fields = form_of(query)
+        for name, kind in self._unbound_params:
+            if name in variables:
+                self._bind_param(name, kind, _segment, variables[name])
+            elif (
+                name in fields and kind.plain and not self._is_left_blank(name, kind, fields[name])
+            ):
+                self._bind_param(name, kind, _field, fields[name])
+        if body is not None:
+            self._bind_route_body(body, embed)
+        self._check_missing(True)
+        return [self._given[name] for name in self._contract.params]
+
+    def _bind_route_body(self, body: Value | Form, embed: bool) -> None:
+        names = self._contract.body_params(self._given)
+        if len(names) == 1 and not embed:
+            name, kind = names[0], dict(self._unbound_params)[names[0]]
+            if not isinstance(body, dict) or self._is_whole_argument(name, kind, body):
+                self._bind_param(name, kind, _whole_form if type(body) is Form else _accept, body)
+                return
+        if isinstance(body, dict):
+            self._bind_fields(body)
+        else:
+            self._problems.append(FieldError("body", preview_value(body), "an object"))
+
     def in_order(self, convert: Callable[[Type, Any], Value], given: Sequence[Any]) -> list[Value]:
         for one in given:
             self._bind_next(convert, one)
@@ -223,7 +274,11 @@ class _ArgumentBinder:
             return
         if len(waiting) == 1 and self._is_whole_argument(*waiting[0], body):
             self._bind_next(_whole_form if isinstance(body, Form) else _accept, body)
-            return
+        else:
+            self._bind_fields(body)
+
+    def _bind_fields(self, body: dict[str, Any]) -> None:
+        waiting = self._unbound_params
         for name, kind in waiting:
             if isinstance(body, Form):
                 self._bind_form_field(name, kind, body)

@@ -142,28 +142,36 @@ class AstBuilder:
         params: tuple[n.Param, ...] = ()
         annotations: tuple[str, ...] = ()
         named: tuple[n.Annotation, ...] = ()
+        routes: tuple[n.Route, ...] = ()
         returns: n.TypeRef | None = None
         for part in rest:
             if part.name == "params":
                 params = self.build(part)
             elif part.name == "annotations":
-                annotations, named = self._annotations(part)
+                annotations, named, routes = self._annotations(part)
             else:
                 returns = self.build(part)
         if body.name == "python":
-            annotations, named = self._annotations(body)
+            annotations, named, routes = self._annotations(body)
             block = self._in_python(body, params)
         else:
             block = self.build(body)
         span = self.span(tree)
-        return n.Handler(word(name), params, annotations, block, returns, named, span=span)
+        return n.Handler(word(name), params, annotations, block, returns, named, routes, span=span)
 
-    def _annotations(self, tree: ParseTree) -> tuple[tuple[str, ...], tuple[n.Annotation, ...]]:
-        """Return all annotations as strings, and nodes for those that have arguments."""
-        texts, named = [], []
+    def _annotations(
+        self, tree: ParseTree
+    ) -> tuple[tuple[str, ...], tuple[n.Annotation, ...], tuple[n.Route, ...]]:
+        """Return all annotations as strings, and nodes for those with arguments and for routes."""
+        texts, named, routes = [], [], []
         for part in tree.kids:
             if part.name == "python_word":
                 part = part.kids[0]
+            if part.name == "route":
+                method, path = part.kids
+                texts.append(f"{word(method)} {word(path)}")
+                routes.append(n.Route(word(method), self.plain_string(path), span=self.span(part)))
+                continue
             if part.name != "annotation":
                 called = "timeout" if part.name == "python_timeout" else "python"
                 texts.append(f"{called}({word(part.kids[0])})")
@@ -175,7 +183,7 @@ class AstBuilder:
             names = tuple(word(t) for t in rest[0].kids)
             texts.append(f"{word(name)}({', '.join(names)})")
             named.append(n.Annotation(word(name), names, span=self.span(part)))
-        return tuple(texts), tuple(named)
+        return tuple(texts), tuple(named), tuple(routes)
 
     def _in_python(self, tree: ParseTree, params: tuple[n.Param, ...]) -> n.Block:
         """Return the body of a Python handler, which is a single `PythonCall`."""

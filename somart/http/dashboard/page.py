@@ -71,7 +71,8 @@ def _cell(spec: ProgramSpec, cell: type[Cell], served: bool) -> str:
     note = " (served)" if served else ""
     handlers = [
         (
-            f"{info.name}({', '.join(info.params)})",
+            f"{info.name}({', '.join(info.params)})"
+            + (f" {info.route.method} {info.route.path}" if info.route else ""),
             "private" if info.private else str(info.access or "public"),
         )
         for info in cell.soma_handlers.values()

@@ -1,0 +1,201 @@
+"""Checks of routes and of the error handler. Commands that run a program apply them too."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from itertools import combinations
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.printer import type_text
+from ..frontend.program import Program, sections
+from ..frontend.spelling import nearest
+from ..manifest import Manifest
+from ..resolve.access_control import SIGNED
+from ..resolve.routes import EMBED, ERROR_HANDLER, STATUS, routed_handlers, status_of
+from .context import CheckContext, error
+from .unauthenticated_writes import writing_bodies
+
+METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
+
+_KIND = "invalid_route"
+_VARIABLE = re.compile(r"\{([A-Za-z_][A-Za-z0-9_]*)\}")
+_LITERAL = re.compile(r"(?!\.\.?$)[^\s{}?#%\\\x00-\x1f]+")
+_RESERVED = "__soma"
+
+
+def route_errors(program: Program) -> tuple[Diagnostic, ...]:
+    """Return the errors in routes, with which a program cannot be served."""
+    return tuple(check_routes(CheckContext(program, Manifest())))
+
+
+def check_routes(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check each route by itself, then all routes against each other."""
+    program = context.program
+    routed = [handler for _, handler in routed_handlers(program)]
+    shaping = [
+        handler
+        for cell in program.live
+        for handler in sections(cell, n.Handler)
+        if ERROR_HANDLER in handler.annotations
+    ]
+    yield from _unserved(program, {*map(id, routed), *map(id, shaping)})
+    if not (routed or shaping):
+        return
+    writing = writing_bodies(context)
+    valid = []
+    for handler in routed:
+        if (malformed := _malformed(handler)) is not None:
+            yield malformed
+            continue
+        valid.append(handler)
+        yield from _check_parameters(program, handler)
+        if handler.routes[0].method == "GET" and id(handler.body) in writing:
+            message = f"handler '{handler.name}' has a GET route, but it may write"
+            fix = "use POST, PUT, PATCH or DELETE: browsers and proxies repeat and prefetch a GET"
+            yield error("E403", _KIND, message, handler.routes[0], fix)
+    yield from _conflicts(valid)
+    yield from _check_error_handlers(program, shaping, writing)
+
+
+def _unserved(program: Program, served: set[int]) -> Iterator[Diagnostic]:
+    """Report annotations that look like a route or an error handler but have no effect."""
+    for cell in program.all_cells:
+        for handler in sections(cell, n.Handler):
+            if not handler.routes and served and (bare := set(METHODS) & set(handler.annotations)):
+                message = f"route of '{handler.name}': the path is missing"
+                fix = f'write `{min(bare)} "/{handler.name}"`'
+                yield error("E400", _KIND, message, handler, fix)
+            elif id(handler) not in served and (
+                handler.routes or ERROR_HANDLER in handler.annotations
+            ):
+                message = f"requests cannot reach handler '{handler.name}' of cell '{cell.name}'"
+                fix = "put it in a top-level cell, under a name that no other handler there has"
+                yield error("E400", _KIND, message, (*handler.routes, handler)[0], fix)
+
+
+def _malformed(handler: n.Handler) -> Diagnostic | None:
+    problem = _annotation_problem(handler) or _path_problem(handler.routes[0].path)
+    if problem is None:
+        return None
+    message, fix = problem
+    return error("E400", _KIND, f"route of '{handler.name}': {message}", handler.routes[-1], fix)
+
+
+def _annotation_problem(handler: n.Handler) -> tuple[str, str] | None:
+    """Return what is wrong with a route apart from its path, and the fix."""
+    method = handler.routes[0].method
+    words = [note.partition("(")[0] for note in handler.annotations]
+    if len(handler.routes) > 1:
+        return "a handler has only one route", "give the other route a handler that calls this one"
+    if method in ("HEAD", "OPTIONS"):
+        return f"the server responds to {method} itself", "write a GET route"
+    if method not in METHODS:
+        near = nearest(method.upper(), METHODS)
+        return f"unknown method '{method}'", f"write {near or 'one of ' + ', '.join(METHODS)}"
+    if handler.name in ("request", "ws") or handler.name.startswith("_"):
+        return "`request`, `ws` and names that begin with `_` cannot have one", "rename the handler"
+    if handler.name in ("init", "start") and not handler.params:
+        return "the startup handler cannot have one", "rename the handler"
+    if SIGNED in words and "{" in handler.routes[0].path:
+        return "a signature does not cover path variables", "take these arguments from the body"
+    if STATUS in words and not 200 <= (status_of(handler) or 0) <= 299:
+        return "`status` takes one number from 200 to 299", "write `status(201)`"
+    if EMBED in words and EMBED not in handler.annotations:
+        return "`embed` takes no arguments", "write `embed`"
+    return None
+
+
+def _path_problem(path: str) -> tuple[str, str] | None:
+    """Return what is wrong with a path template, and the fix."""
+    if not path.startswith("/"):
+        return "the path must begin with `/`", f'write "/{path}"'
+    if "?" in path:
+        return "the path has a query", "remove it: other parameters are read from the query"
+    segments = path[1:].split("/")
+    if segments[0] == _RESERVED:
+        return f"paths under /{_RESERVED} belong to the runtime", "choose another path"
+    for segment in segments if segments[-1] else segments[:-1]:
+        if not (_VARIABLE.fullmatch(segment) or _LITERAL.fullmatch(segment)):
+            fix = "write either plain text or one `{parameter}` between two slashes"
+            return f"invalid path segment '{segment}'", fix
+    names = _VARIABLE.findall(path)
+    if len(set(names)) < len(names):
+        return "the path has the same variable twice", "give each variable its own parameter"
+    return None
+
+
+def _check_parameters(program: Program, handler: n.Handler) -> Iterator[Diagnostic]:
+    route = handler.routes[0]
+    params = {param.name: param for param in program.given(handler).params}
+    variables = _VARIABLE.findall(route.path)
+    for name in variables:
+        if name not in params:
+            near = nearest(name, params.keys() - set(variables))
+            fix = f"write `{{{near}}}`" if near else f"add the parameter `{name}: String`"
+            message = f"path variable '{name}' is not a parameter of handler '{handler.name}'"
+            yield error("E402", _KIND, message, route, fix)
+    for name, param in params.items():
+        kind = param.type
+        described = f"parameter '{name}' of handler '{handler.name}' is {type_text(kind)}"
+        if name in variables and not _is_scalar(program, kind):
+            message = f"{described}, which does not fit in a path segment"
+            yield error("E402", _KIND, message, param, "declare it as String, Int, Float or Bool")
+        elif route.method == "GET" and not _fits_query(program, kind):
+            fix = "declare one parameter for each query field, or use POST"
+            yield error("E402", _KIND, f"{described}, but a GET has no body", param, fix)
+
+
+def _is_scalar(program: Program, kind: n.TypeRef) -> bool:
+    return kind.name not in ("List", "Map", "Bytes", *program.records)
+
+
+def _fits_query(program: Program, kind: n.TypeRef) -> bool:
+    items = kind.args if kind.name == "List" else (kind,)
+    return all(_is_scalar(program, item) for item in items)
+
+
+def _conflicts(handlers: list[n.Handler]) -> Iterator[Diagnostic]:
+    """Report routes that match a common request, unless one of them is more specific."""
+    groups: dict[tuple[str, int], list[tuple[n.Handler, list[str]]]] = {}
+    for handler in handlers:
+        route = handler.routes[0]
+        shape = _VARIABLE.sub("{}", route.path).split("/")
+        groups.setdefault((route.method, len(shape)), []).append((handler, shape))
+    for (method, _), group in groups.items():
+        for (first, earlier), (second, later) in combinations(group, 2):
+            common = _common_path(earlier, later)
+            if common is None or (common == earlier) != (common == later):
+                continue
+            path = "/".join(common).replace("{}", "…")
+            message = f"handlers '{first.name}' and '{second.name}' both match {method} {path}"
+            fix = "change one of the routes, or make one a special case of the other"
+            yield error("E401", _KIND, message, second.routes[0], fix)
+
+
+def _common_path(first: list[str], second: list[str]) -> list[str] | None:
+    """Return the shape of the paths that match both shapes. A variable matches no empty segment."""
+    common = []
+    for one, other in zip(first, second, strict=True):
+        if one != other and not (one and other and "{}" in (one, other)):
+            return None
+        common.append(other if one == "{}" else one)
+    return common
+
+
+def _check_error_handlers(
+    program: Program, handlers: list[n.Handler], writing: set[int]
+) -> Iterator[Diagnostic]:
+    for handler in handlers:
+        if handler is not handlers[0]:
+            problem, fix = f"is the second, after '{handlers[0].name}'", "keep only one"
+        elif handler.routes:
+            problem, fix = "cannot have a route", "remove the route"
+        elif len(handler.params) != 1 or program.requests(handler):
+            problem, fix = "must take one parameter", f"write `on {handler.name}(error: Map)`"
+        elif id(handler.body) in writing:
+            problem, fix = "may write, but a rejected request changes nothing", "remove the write"
+        else:
+            continue
+        yield error("E404", _KIND, f"error handler '{handler.name}' {problem}", handler, fix)

@@ -1,0 +1,51 @@
+"""Route annotations on handlers: `[POST "/articles/{slug}", status(201)]`, `[error_handler]`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.program import Program, handlers_of
+from .access_control import names_of
+
+STATUS, EMBED, ERROR_HANDLER = "status", "embed", "error_handler"
+
+_ENTRY_POINTS = frozenset({"request", "ws", "init", "start", "run"})
+"""The handlers that the runtime or the command line calls by name."""
+
+
+def route_of(handler: n.Handler) -> n.Route | None:
+    """Return a handler's route, or None. `check` rejects a second one."""
+    return handler.routes[0] if handler.routes else None
+
+
+def status_of(handler: n.Handler) -> int | None:
+    """Return the success status that a route declares, or None if it declares no number."""
+    names = names_of(handler, STATUS)
+    return int(names[0]) if len(names) == 1 and len(names[0]) == 3 and names[0].isdigit() else None
+
+
+def is_route_annotation(note: str, handler: n.Handler) -> bool:
+    """Return whether one of `handler.annotations` is a route or belongs to one."""
+    word = note.partition("(")[0]
+    return (
+        '"' in word or note == ERROR_HANDLER or (word in (STATUS, EMBED) and bool(handler.routes))
+    )
+
+
+def routed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
+    """Return the top-level handlers that have a route, in source order."""
+    return [(cell, one) for cell, one in _top_level(program) if one.routes]
+
+
+def unrouted_handlers(program: Program) -> Iterator[n.Handler]:
+    """Yield the error handler, and in a program with routes the helpers that have none."""
+    has_routes = bool(routed_handlers(program))
+    for _, handler in _top_level(program):
+        is_helper = has_routes and not handler.routes and handler.name not in _ENTRY_POINTS
+        if is_helper or ERROR_HANDLER in handler.annotations:
+            yield handler
+
+
+def _top_level(program: Program) -> Iterator[tuple[n.Cell, n.Handler]]:
+    return ((cell, one) for cell in program.live for one in handlers_of(cell).values())

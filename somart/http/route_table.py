@@ -1,0 +1,112 @@
+"""The routes that a program declares, `[GET "/articles/{slug}"]`, matched by path. No I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from ..model.program_spec import HttpRoute
+from ..validation.handler_signature import HandlerContract
+from .body_parsing import decode_percent
+from .message import Request, RequestRejected, Response
+from .prometheus import COUNTER, MetricFamily, MetricSample
+
+
+class Endpoint(NamedTuple):
+    """A route and its handler."""
+
+    route: HttpRoute
+    cell: str
+    contract: HandlerContract
+
+
+class RouteMatch(NamedTuple):
+    """The endpoint of a request, and the values of its path variables."""
+
+    endpoint: Endpoint
+    variables: dict[str, str]
+
+
+class _Node:
+    """A node of the trie of path segments. The child for a variable has the key None."""
+
+    def __init__(self) -> None:
+        self.children: dict[str | None, _Node] = {}
+        self.endpoints: dict[str, Endpoint] = {}
+
+    def matches(self, segments: Sequence[str]) -> Iterator[_Node]:
+        """Yield the nodes with endpoints that match a path, the most specific first."""
+        if not segments:
+            if self.endpoints:
+                yield self
+            return
+        for key in (segments[0], None) if segments[0] else ("",):
+            if key in self.children:
+                yield from self.children[key].matches(segments[1:])
+
+
+class RouteTable:
+    """Finds the route of a request, and counts the responses of each route."""
+
+    def __init__(self, endpoints: Iterable[Endpoint]) -> None:
+        self._root = _Node()
+        self._responses: Counter[tuple[HttpRoute, int]] = Counter()
+        for endpoint in endpoints:
+            node = self._root
+            for segment in endpoint.route.path.split("/")[1:]:
+                key = None if segment.startswith("{") else segment
+                node = node.children.setdefault(key, _Node())
+            node.endpoints[endpoint.route.method] = endpoint
+
+    def find(self, method: str, path: str) -> RouteMatch | None:
+        """Return the most specific route for a method and path. HEAD is routed like GET."""
+        segments = _segments(path)
+        for node in self._root.matches(segments):
+            endpoint = node.endpoints.get("GET" if method == "HEAD" else method)
+            if endpoint is not None:
+                both = zip(endpoint.route.path.split("/")[1:], segments, strict=True)
+                return RouteMatch(endpoint, {k[1:-1]: v for k, v in both if k.startswith("{")})
+        return None
+
+    def allowed(self, path: str) -> str:
+        """Return the `Allow` header for a path, or "" if no route has that path."""
+        found = {name for node in self._root.matches(_segments(path)) for name in node.endpoints}
+        if "GET" in found:
+            found.add("HEAD")
+        return ", ".join([*sorted(found), "OPTIONS"]) if found else ""
+
+    def unmatched(self, request: Request, path: str) -> Response:
+        """Redirect a request whose path only has a trailing slash too many or too few.
+
+        Raises RequestRejected (404, 405) for any other request without a route.
+        """
+        if allowed := self.allowed(path):
+            reason = f"method {request.method} is not allowed for '{path}'"
+            raise RequestRejected(405, reason, closes=False, headers=(("Allow", allowed),))
+        name = path.removesuffix("/").rpartition("/")[2]
+        other, target = (path[:-1], f"../{name}") if path[-1] == "/" else (f"{path}/", f"./{name}/")
+        if not self.allowed(other):
+            raise RequestRejected(404, f"no route for '{path}'", closes=False)
+        # The location is relative, so that it also holds behind a prefix that a proxy has removed.
+        location = f"{target}?{request.query}" if request.query else target
+        return Response(307, content_type="", headers=(("Location", location),))
+
+    def count(self, route: HttpRoute, status: int) -> None:
+        """Count a response, whether or not the handler has run."""
+        self._responses[route, status] += 1
+
+    def metrics(self) -> MetricFamily:
+        """Return the number of responses by route and status."""
+        samples = [
+            MetricSample(
+                count, {"method": route.method, "route": route.path, "status": str(code)}, "_total"
+            )
+            for (route, code), count in self._responses.items()
+        ]
+        return MetricFamily("soma_http_requests", COUNTER, "Responses of each route.", samples)
+
+
+def _segments(path: str) -> list[str]:
+    """Split before decoding, so that a variable can contain `%2F`. Raises RequestRejected."""
+    return [decode_percent(segment) for segment in path.split("/")[1:]]
