@@ -78,6 +78,23 @@ class AuthSection(Frozen):
     session_max_hours: float | None = None
 
 
+class JwtSection(Frozen):
+    """`[auth.jwt]`: the tokens that the program issues, valid for `hours`."""
+
+    secret: str | None = None
+    hours: float | None = None
+    scheme: str | None = None
+
+
+class OidcSection(Frozen):
+    """`[auth.oidc]`: the identity provider whose tokens are accepted."""
+
+    issuer: str | None = None
+    audience: str | None = None
+    user_claim: str | None = None
+    roles_claim: str | None = None
+
+
 class HistorySection(Frozen):
     """`[history]`: how many transitions to `keep` for each entity, and for how many `days`."""
 
@@ -159,6 +176,8 @@ class Manifest:
     auth: AuthSection = AuthSection()  # noqa: RUF009 (frozen)
     python: PythonSection = PythonSection()  # noqa: RUF009 (frozen)
     history: HistorySection = HistorySection()  # noqa: RUF009 (frozen)
+    jwt: JwtSection | None = None
+    oidc: OidcSection | None = None
     webhooks: Mapping[str, WebhookSection] = field(default_factory=dict)
     agent: ModelSection | None = None
     models: Mapping[str, ModelSection] = field(default_factory=dict)
@@ -199,7 +218,7 @@ KEYS: dict[str, frozenset[str]] = {
         {"name", "version", "description", "author", "authors", "entry", "edition"}
     ),
     "serve": frozenset(_SERVE.split()),
-    "auth": frozenset({"secret", "keys", "session_hours", "session_max_hours"}),
+    "auth": frozenset({"secret", "keys", "session_hours", "session_max_hours", "jwt", "oidc"}),
     "cluster": frozenset({"seeds", "node_id", "engine", "profile", *ETCD_KEYS, *INTERVALS}),
     "compute": frozenset({"backend", "threads", "parallel"}),
     "agent": frozenset({"provider", "model", "url", "key", "retries", "mock", "capabilities"}),
@@ -293,6 +312,8 @@ class _ManifestReader:
             cluster=self._cluster(),
             compute=self._compute(),
             auth=self._auth(),
+            jwt=self._jwt(),
+            oidc=self._oidc(),
             webhooks=self._webhooks(),
             python=self._python(),
             history=HistorySection(keep=keep, days=self._positive("history", history, "days")),
@@ -420,6 +441,39 @@ class _ManifestReader:
             session_hours=self._positive("auth", table, "session_hours"),
             session_max_hours=self._positive("auth", table, "session_max_hours"),
         )
+
+    def _auth_table(self, name: str, keys: Iterable[str]) -> dict[str, Any] | None:
+        """Return `[auth.NAME]`, or None if it is missing, and report its unknown keys."""
+        auth = self.data.get("auth")
+        table = auth.get(name) if isinstance(auth, dict) else None
+        if table is None or not self._check_type(table, dict, "auth", name, "a table"):
+            return None
+        for key in table:
+            if key not in keys:
+                self._unknown("key", key, f"auth.{name}", key, keys)
+        return dict(table)
+
+    def _jwt(self) -> JwtSection | None:
+        section, table = "auth.jwt", self._auth_table("jwt", JwtSection.kinds)
+        if table is None:
+            return None
+        if "secret" not in table:
+            self._report_at_section(section, "secret", REFERENCE)
+        scheme = self._getter(section, table)("scheme", str, "a string", None)
+        if scheme is not None and not re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*", scheme):
+            self._mismatch(section, "scheme", 'one word, such as "Token"')
+        secret = self._reference(section, table, "secret")
+        return JwtSection(secret, self._positive(section, table, "hours"), scheme)
+
+    def _oidc(self) -> OidcSection | None:
+        section, table = "auth.oidc", self._auth_table("oidc", OidcSection.kinds)
+        if table is None:
+            return None
+        for key, words in (("issuer", "the provider's URL"), ("audience", "the name of this API")):
+            if table.get(key, "") == "":
+                self._report_at_section(section, key, words)
+        get = self._getter(section, table)
+        return OidcSection(*(get(key, str, "a string", None) for key in OidcSection.kinds))
 
     def _webhooks(self) -> dict[str, WebhookSection]:
         found = {}

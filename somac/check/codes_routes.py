@@ -1,4 +1,4 @@
-"""Diagnostic codes for routes."""
+"""Diagnostic codes for routes and tokens."""
 
 from __future__ import annotations
 
@@ -47,5 +47,13 @@ CODES: tuple[CodeInfo, ...] = (
         " returns the body of the response, and does not write.",
         "cell A { on failed() [error_handler] { 1 } }",
         'cell A { on failed(error: Map) [error_handler] { map("detail", error.message) } }',
+    ),
+    CodeInfo(
+        "E405",
+        "Tokens are not configured",
+        "`issue_token` signs with the secret named in the `[auth.jwt]` section of soma.toml. Add"
+        " the section, or start a session with `sign_in`.",
+        'cell A { on login() { issue_token("ann") } }',
+        'cell A { on login() { sign_in("ann") } }',
     ),
 )

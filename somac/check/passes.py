@@ -34,7 +34,7 @@ from .promise_checks import check_checkers, check_custom, check_promises
 from .python_handlers import check_python
 from .require_statements import check_requires
 from .retried_side_effects import check_irrevocable
-from .routes import check_routes
+from .routes import check_routes, check_token_issuer
 from .scale import check_agent, check_scale
 from .schedules import check_times
 from .slot_properties import check_slots
@@ -96,6 +96,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_later,
     check_python,
     check_routes,
+    check_token_issuer,
     check_names,
     check_interpolations,
     check_markup,

@@ -1,4 +1,4 @@
-"""Checks of routes and of the error handler. Commands that run a program apply them too."""
+"""Checks of a program's HTTP API: its routes, its error handler and the tokens it issues."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from ..frontend.program import Program, sections
 from ..frontend.spelling import nearest
 from ..manifest import Manifest
 from ..resolve.access_control import SIGNED
+from ..resolve.call_syntax import calls
+from ..resolve.name_resolution import BuiltinCall
 from ..resolve.routes import EMBED, ERROR_HANDLER, STATUS, routed_handlers, status_of
 from .context import CheckContext, error
 from .unauthenticated_writes import writing_bodies
@@ -28,6 +30,19 @@ _RESERVED = "__soma"
 def route_errors(program: Program) -> tuple[Diagnostic, ...]:
     """Return the errors in routes, with which a program cannot be served."""
     return tuple(check_routes(CheckContext(program, Manifest())))
+
+
+def check_token_issuer(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the calls of `issue_token` if soma.toml has no `[auth.jwt]`."""
+    resolution = context.resolution
+    for body in context.bodies if context.manifest.jwt is None else ():
+        for name, args, node in calls(resolution.nodes(body)):
+            if name == "issue_token" and isinstance(
+                resolution.call(body, node, name, args), BuiltinCall
+            ):
+                message = "`issue_token` needs a secret, and soma.toml has no [auth.jwt]"
+                fix = 'add `[auth.jwt]` with `secret = "env:NAME"` to soma.toml'
+                yield error("E405", "missing_secret", message, node, fix)
 
 
 def check_routes(context: CheckContext) -> Iterator[Diagnostic]:

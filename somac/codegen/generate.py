@@ -22,7 +22,7 @@ from .templates import LineTable, render, render_mapped
 from .type_inference import TypeInference
 
 if TYPE_CHECKING:
-    from ..manifest import AuthSection, HistorySection, Manifest, WebhookSection
+    from ..manifest import Manifest
 
 _OPS_BEFORE_ANY_QUOTE = re.compile(r"^ [^'\"\n]*\bops\.", re.MULTILINE)
 
@@ -138,12 +138,17 @@ def _program_module(
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},
+        bearer_tokens={
+            name: _settings(section)
+            for name, section in (("jwt", manifest.jwt), ("oidc", manifest.oidc))
+            if section is not None
+        },
         history=_settings(manifest.history),
     )
     return GeneratedModule("program.py", text)
 
 
-def _settings(section: AuthSection | WebhookSection | HistorySection) -> dict[str, object]:
+def _settings(section: Frozen) -> dict[str, object]:
     """Return the keys that a section of the manifest sets."""
     values = {name: getattr(section, name) for name in type(section).kinds}
     return {name: value for name, value in values.items() if value is not None}

@@ -35,6 +35,7 @@ REQUIREMENTS = {
     "anyio": "anyio>=4",
     "httpx": "httpx>=0.27",
     "re2": "google-re2>=1.1",
+    "jwt": "PyJWT[crypto]>=2.10.1",
     "zoneinfo": "tzdata>=2024.1",
 }
 """The requirement that a package needs for each module that its runtime may import."""
@@ -146,6 +147,11 @@ FEATURES = (
         markers=("error_handler",),
         boundary={"http.error_handler": ("shape_error",)},
         error="this package cannot call an `[error_handler]` because its program declares none",
+    ),
+    Feature(
+        markers=("bearer_tokens",),
+        boundary={"http.auth.tokens": ("BearerTokens", "load_issuer", "load_tokens")},
+        error="this package cannot use bearer tokens because its soma.toml configures none",
     ),
     Feature(
         markers=("webhooks",),

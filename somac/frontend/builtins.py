@@ -99,12 +99,14 @@ _EFFECTS: dict[tuple[str, str], str] = {
     ("time", "async"): "sleep 0 Unit",
     ("HTTP client", "async"): "http_get 0, http_post 0, http_request 2 Map",
     ("authentication", "session"): "sign_in 1 Unit, sign_out 0 Unit",
+    ("authentication", "clock"): "issue_token 1 String",
     ("background jobs", "clock"): "call_key 0",
     ("authentication", "async"): "hash_password 1 String, check_password 2 Bool",
     ("events", "async"): "link 0 Map, subscribe 0 Map, ws_connect 0 Map, ws_send 0 Unit",
 }
 
 _LATE = """
+    issue_token
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
     drop slice first last progress sse_progress regex_test regex_find regex_find_all regex_split
@@ -146,7 +148,7 @@ _MOST: dict[int, str] = {
         zip distinct top take drop bottom merge group_by sum_by avg_by min_by max_by pluck
         random write_file write_csv read_files par_read_files html render_each transition
         publish http_get http_post filter find any all count sign_in check_password sha256
-        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv progress
+        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv progress issue_token
         regex_test regex_find regex_find_all regex_split regex_count regex_match normalize""",
     3: """
         clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce

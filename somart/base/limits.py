@@ -100,6 +100,21 @@ HTTP_IDLE_CONNECTIONS = 100
 HTTP_KEPT_SECONDS = 15
 """How long an idle connection stays open; servers close theirs soon after."""
 
+TOKEN_LEEWAY_SECONDS = 30
+"""The clock difference to an identity provider that the times in its tokens may have."""
+
+JWKS_FRESH_SECONDS = 600
+JWKS_STALE_SECONDS = 6 * 3_600
+"""How long a provider's keys are cached, and how long they are used while it is unavailable."""
+
+JWKS_REFETCH_SECONDS = 5
+"""The least interval between fetches for unknown key ids, and after a failed fetch."""
+
+JWKS_FETCH_SECONDS = 5.0
+JWKS_BYTES = 1024 * 1024
+JWKS_KEYS = 100
+"""The time for discovery and the key set together, the size of each, and the keys that are read."""
+
 HISTORY_KEEP = 1_000
 """Transitions retained per entity. They are all displayed at once, and sent to a new node in one
 message.

@@ -38,6 +38,8 @@ class CallContext:
 
 CAUSE: ContextVar[CallContext | None] = ContextVar("somart_cause", default=None)
 """The context of the current call, or None for the runtime's own work."""
+UNDER_TEST: ContextVar[bool] = ContextVar("somart_under_test", default=False)
+"""Whether `soma test` is running, which must work without the secrets of a deployment."""
 ENTITY: ContextVar[str | None] = ContextVar("somart_entity", default=None)
 """The entity for which the current `after … in STATE` block runs."""
 

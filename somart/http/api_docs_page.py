@@ -104,7 +104,9 @@ def _key(document: Json) -> str:
 def _callers(operation: Json) -> str:
     """Return a paragraph that describes the operation's access requirements, if it has any."""
     found = [operation["description"]] if "description" in operation else []
-    if "security" in operation:
+    if {} in operation.get("security", ()):
+        found.append("Authentication is optional.")
+    elif "security" in operation:
         ways = [roles for way in operation["security"] for roles in way.values()]
         roles = dict.fromkeys(role for some in ways for role in some)
         needed = f", with the role {' or '.join(roles)}" if roles else ""

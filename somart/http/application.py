@@ -180,6 +180,8 @@ class Site:
             app.spec.name, credentials, self.origins, proxies, self._is_revoked
         )
         self._secret = credentials.secret
+        if credentials.tokens is not None and credentials.tokens.issuer is not None:
+            app.sessions.issue_token = credentials.tokens.issuer.issue
         self._has_remote_revocations = app.sessions.table is not None and app.sessions.table.remote
         self.exposed_metrics: Callable[[], Awaitable[list[MetricFamily]]] = self.metrics
         """The source of `/__soma/metrics`. In a worker it covers all workers."""
@@ -352,6 +354,7 @@ class Site:
         """Call a handler that has an access policy or takes the request."""
         info = self._handlers[route.cell or self.cell, route.handler]
         await self._confirm_session(request, sender)
+        await self.gate.verify_token(info, request)
         caller = self.gate.admit(info, request, sender)
         call = route.call()
         call.cell = route.cell
@@ -382,6 +385,7 @@ class Site:
                 if number is None or number > covered:
                     covered = self.app.events.last_number
                     await self._fetch_session(request, sender)
+                await self.gate.verify_token(info, request)
                 self.gate.admit(info, request, sender)
             except (RequestRejected, SomaError):
                 return False
@@ -600,6 +604,7 @@ class Site:
             await self._fetch_session(request, sender)
         except SomaError as error:
             raise RequestRejected(503, str(error)) from error
+        await self.gate.verify_token(info, request)
         return self.gate.admit(info, request, sender)
 
     def arguments(

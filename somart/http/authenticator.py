@@ -1,14 +1,15 @@
 """Authentication and authorization, decided on the headers and the raw body before the rest of a
-request is parsed. No I/O.
+request is parsed. Only `verify_token` may wait, for an identity provider's keys.
 
-A caller sends an API key (`Authorization: Bearer …`, `X-API-Key`) or a session cookie, or signs the
-body. Browsers attach cookies to requests that other sites trigger, so a cookie counts only for
-requests that no such site can have made.
+A caller sends an API key (`Authorization: Bearer …`, `X-API-Key`), a bearer token or a session
+cookie, or signs the body. Browsers attach cookies to requests that other sites trigger, so a cookie
+counts only for requests that no such site can have made.
 """
 
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
@@ -30,6 +31,7 @@ _OWN_PAGES = frozenset({b"same-origin", b"none"})
 """`Sec-Fetch-Site` of requests from a page of this host, or from the address bar."""
 
 _BEARER = re.compile(r"bearer +(\S+)", re.IGNORECASE)
+_AUTHORIZATION = b"authorization"
 _KEY_HEADER = b"x-api-key"
 _UPGRADE = b"upgrade"
 """A WebSocket starts with a GET, but its messages may write."""
@@ -38,7 +40,7 @@ _UPGRADE = b"upgrade"
 class Caller(NamedTuple):
     """What authentication has verified about a request.
 
-    `proof` names the headers that carried the API key; `token` is the session cookie, if that
+    `proof` names the headers that carried the key or token; `token` is the session cookie, if that
     identified the user.
     """
 
@@ -76,6 +78,8 @@ class Authenticator:
         """Return the caller. Raises RequestRejected: 401 if unknown, 403 without the role."""
         caller = self.identify(info, request, sender)
         access = info.access
+        if not caller.proof and self._token_for(info, request) is not None:
+            raise self._unauthorized("the token is invalid or has expired", invalid=True)
         if access is None:
             return caller
         if access.signed and not self._is_signed(access, request):
@@ -111,8 +115,25 @@ class Authenticator:
 
     # --- identifying the caller ------------------------------------------------------------------
 
+    async def verify_token(self, info: HandlerInfo, request: Request) -> None:
+        """Verify the request's bearer token for `admit`. Raises RequestRejected (503)."""
+        tokens, token = self._credentials.tokens, self._token_for(info, request)
+        if tokens is not None and token is not None and request.bearer is None:
+            request.bearer = await tokens.verify(token)
+
+    def _token_for(self, info: HandlerInfo, request: Request) -> str | None:
+        """Return the request's bearer token, if it matters to the handler who calls."""
+        tokens = self._credentials.tokens
+        if tokens is None or not info.identifies_caller:
+            return None
+        scheme, _, token = request.headers.get(_AUTHORIZATION, b"").decode("latin-1").partition(" ")
+        return token.strip() if scheme.lower() in tokens.schemes else None
+
     def identify(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
-        """Return the user that an API key or a session cookie proves, or nobody."""
+        """Return the user that a verified token, an API key or a session proves, or nobody."""
+        bearer = request.bearer
+        if bearer is not None and time.time() < bearer.expires:
+            return Caller(bearer.user, bearer.roles, frozenset({_AUTHORIZATION}))
         sent = _key_of(request.headers)
         keys = self._credentials.keys
         if sent is not None and keys is not None:
@@ -225,9 +246,9 @@ class Authenticator:
 
 def _key_of(headers: Mapping[bytes, bytes]) -> tuple[bytes, str] | None:
     """Return the header that carries an API key, and the key."""
-    bearer = _BEARER.fullmatch(headers.get(b"authorization", b"").decode("latin-1").strip())
+    bearer = _BEARER.fullmatch(headers.get(_AUTHORIZATION, b"").decode("latin-1").strip())
     if bearer is not None:
-        return b"authorization", bearer[1]
+        return _AUTHORIZATION, bearer[1]
     if _KEY_HEADER in headers:
         return _KEY_HEADER, headers[_KEY_HEADER].decode("latin-1").strip()
     return None

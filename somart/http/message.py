@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from email.utils import formatdate
 from functools import lru_cache
 from http import HTTPStatus
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from .request_head_cache import FastPath
 
@@ -27,6 +27,14 @@ METHODS = "GET, POST, PUT, PATCH, DELETE, OPTIONS"
 Headers = tuple[tuple[str, str], ...]
 
 
+class TokenIdentity(NamedTuple):
+    """What a valid bearer token proves, until `expires` in Unix seconds."""
+
+    user: str
+    roles: tuple[str, ...]
+    expires: float
+
+
 class Request:
     """A received request.
 
@@ -36,12 +44,14 @@ class Request:
     * `trace` and `span`: its trace context, and its span if spans are recorded.
     * `entity`: the entity whose state its handler read or changed.
     * `revoked`: on a remote store, False once its session has been found not to be revoked.
+    * `bearer`: the identity in its bearer token, once that has been verified.
     * `fast_path`: shared by the connection's requests that have the same head.
     """
 
     secure = False
 
     __slots__ = (
+        "bearer",
         "body",
         "entity",
         "fast_path",
@@ -79,6 +89,7 @@ class Request:
         self.span: TraceSpan | None = None
         self.entity: str | None = None
         self.revoked = True
+        self.bearer: TokenIdentity | None = None
         self.fast_path = FastPath()
 
     def again(self, body: bytes) -> Request:
@@ -92,7 +103,7 @@ class Request:
         new.body = body
         new.keep_alive = self.keep_alive
         new.http10 = self.http10
-        new.route = new.trace = new.span = new.entity = None
+        new.route = new.trace = new.span = new.entity = new.bearer = None
         new.revoked = True
         new.fast_path = self.fast_path
         return new

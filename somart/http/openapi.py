@@ -36,6 +36,7 @@ Json = dict[str, Any]
 VERSION = "3.1.0"
 _SOMETHING: Json = {"type": ["object", "array"]}
 _ANY_STATUS = "default"
+_TOKEN = "token"
 _VARIABLE = re.compile(r"\{(\w+)\}")
 _ELSEWHERE = "All other paths are answered by the program itself (`on request`)."
 
@@ -51,6 +52,7 @@ def document(
     With `shapes_errors`, the program's error handler decides on the bodies of errors.
     """
     about = [manifest.description, _ELSEWHERE if f"/{CATCH_ALL}" in handlers else ""]
+    schemes = _schemes(manifest)
     paths: Json = {}
     templates: dict[str, str] = {}
     for path, handler in handlers.items():
@@ -59,9 +61,11 @@ def document(
             # OpenAPI forbids two paths that differ only in the names of their variables.
             template = templates.setdefault(_VARIABLE.sub("{}", route.path), route.path)
             operation = _route_operation(path, template, route, handler, contracts)
-            paths.setdefault(template, {})[route.method.lower()] = operation
+            paths.setdefault(template, {})[route.method.lower()] = operation | _access(
+                handler, schemes
+            )
         elif handler.name != CATCH_ALL:
-            paths[path] = _path(path, handler, contracts)
+            paths[path] = _path(path, handler, contracts, _access(handler, schemes))
     errors = dict.fromkeys(_SCHEMAS, _SOMETHING) if shapes_errors else _SCHEMAS
     records = {name: record.definition() for name, record in contracts.records.items()}
     info = {"title": manifest.name, "version": manifest.version}
@@ -75,7 +79,9 @@ def document(
             "schemas": {**errors, **records},
             "responses": _RESPONSES,
             **(
-                {"securitySchemes": _SCHEMES} if any(map(_requires_user, handlers.values())) else {}
+                {"securitySchemes": schemes}
+                if _TOKEN in schemes or any(map(_requires_user, handlers.values()))
+                else {}
             ),
         },
     }
@@ -86,7 +92,7 @@ def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
     return not info.changes and all(kind.plain for kind in contract.types)
 
 
-def _path(path: str, info: HandlerInfo, contracts: ContractRegistry) -> Json:
+def _path(path: str, info: HandlerInfo, contracts: ContractRegistry, access: Json) -> Json:
     info, contract = info.given, contracts.of(info)
     name = path[1:].replace("/", ".")
     operation: Json = {"operationId": name, "summary": signature(info)}
@@ -96,7 +102,7 @@ def _path(path: str, info: HandlerInfo, contracts: ContractRegistry) -> Json:
     elif info.params:
         whole = _is_sent_whole(contract, bool(info.access and info.access.signed))
         operation["requestBody"] = _body(contract, contract.params, whole)
-    operation |= _access(info)
+    operation |= access
     operation["responses"] = _responses(info, contracts, reading)
     return {"get" if reading else "post": operation}
 
@@ -122,7 +128,6 @@ def _route_operation(
     if in_body:
         whole = len(in_body) == 1 and not route.embed and not types[in_body[0]].plain
         operation["requestBody"] = _body(contract, in_body, whole)
-    operation |= _access(info)
     operation["responses"] = _responses(info, contracts, route.method == "GET")
     return operation
 
@@ -131,14 +136,24 @@ def _requires_user(info: HandlerInfo) -> bool:
     return info.access is not None and (info.access.user or bool(info.access.roles))
 
 
-def _access(info: HandlerInfo) -> Json:
+def _schemes(manifest: ManifestSpec) -> Json:
+    """Return the security schemes. Next to tokens, API keys are listed only if configured."""
+    if not manifest.bearer_tokens:
+        return _SCHEMES
+    token = {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}
+    return {_TOKEN: token, **(_SCHEMES if manifest.auth.get("keys") else {})}
+
+
+def _access(info: HandlerInfo, schemes: Json) -> Json:
     """Describe the access policy. Any one scheme and any one role is sufficient."""
     found: Json = {}
     if info.access is not None and info.access.signed:
         found["description"] = f"Signed by {' or '.join(info.access.signed)}."
     if info.access is not None and _requires_user(info):
-        ways = [(way, role) for role in info.access.roles or ("",) for way in _SCHEMES]
+        ways = [(way, role) for role in info.access.roles or ("",) for way in schemes]
         found["security"] = [{way: [role] if role else []} for way, role in ways]
+    elif info.identifies_caller and _TOKEN in schemes:
+        found["security"] = [{}, *({way: []} for way in schemes)]  # optional authentication
     return found
 
 

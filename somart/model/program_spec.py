@@ -211,6 +211,12 @@ class HandlerInfo:
         return limits.PYTHON_THREADS if self.python else None
 
     @property
+    def identifies_caller(self) -> bool:
+        """Whether the handler requires a user, or may read an optional one from the request."""
+        access = self.access
+        return bool(self.requests) if access is None else access.user or bool(access.roles)
+
+    @property
     def writes_on_get(self) -> bool:
         """Whether a GET request may write. The compiler rejects a GET route that does."""
         return self.changes and self.route is None
@@ -451,6 +457,7 @@ class ManifestSpec:
     webhooks: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     history: Mapping[str, Any] = field(default_factory=dict)  # the `[history]` keys: keep, days
     settings: Mapping[str, Any] = field(default_factory=dict)  # any further keys, as parsed
+    bearer_tokens: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)  # jwt, oidc
 
 
 @dataclass(frozen=True)

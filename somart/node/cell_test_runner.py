@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from hashlib import shake_256
 from itertools import cycle, islice
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, TextIO
 from .. import ops
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
+from ..context.call_context import UNDER_TEST
 from ..errors import SomaError, type_error
 from ..executor.app import App
 from ..model.program_spec import TestAssert, TestProperty
@@ -91,7 +93,8 @@ def run_tests(
     if seed is None:
         seed = secrets.randbelow(SEEDS)
     generator.seed(seed)
-    with App(program, StandaloneEngine(None)) as app:
+    with App(program, StandaloneEngine(None)) as app, ExitStack() as stack:
+        stack.callback(UNDER_TEST.reset, UNDER_TEST.set(True))
         runner = _TestRunner(app, out, err, seed)
         for cell in app.tests:
             if cell.soma_name in wanted:

@@ -135,6 +135,7 @@ from .strings import len_ as len
 from .templates import load_template, render, render_each
 from .text_format import format_number, normalize
 from .time_format import format_time, parse_time
+from .tokens import issue_token
 from .unsupported import (
     approve,
     clean_covariance,
@@ -258,6 +259,7 @@ __all__ = [
     "inner_join",
     "is_a",
     "is_type",
+    "issue_token",
     "items",
     "join",
     "last",

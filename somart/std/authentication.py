@@ -26,14 +26,20 @@ T = TypeVar("T")
 
 def sign_in(*args: Value) -> None:
     """Start a session for the client that receives the response: `sign_in(user[, roles])`."""
+    user, roles = user_and_roles("sign_in", args)
+    transaction = CURRENT.get()
+    transaction.sign(TableEntry(current_app().sessions.start(transaction, user, roles)))
+
+
+def user_and_roles(builtin: str, args: tuple[Value, ...]) -> tuple[str, tuple[str, ...]]:
+    """Validate the arguments `(user[, roles])` of a builtin."""
     user, roles = args[0], args[1] if len(args) > 1 else []
     if type(user) is not str or not user:
-        raise type_error("sign_in(user, roles) takes the name of a user as a String")
+        raise type_error(f"{builtin}(user, roles) takes the name of a user as a String")
     roles = [] if roles is None else [roles] if type(roles) is str else roles
     if type(roles) is not list or any(type(role) is not str for role in roles):
-        raise type_error("sign_in(user, roles) takes the roles as a List of Strings")
-    transaction = CURRENT.get()
-    transaction.sign(TableEntry(current_app().sessions.start(transaction, user, tuple(roles))))
+        raise type_error(f"{builtin}(user, roles) takes the roles as a List of Strings")
+    return user, tuple(roles)
 
 
 def sign_out(*args: Value) -> None:

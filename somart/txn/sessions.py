@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
 from types import CodeType
 from typing import TYPE_CHECKING, NamedTuple
@@ -80,6 +80,8 @@ class SessionRegistry:
     def __init__(self, spec: ProgramSpec, engine: Store) -> None:
         self._clock = engine.clock
         self._lifetime = int(lifetimes_of(spec)[1] * _HOUR_MS)
+        self.issue_token: Callable[[str, Sequence[str], int], str] | None = None
+        """Signs a bearer token for a user and roles at a time, once `[auth.jwt]` is loaded."""
         self.table: TableHandle | None = None
         if revokes_sessions(spec):
             # Persistent in any program, because a cookie outlives a restart.

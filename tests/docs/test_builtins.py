@@ -78,6 +78,9 @@ def program(examples: list[BuiltinDoc]) -> str:
 def test_the_examples_give_what_the_page_says(tmp_path: Path) -> None:
     shell = Shell(tmp_path)
     (tmp_path / "served.cell").write_text(SERVED, "utf-8")
+    (tmp_path / "secret").write_text("s" * 32, "utf-8")
+    manifest = '[package]\nname = "page"\n[auth.jwt]\nsecret = "file:secret"\n'
+    (tmp_path / "soma.toml").write_text(manifest, "utf-8")
     (tmp_path / "page.cell").write_text(shell.ported(program(list(entries().values()))), "utf-8")
     try:
         shell.run("soma serve served.cell -p 8080 --data served &")

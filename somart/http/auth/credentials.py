@@ -9,27 +9,29 @@ import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ...base.atomic_files import make_folder, write_atomic
 from ...model.program_spec import ManifestSpec
 from ...txn.program import ProgramSpec
 from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
-from .secrets import MissingSecret, file_of, secret_of
+from .secrets import SHORTEST, MissingSecret, file_of, secret_of, signing_secret_of
 from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
+
+if TYPE_CHECKING:
+    from .tokens import BearerTokens
 
 SESSION_KEY = "session.key"
 """The file in the data directory that holds the session secret if none is configured."""
 
 _SECRET_BYTES = 32
-_SHORTEST = 16
 
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The verifiers for sessions, API keys and webhooks.
+    """The verifiers for sessions, API keys, webhooks and bearer tokens.
 
     `sessions` always exists, for `sign_in`. `secret` is `[auth] secret`, the only secret that is
     the same on all nodes and not stored with the data.
@@ -39,6 +41,7 @@ class Credentials:
     keys: ApiKeyStore | None = None
     webhooks: Mapping[str, WebhookVerifier] = field(default_factory=dict)
     secret: bytes = field(default=b"", repr=False)
+    tokens: BearerTokens | None = None
 
 
 def credentials_of(
@@ -63,7 +66,18 @@ def credentials_of(
             for name, section in _used_webhooks(spec, manifest).items()
         },
         secret if manifest.auth.get("secret") else b"",
+        _tokens(spec, environment, log),
     )
+
+
+def _tokens(
+    spec: ProgramSpec, environment: Mapping[str, str] | None, log: Callable[[str], None] | None
+) -> BearerTokens | None:
+    if not spec.manifest.bearer_tokens:
+        return None
+    from .tokens import load_tokens  # lazy: PyJWT is slow to import
+
+    return load_tokens(spec, environment, log)
 
 
 def _session_secret(
@@ -74,13 +88,7 @@ def _session_secret(
 ) -> bytes:
     named = spec.manifest.auth.get("secret", "")
     if named:
-        found = secret_of(named, "[auth] secret", environment).encode()
-        if len(found) < _SHORTEST:
-            raise MissingSecret(
-                f"[auth] secret in soma.toml: {named} has {len(found)} bytes, a secret needs at "
-                f"least {_SHORTEST} (try: head -c 32 /dev/urandom | base64)"
-            )
-        return found
+        return signing_secret_of(named, "[auth] secret", environment)
     if shared is not None:
         return shared
     if data is None or not needs_sessions(spec):
@@ -99,7 +107,7 @@ def _persistent_secret(path: Path) -> bytes:
     try:
         if path.exists():
             found = path.read_bytes()
-            if len(found) >= _SHORTEST:
+            if len(found) >= SHORTEST:
                 return found
         made = secrets.token_bytes(_SECRET_BYTES)
         make_folder(path.parent)

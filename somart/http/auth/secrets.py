@@ -10,6 +10,8 @@ from ...base.text_decoding import TextDecodingError, decode_text
 
 ENVIRONMENT = "env:"
 FILE = "file:"
+SHORTEST = 16
+"""The least number of bytes in a secret that signs sessions or tokens."""
 
 
 class MissingSecret(Exception):
@@ -24,6 +26,17 @@ def is_reference(text: str) -> bool:
 def file_of(reference: str) -> Path | None:
     """Return a `file:` reference's path, relative to the working directory, or None."""
     return Path(reference.removeprefix(FILE)) if reference.startswith(FILE) else None
+
+
+def signing_secret_of(reference: str, place: str, environment: Mapping[str, str] | None) -> bytes:
+    """Resolve a reference to a secret that must be hard to guess. Raises MissingSecret."""
+    found = secret_of(reference, place, environment).encode()
+    if len(found) < SHORTEST:
+        raise MissingSecret(
+            f"{place} in soma.toml: {reference} has {len(found)} bytes, a secret needs at "
+            f"least {SHORTEST} (try: head -c 32 /dev/urandom | base64)"
+        )
+    return found
 
 
 def secret_of(reference: str, place: str, environment: Mapping[str, str] | None = None) -> str:

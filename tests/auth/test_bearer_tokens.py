@@ -1,0 +1,259 @@
+"""Bearer tokens: those that a program issues, and those of a provider, mocked on loopback."""
+
+import json
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import jwt
+import pytest
+import trio
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from served_programs import Served
+from trio.testing import MockClock
+
+from somac.manifest import parse_manifest
+from somart.base import limits
+from somart.http.auth.secrets import MissingSecret
+from somart.http.message import Request
+
+PROGRAM = """cell Api {
+    on login(name: String) [POST "/login", public] { issue_token(name, ["clerk"]) }
+    on me(req: Request) [GET "/me", user] { [req.user, req.roles, req.headers.authorization] }
+    on till() [GET "/till", role(clerk)] { 1 }
+    on vault() [GET "/vault", role(admin)] { 1 }
+    on greet(req: Request) [GET "/greet"] { [req.user] }
+    on open() [GET "/open"] { 1 }
+}"""
+SECRET = "0123456789abcdef" * 2
+OWN = '[auth.jwt]\nsecret = "env:SECRET"\nscheme = "Token"\nhours = 2\n'
+KEYS = {"rsa": rsa.generate_private_key(65537, 2048), "ec": ec.generate_private_key(ec.SECP256R1())}
+ALGORITHM = {"rsa": "RS256", "ec": "ES256"}
+
+
+def manifest_of(text):
+    return parse_manifest(f'[package]\nname = "api"\n{text}', Path("soma.toml"), "api")
+
+
+def serve(text, secret=SECRET):
+    manifest, problems = manifest_of(text)
+    assert not problems
+    return Served(PROGRAM, manifest, {"SECRET": secret})
+
+
+def get(served, path, token, scheme="Bearer"):
+    return served.ask("GET", path, headers={"Authorization": f"{scheme} {token}"})
+
+
+async def status(served, token):
+    request = Request("GET", "/me", {b"authorization": f"Bearer {token}".encode()})
+    return (await served.site.respond(request, False)).status
+
+
+class Provider(HTTPServer):
+    """An identity provider that publishes the keys in `published`."""
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), ProviderHandler)
+        self.issuer = f"http://127.0.0.1:{self.server_port}"
+        self.published, self.status, self.fetches = ["rsa"], 200, 0
+        self.released = threading.Event()
+        self.released.set()
+        claim = 'roles_claim = "realm.roles"'
+        self.served = serve(
+            f'{OWN}[auth.oidc]\nissuer = "{self.issuer}"\naudience = "api"\n{claim}'
+        )
+
+    def token(self, key="rsa", kid=None, **changes):
+        claims = {"iss": self.issuer, "aud": ["api"], "sub": "u1", "exp": time.time() + 600}
+        claims = {name: one for name, one in (claims | changes).items() if one is not None}
+        return jwt.encode(claims, KEYS[key], ALGORITHM[key], {"kid": kid or key})
+
+
+class ProviderHandler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        provider = self.server
+        provider.released.wait(30)
+        if self.path == "/keys":
+            keys = [
+                jwt.get_algorithm_by_name(ALGORITHM[name]).to_jwk(KEYS[name].public_key(), True)
+                | {"kid": name}
+                for name in provider.published
+            ]
+            document = {"keys": [{"kty": "RSA", "kid": "damaged"}, *keys]}
+        else:
+            provider.fetches += 1
+            document = {"issuer": provider.issuer, "jwks_uri": f"{provider.issuer}/keys"}
+        self.send_response(provider.status)
+        self.end_headers()
+        self.wfile.write(json.dumps(document).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def provider():
+    with Provider() as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        yield server
+        server.released.set()
+        server.shutdown()
+        thread.join()
+
+
+def test_an_issued_token_authenticates():
+    served = serve(OWN)
+    token = served.ask("POST", "/login?name=ann").json["result"]
+    claims = jwt.decode(token, SECRET, ["HS256"])
+    assert claims["exp"] - claims["iat"] == 7200
+    assert get(served, "/me", token, "Token").json == ["ann", ["clerk"], None]
+    assert [get(served, path, token).status for path in ("/till", "/vault")] == [200, 403]
+    assert get(served, "/greet", token).json == ["ann"]
+    assert served.ask("GET", "/greet").json == [None]
+    assert served.ask("GET", "/me").status == 401
+    paths = served.ask("GET", "/openapi.json").json["paths"]
+    assert paths["/me"]["get"]["security"] == [{"token": []}]
+    assert paths["/greet"]["get"]["security"] == [{}, {"token": []}]
+
+
+def test_invalid_own_tokens_get_401():
+    served = serve(OWN)
+    good = {"iss": "api", "sub": "ann", "exp": time.time() + 600}
+    assert get(served, "/me", jwt.encode(good, SECRET)).status == 200
+    for token in (
+        "",
+        "a.b.c",
+        jwt.encode(good, SECRET[::-1]),
+        jwt.encode(good, None, "none"),
+        jwt.encode(good | {"exp": 1}, SECRET),
+        jwt.encode(good | {"iss": "other"}, SECRET),
+        jwt.encode({"iss": "api", "sub": "ann"}, SECRET),
+    ):
+        for path in ("/me", "/greet"):
+            response = get(served, path, token, "Token")
+            assert response.status == 401
+            assert "invalid_token" in response.headers["www-authenticate"]
+        assert get(served, "/open", token).status == 200
+
+
+def test_a_stream_ends_when_its_token_expires(monkeypatch):
+    served = serve(OWN)
+    token = served.ask("POST", "/login?name=ann").json["result"]
+    request = Request("GET", "/", {b"authorization": f"Bearer {token}".encode()})
+    check = served.site.socket_check("me", request, "")
+    assert trio.run(check, None)
+    later = time.time() + 7201
+    monkeypatch.setattr("somart.http.authenticator.time.time", lambda: later)
+    assert not trio.run(check, None)
+
+
+def test_a_providers_token_authenticates(provider):
+    token = provider.token(realm={"roles": ["clerk"]})
+    assert get(provider.served, "/me", token).json == ["u1", ["clerk"], None]
+    assert get(provider.served, "/till", provider.token()).status == 403
+
+
+def test_invalid_provider_tokens_get_401(provider):
+    claims = jwt.decode(provider.token(), options={"verify_signature": False})
+    tokens = [
+        provider.token(aud="other"),
+        provider.token(aud=None),
+        provider.token(iss="https://login.example"),
+        provider.token(exp=time.time() - 600),
+        provider.token(exp=None),
+        provider.token(nbf=time.time() + 600),
+        provider.token(sub=None),
+        provider.token("ec", kid="rsa"),
+        provider.token()[:-8] + "AAAAAAAA",
+        jwt.encode(claims, SECRET, "HS256", {"kid": "rsa"}),
+    ]
+
+    async def main():
+        return {await status(provider.served, token) for token in tokens}
+
+    assert trio.run(main) == {401}
+
+
+def test_keys_are_cached_and_rotated_at_a_bounded_rate(provider):
+    clock, served = MockClock(), provider.served
+
+    async def main():
+        assert [await status(served, provider.token()) for _ in range(3)] == [200] * 3
+        assert provider.fetches == 1
+        provider.published = ["rsa", "ec"]
+        clock.jump(1)
+        assert await status(served, provider.token("ec")) == 200
+        assert {await status(served, provider.token(kid=f"k{n}")) for n in range(9)} == {401}
+        assert provider.fetches == 2
+        provider.published = ["ec"]
+        clock.jump(limits.JWKS_FRESH_SECONDS)
+        assert await status(served, provider.token()) == 401
+
+    trio.run(main, clock=clock)
+
+
+def test_an_unavailable_provider_gives_503(provider):
+    clock, served = MockClock(), provider.served
+
+    async def main():
+        provider.status = 500
+        assert [await status(served, provider.token()) for _ in range(3)] == [503] * 3
+        assert provider.fetches == 1
+        provider.status = 200
+        clock.jump(limits.JWKS_REFETCH_SECONDS)
+        assert await status(served, provider.token()) == 200
+        provider.status = 500
+        clock.jump(limits.JWKS_FRESH_SECONDS)
+        assert await status(served, provider.token()) == 200
+        assert await status(served, provider.token("ec")) == 503
+        clock.jump(limits.JWKS_STALE_SECONDS)
+        assert await status(served, provider.token()) == 503
+
+    trio.run(main, clock=clock)
+
+
+def test_requests_share_one_fetch_and_others_do_not_wait_for_it(provider):
+    statuses = []
+
+    async def call():
+        statuses.append(await status(provider.served, provider.token()))
+
+    async def main():
+        provider.released.clear()
+        async with trio.open_nursery() as nursery:
+            for _ in range(3):
+                nursery.start_soon(call)
+            await trio.testing.wait_all_tasks_blocked()
+            assert (
+                await provider.served.site.respond(Request("GET", "/open"), False)
+            ).status == 200
+            assert statuses == []
+            provider.released.set()
+
+    trio.run(main, clock=MockClock())
+    assert (statuses, provider.fetches) == ([200] * 3, 1)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "[auth.jwt]\nhours = 1",
+        '[auth.jwt]\nsecret = "written out"',
+        '[auth.jwt]\nsecret = "env:S"\nscheme = "two words"',
+        '[auth.oidc]\nissuer = "https://login.example"',
+        "[auth]\noidc = true",
+    ],
+)
+def test_invalid_token_settings_are_errors(text):
+    assert [problem.code for problem in manifest_of(text)[1]] == ["E271"]
+
+
+def test_a_weak_secret_or_an_insecure_issuer_prevents_startup():
+    for secret, message in (("", "SECRET, which is not set"), ("short", "at least 16")):
+        with pytest.raises(MissingSecret, match=message):
+            serve(OWN, secret)
+    with pytest.raises(MissingSecret, match="not an https URL"):
+        serve('[auth.oidc]\nissuer = "http://login.example"\naudience = "api"')
