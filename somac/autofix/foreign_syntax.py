@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..check import check
 from ..check.context import CheckContext
 from ..check.name_errors import check_names
-from ..check.type_mismatches import check_type_misuse
+from ..check.type_advice import check_type_misuse
 from ..check.unused_expressions import check_stray
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lexer import SyntaxProblem

@@ -363,8 +363,9 @@ CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "A341",
         "Misspelled field",
-        "The record type has no such field, but has one with a similar name. Reading it always"
-        " returns `()`. Correct the spelling.",
+        "The value's type has no field of this name, so reading it returns `()` or fails. Field"
+        " names in strings, as in `sort_by`, are checked too. Correct the spelling, or declare the"
+        " field. With an edition, this is an error.",
         "cell type Order { state: String }\ncell A { on f(o: Order) { o.sate } }",
         "cell type Order { state: String }\ncell A { on f(o: Order) { o.state } }",
     ),

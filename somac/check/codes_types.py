@@ -69,6 +69,32 @@ CODES: tuple[CodeInfo, ...] = (
         ' on f() { orders.set("a", map("id", "a", "amount", 1)) } }',
     ),
     CodeInfo(
+        "A370",
+        "Type mismatch",
+        "An argument, a result, an operand or a value written to a slot does not have the type that"
+        " is declared for it. Correct the value or the declaration; a type of `Any` accepts every"
+        " value. With an edition, this is an error.",
+        'cell A { on double(n: Int) { n * 2 } on f() { double("4") } }',
+        "cell A { on double(n: Int) { n * 2 } on f() { double(4) } }",
+    ),
+    CodeInfo(
+        "A371",
+        "Value may be missing",
+        "A value of an optional type, such as the result of `slot.get(key)`, is used where `()` is"
+        " not allowed. Test it with `if`, `require` or `match`, or give a default with `??`. With"
+        " an edition, this is an error.",
+        "cell A { memory { s: Map<String, Int> } on f(k: String) { s.get(k) + 1 } }",
+        "cell A { memory { s: Map<String, Int> } on f(k: String) { (s.get(k) ?? 0) + 1 } }",
+    ),
+    CodeInfo(
+        "A372",
+        "Result of an update is not used",
+        "Values are immutable, so `push`, `with` and similar functions return a new value and leave"
+        " their argument unchanged. Assign the result. With an edition, this is an error.",
+        "cell A { on f(xs: List) { push(xs, 1) xs } }",
+        "cell A { on f(xs: List) { xs = push(xs, 1) xs } }",
+    ),
+    CodeInfo(
         "E187",
         "Default value has the wrong type",
         "The default value of a parameter does not have the parameter's type. Change the value or"

@@ -12,6 +12,7 @@ from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..manifest import Manifest
 from ..resolve.bodies import Body
 from ..resolve.name_resolution import Resolution, resolve
+from ..typecheck import ProgramTypes, infer
 from .slot_properties import PropertyTable, property_table
 
 
@@ -26,6 +27,11 @@ class CheckContext:
     def resolution(self) -> Resolution:
         """The resolved names and calls of the program."""
         return resolve(self.program)
+
+    @cached_property
+    def types(self) -> ProgramTypes:
+        """The types of the program's expressions."""
+        return infer(self.program)
 
     @cached_property
     def bodies(self) -> tuple[Body, ...]:

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..resolve.bodies import Body
+from ..typecheck.model import NUMBERS
 from .context import CheckContext, advice
-from .type_inference import NUMBERS, LocalTypeInference
 
 _DIVISOR = r"(\)*) ?//(=?) ?([1-9][0-9]*|([a-z_]\w*)|len\((\w+)\))(?=[ \t]*(?:\n|\Z)| [+*] | if )"
 
@@ -31,14 +31,13 @@ def check_confusable_syntax(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Report `$` before an interpolated string. Before a number, it is taken as a currency sign."""
-    kinds = LocalTypeInference(context, body)
     for node in context.resolution.nodes(body):
         if not isinstance(node, n.Str):
             continue
         for before, hole in zip(node.parts, node.parts[1:], strict=False):
             marked = isinstance(before, str) and before.endswith("$")
             value = hole.expr if marked and isinstance(hole, n.Hole) else None
-            if value is not None and kinds.of(value).name == "String":
+            if value is not None and context.types.of(value).kind == "String":
                 text = node.span.source.text[node.span.start : node.span.end]
                 fix = f"write `{text.replace('${', '{')}`"
                 yield advice("A343", "this `$` is printed: holes have no sign", node, fix)
@@ -47,7 +46,6 @@ def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 
 def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Report comments that look like a divisor: a number or variable after a numeric expression."""
-    kinds = LocalTypeInference(context, body)
     variables = {var.name for var in context.resolution.scopes(body).all_variables}
     divided, told = re.compile(_DIVISOR), set[int]()
     for node in context.nodes(body.root):
@@ -57,9 +55,9 @@ def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         told.add(found.end())
         closed, assigns, divisor, name = found[1], found[2], found[3], found[4] or found[5]
         counts = isinstance(node, n.Name) or (isinstance(node, n.Call) and node.name == "len")
-        known = kinds.of(node).name
-        numeric = (counts or bool(closed)) and known in ("", *NUMBERS)
-        if (name in variables and known in ("", *NUMBERS)) or (name is None and numeric):
+        known = context.types.of(node).kind
+        numeric = (counts or bool(closed)) and known in ("Any", *NUMBERS)
+        if (name in variables and known in ("Any", *NUMBERS)) or (name is None and numeric):
             text = node.span.source.text[node.span.start : node.span.end]
             made = f"{text} = " * bool(assigns) + f"idiv({text}, {divisor})"
             message = f"`//` begins a comment: nothing is divided by {divisor}"

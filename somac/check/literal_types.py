@@ -75,6 +75,7 @@ def _record(
     """Yield a record literal's unknown fields, missing fields and mismatched field values."""
     fields = {field.name: field for field in record.fields}
     values = dict(given)
+    meant_keys = set()
     for key, inner in values.items():
         if key in fields:
             for found in type_mismatches(fields[key].type, inner, program):
@@ -82,10 +83,13 @@ def _record(
                 yield found._replace(message=f"{place}{found.message}")
         elif key != RECORD_MARK:
             near = nearest(key, fields)
+            meant_keys.add(near)
             meant = f" (did you mean '{near}'?)" if near else ""
             fix = f"use a field of {name}: {', '.join(fields)}"
             yield TypeMismatch(inner, f"'{name}' has no field '{key}'{meant}", fix)
     for key, field in fields.items():
+        if key in meant_keys:
+            continue  # reported as a misspelling
         if key not in values and not field.type.optional and is_checked(field.type, program):
             message = f"field '{key}' of '{name}' is missing"
             yield TypeMismatch(value, message, f"add '{key}', of type {type_text(field.type)}")

@@ -42,11 +42,11 @@ from .state_comparisons import check_state_comparisons
 from .sum_types import check_sum_types
 from .time_units import check_time_units
 from .transitions import check_state_machines
-from .type_mismatches import check_type_misuse
+from .type_advice import check_type_misuse
+from .type_errors import with_type_errors
 from .unauthenticated_writes import check_unauthenticated_writes
 from .unique_constraints import check_unique
 from .unknown_annotations import check_annotations, check_definitions
-from .unknown_fields import check_fields
 from .unused_expressions import check_stray
 from .verify_settings import check_verify_config
 from .volatile_state_machines import check_durability
@@ -115,7 +115,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_stray,
     check_type_misuse,
     check_confusable_syntax,
-    check_fields,
     check_state_comparisons,
     check_optional_chaining,
 )
@@ -135,4 +134,5 @@ def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
         found.extend(check_cell(cell, context))
     for find in PROGRAM_PASSES:
         found.extend(find(context))
+    found = with_type_errors(found, context)
     return tuple(under_edition(diagnostic, program.edition) for diagnostic in found)

@@ -132,7 +132,7 @@ def _report_with_locations(counted: Sequence[Diagnostic]) -> list[list[str]]:
 
 def is_advice(diagnostic: Diagnostic) -> bool:
     """Return whether this is advice: printed on stderr and not counted (decision 007)."""
-    return diagnostic.code.startswith("A")
+    return diagnostic.code.startswith("A") and diagnostic.severity is not Severity.ERROR
 
 
 def parse_files(paths: Sequence[str]) -> int:

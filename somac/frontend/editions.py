@@ -19,6 +19,7 @@ ERRORS: frozenset[str] = frozenset(
     [
         # one line for each group of codes
         *("W108", "W109"),  # `unique` without effect
+        *("A341", "A370", "A371", "A372"),  # types
     ]
 )
 """The codes that are warnings without an edition and errors with one."""

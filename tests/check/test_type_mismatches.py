@@ -32,7 +32,7 @@ def advised(body: str) -> list[tuple[str, str | None]]:
         ("let u = users.get(name)\nu?.age ?? 0", "A347", "(u ?? map()).age"),
         ("users.get(name).twon", "A341", "users.get(name).town"),
         ("for u in users.values { print(u.twon) }", "A341", "u.town"),
-        ("if n > 0 { push(xs, n) }\nxs", "A342", "xs = push(xs, n)"),
+        ("if n > 0 { push(xs, n) }\nxs", "A372", "xs = push(xs, n)"),
     ],
 )
 def test_the_warning_says_what_to_write(body: str, code: str, instead: str) -> None:

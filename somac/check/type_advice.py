@@ -1,32 +1,35 @@
-"""Advice A342, based on inferred types: operations that only work in other languages."""
+"""Advice A342 and A372, based on inferred types: operations that only work in other languages."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.text_edits import Edit
+from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall
+from ..typecheck import ProgramTypes
+from ..typecheck.model import JSON_STRING, MAPS, NUMBERS
 from .context import CheckContext
-from .type_inference import NUMBERS, LocalTypeInference
 from .unused_expressions import suggest_foreign_syntax
 
 _FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
 _LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
 _JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
-_SIZED = ("String", "List", "Map")
+_SIZED = ("String", "List", *MAPS)
 _NEW_VALUES = frozenset(["push", "with", "without", "merge", "sort", "sort_by", "reverse"])
 """Builtins whose counterparts in other languages mutate their first argument."""
 
 
 def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on code like `"n: " + n` (fails), `xs.size` (is `()`) or an unused `push(xs, 1)`."""
+    kinds = context.types
     for body in context.bodies:
         if body.native:
             continue
-        kinds = LocalTypeInference(context, body)
         for node in context.nodes(body.root):
             if type(node) not in _JUDGED:
                 continue
@@ -38,9 +41,9 @@ def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
                 yield from _number_in_concatenation(node, kinds)
             elif isinstance(node, n.Block):
                 for statement in node.statements[:-1]:
-                    yield from _discarded_value(statement, kinds)
+                    yield from _discarded_value(statement, context, body)
             elif isinstance(node, n.For | n.While) and node.body.statements:
-                yield from _discarded_value(node.body.statements[-1], kinds)
+                yield from _discarded_value(node.body.statements[-1], context, body)
             if isinstance(node, n.For):
                 yield from _check_iteration(node, kinds)
 
@@ -63,16 +66,16 @@ def _suggest_replacement(node: n.Node, message: str, hint: str, text: str) -> Di
     )
 
 
-def _property(node: n.Field, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+def _property(node: n.Field, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     if node.name in _FIELDS:
         return
     kind = kinds.of(node.target)
-    text = kind.name == "String" and not kind.missing  # a stored string may be JSON with fields
-    if kind.name in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
-        article = "an" if kind.name == "Int" else "a"
-        message = f"{article} {kind.name} has no field '{node.name}': this is `()`"
+    text = kind.kind == "String" and kind.name != JSON_STRING.name
+    if kind.kind in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
+        article = "an" if kind.kind == "Int" else "a"
+        message = f"{article} {kind.kind} has no field '{node.name}': this is `()`"
         place = node.span.source.text.find(".", node.target.span.end)
-        if node.name == "size" and kind.name in _SIZED:
+        if node.name == "size" and kind.kind in _SIZED:
             whole = node.span.source.text[node.span.start : place]
             yield _suggest_replacement(
                 node, message, "how many there are is `.len`", f"{whole}.len"
@@ -81,7 +84,7 @@ def _property(node: n.Field, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
             yield from suggest_foreign_syntax(node, message, place)
 
 
-def _check_negation(node: n.Unary, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     """Advise on truthiness tests such as `!user` and `!!name`."""
     value, sign = node.operand, "=="
     if isinstance(value, n.Unary) and value.op == "!":
@@ -92,68 +95,69 @@ def _check_negation(node: n.Unary, kinds: LocalTypeInference) -> Iterator[Diagno
     asked = (
         f"({_source_text(value)})" if isinstance(value, n.Pipe | n.Binary) else _source_text(value)
     )
-    if kind.missing and (kind.name in (*_SIZED, *NUMBERS, "Bytes") or kind.declared is None):
+    if kind.absence and kind.kind != "Bool":
         message = "`!` takes a truth value: this fails when nothing is there"
         hint = "whether something is there is asked with `== ()`"
         yield _suggest_replacement(node, message, hint, f"{asked} {sign} ()")
-    elif kind.name in _SIZED:
+    elif kind.kind in _SIZED:
         hint = "what is empty has `len(x) == 0`"
         message = "`!` takes a truth value: this fails"
         yield _suggest_replacement(node, message, hint, f"len({_source_text(value)}) {sign} 0")
 
 
-def _number_in_concatenation(node: n.Binary, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+def _number_in_concatenation(node: n.Binary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     for number, other in ((node.right, node.left), (node.left, node.right)):
-        if kinds.of(number).name in NUMBERS and kinds.of(other).name == "String":
+        if kinds.of(number).kind in NUMBERS and kinds.of(other).kind == "String":
             message = "a text and a number have no `+`: this fails when it is reached"
             hint = "only texts are added to a text: write numbers into it, or `to_string(n)`"
             yield _suggest_replacement(number, message, hint, f"to_string({_source_text(number)})")
 
 
 def _discarded_value(
-    statement: n.Stmt | n.Block | None, kinds: LocalTypeInference
+    statement: n.Stmt | n.Block | None, context: CheckContext, body: Body
 ) -> Iterator[Diagnostic]:
     """Check the expressions that produce a statement's value when that value is discarded."""
     if isinstance(statement, n.Block) and statement.statements:
-        yield from _discarded_value(statement.statements[-1], kinds)
+        yield from _discarded_value(statement.statements[-1], context, body)
     elif isinstance(statement, n.If):
-        yield from _discarded_value(statement.then, kinds)
-        yield from _discarded_value(statement.otherwise, kinds)
+        yield from _discarded_value(statement.then, context, body)
+        yield from _discarded_value(statement.otherwise, context, body)
     elif isinstance(statement, n.ExprStmt):
-        yield from _unused_result(statement.value, kinds)
+        yield from _unused_result(statement.value, context, body)
 
 
-def _unused_result(value: n.Expr, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Advise on a call such as `push(xs, 1)` that is used as if it mutated `xs`."""
     call = pipe_parts(value) if isinstance(value, n.Pipe) else None
     if isinstance(value, n.Call):
         call = value, value.name, value.args
     if call is None or call[1] not in _NEW_VALUES or not call[2]:
         return
-    resolution, changed = kinds.context.resolution, call[2][0]
+    resolution, changed = context.resolution, call[2][0]
     if (
         isinstance(changed, n.Name)
-        and resolution.is_variable(kinds.body, changed)
-        and isinstance(resolution.call(kinds.body, *call), BuiltinCall)
+        and resolution.is_variable(body, changed)
+        and isinstance(resolution.call(body, *call), BuiltinCall)
     ):
         message = (
             f"`{call[1]}` gives a new value, which nobody uses: `{changed.name}` stays as it is"
         )
         hint = "nothing can change a value: the variable gets the new one"
-        yield _suggest_replacement(value, message, hint, f"{changed.name} = {_source_text(value)}")
+        text = f"{changed.name} = {_source_text(value)}"
+        yield replace(_suggest_replacement(value, message, hint, text), code="A372")
 
 
-def _check_iteration(loop: n.For, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+def _check_iteration(loop: n.For, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     """Advise on `for k in m { m.get(k) }` and `for letter in word { … }`."""
     whole = _source_text(loop.iterable)
-    if loop.name in _LETTERS and kinds.of(loop.iterable).name == "String":
+    if loop.name in _LETTERS and kinds.of(loop.iterable).kind == "String":
         message = f"`for` goes through the lines of a text: `{loop.name}` is no single character"
         made = f"range(0, len({whole})) |> map(i => substring({whole}, i, i + 1))"
         yield _suggest_replacement(
             loop.iterable, message, "a character is `substring(text, i, i + 1)`", made
         )
     asked = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
-    if kinds.of(loop.iterable).name == "Map" and any(
+    if kinds.of(loop.iterable).kind in MAPS and any(
         map(_source_text(loop.body).__contains__, asked)
     ):
         message = f"`{loop.name}` is a Map with `key` and `value`, and no key of `{whole}`"

@@ -1,0 +1,399 @@
+"""The signatures of the builtins. Those with generic results have a rule of their own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.builtins import HIGHER_ORDER, Builtin
+from ..frontend.spelling import misspelt
+from ..resolve.call_syntax import literal_string
+from . import members, operators
+from . import model as t
+from .context import BodyContext
+from .declarations import conversion
+from .model import Absence, Type
+
+_ACCEPTED: dict[str, tuple[str, tuple[str, ...]]] = {
+    "s": ("a String", ("String",)),
+    "b": ("a String or Bytes", ("String", "Bytes")),
+    "i": ("an Int", ("Int",)),
+    "n": ("a number", t.NUMBERS),
+    "k": ("a String or a number", ("String", "Variant", *t.NUMBERS)),
+    "l": ("a List", ("List",)),
+    "m": ("a Map", t.MAPS),
+    "q": ("a List, a String or Bytes", ("List", "String", "Bytes")),
+    "c": ("a List, a Map, a String or Bytes", ("List", "String", "Bytes", *t.MAPS)),
+}
+"""The letters of `_PARAMETERS`. A capital letter also accepts `()`."""
+
+_PARAMETERS = {
+    name: letters
+    for letters, names in {
+        "n": "abs round floor ceil sqrt log ln log10 exp sleep format_date format_number",
+        "nn": "pow idiv",
+        "NN": "min max random",
+        "nnn": "clamp",
+        "iii": """band bor bxor bnot shl shr bit_test bit_set bit_clr bit_next bit_len gcd sqrt_int
+            pow_mod""",
+        "ii": "range",
+        "c": "len contains index_of",
+        "s": """lowercase uppercase trim str_len hash_password check_password env base64_decode
+            redirect http_get http_post read_file write_file read_csv normalize""",
+        "sss": "replace regex_replace",
+        "ss": "split starts_with ends_with regex_test regex_match regex_count http_request",
+        "bii": "substring",
+        "bS": "sha256 sha512 sha1 md5 base64_encode bytes",
+        "bbSS": "hmac",
+        "nSS": "format_time",
+        "sSS": "parse_time",
+        "qiI": "slice",
+        "q": "reverse",
+        "l": """push flatten enumerate first last distinct join to_csv filter find any all count
+            reduce""",
+        "li": "nth top take drop bottom",
+        "ll": "zip inner_join left_join",
+        "ls": """sort sort_by filter_by group_by agg sum_by avg_by min_by max_by count_by pluck
+            select""",
+        "m": "with without",
+        "MM": "merge",
+        "i": "response",
+        "k": "get_status valid_transitions sign_in",
+        "kk": "transition",
+    }.items()
+    for name in names.split()
+}
+
+_RESULTS = {
+    **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
+    "Unit": t.UNIT,
+}
+_STRINGS = t.list_of(t.STRING)
+_FIXED = {
+    **dict.fromkeys(("response", "html", "redirect", "sse", "sse_progress"), t.RESPONSE),
+    **dict.fromkeys(("env", "call_key"), t.STRING.optional(Absence.UNCHECKED)),
+    **dict.fromkeys(("to_json", "base64_decode"), t.JSON_STRING),
+    "split": _STRINGS._replace(filled=True),
+    "valid_transitions": _STRINGS,
+    "range": t.list_of(t.INT),
+    "bytes": t.BYTES,
+    "transition": t.shape(dict.fromkeys(("id", "from", "to"), t.STRING)),
+}
+
+
+class Call(NamedTuple):
+    """A call of a builtin whose arguments have been typed, except for a lambda that it applies."""
+
+    context: BodyContext
+    node: n.Node
+    name: str
+    args: tuple[n.Expr, ...]
+
+    def type(self, at: int) -> Type:
+        """Return the type of an argument without `()`, or `Any` if it is omitted."""
+        return self.context.type(self.args[at]).present if at < len(self.args) else t.ANY
+
+    @property
+    def items(self) -> Type:
+        """The type of the List that is the first argument."""
+        return self.type(0)._replace(filled=False) if self.type(0).kind == "List" else t.LIST
+
+    @property
+    def item(self) -> Type:
+        return t.ANY if self.items.element.dynamic else self.items.element
+
+    def column(self, at: int = 1) -> Type:
+        """Return the type of the items' field that an argument names, and check the name."""
+        name = literal_string(self.args[at]) if at < len(self.args) else None
+        return t.ANY if name is None else self.named_column(name, self.args[at])
+
+    def named_column(self, name: str, node: n.Node) -> Type:
+        if self.item.kind in t.SCALARS and self.item.declared and not self.item.name:
+            message = f"`{self.name}` takes a List of records, got {self.items}"
+            return self.context.reject(node, message, "use a List of records, or a lambda")
+        return self.context.field(self.item.present, name, node)
+
+
+def builtin_call(
+    context: BodyContext, node: n.Node, builtin: Builtin, args: tuple[n.Expr, ...]
+) -> Type:
+    """Type the arguments of a builtin, check them and return the result type."""
+    call = Call(context, node, builtin.name, args)
+    applies = builtin.name in HIGHER_ORDER and len(args) > 1 and isinstance(args[-1], n.Lambda)
+    applies = applies and len(args) == (3 if builtin.name == "reduce" else 2)
+    for argument in args[:-1] if applies else args:
+        context.infer(argument)
+    if builtin.name == "map" and applies and literal_string(args[0]) is not None:
+        applies = False
+        context.infer(args[1])
+    fits = _check_arguments(call, "l" if applies else _PARAMETERS.get(builtin.name, ""))
+    if applies:
+        return _higher_order(call)
+    if not fits:
+        return t.ANY
+    if builtin.name in _RULES:
+        return _RULES[builtin.name](call)
+    return _FIXED.get(builtin.name) or _RESULTS.get(builtin.result or "", t.ANY)
+
+
+def _check_arguments(call: Call, letters: str) -> bool:
+    context = call.context
+    declared = any(context.type(argument).declared for argument in call.args)
+    for at, (letter, argument) in enumerate(zip(letters, call.args, strict=False), 1):
+        place = f"argument {at} of `{call.name}`"
+        found = context.present(argument, place) if letter.islower() else call.type(at - 1)
+        wanted, kinds = _ACCEPTED[letter.lower()]
+        if declared and not found.dynamic and any(m.kind not in kinds for m in found.options):
+            fix = conversion(found, _RESULTS.get(kinds[0], t.ANY))
+            context.reject(argument, f"{place}: expected {wanted}, got {found}", fix)
+            return False
+    return True
+
+
+# --- lambdas -------------------------------------------------------------------------------------
+
+
+def _higher_order(call: Call) -> Type:
+    function = call.args[-1]
+    assert isinstance(function, n.Lambda)
+    if call.name == "reduce":
+        return _reduce(call, function)
+    result, passed = call.context.apply(function, call.item)
+    if call.name == "map":
+        mapped = t.list_of(t.ANY if result.dynamic else result)
+        declared = mapped.declared or call.items.declared
+        return mapped._replace(filled=call.type(0).filled, declared=declared)
+    if call.name == "filter":
+        return t.list_of(passed)._replace(declared=call.items.declared)
+    if call.name == "find":
+        return members.looked_up(passed)
+    return t.INT if call.name == "count" else t.BOOL
+
+
+def _reduce(call: Call, step: n.Lambda) -> Type:
+    """Type `reduce`. A start value that is not a scalar, such as `[]`, says too little."""
+    start = call.context.type(call.args[1])
+    kept = start if start.kind in t.SCALARS else t.ANY
+    result, _ = call.context.apply(step, t.shape({"acc": kept, "val": call.item}))
+    return t.join(start, result) if kept is start else t.ANY
+
+
+# --- Maps ----------------------------------------------------------------------------------------
+
+
+def _entries(call: Call, first: int) -> dict[str, Type] | None:
+    """Return the types of alternating keys and values, or None if a key is computed."""
+    found = {}
+    for key, value in zip(call.args[first::2], call.args[first + 1 :: 2], strict=False):
+        name = literal_string(key)
+        if name is None:
+            return None
+        found[name] = call.context.type(value)._replace(origin=value.span)
+    return found
+
+
+def _map(call: Call) -> Type:
+    if len(call.args) == 2 and literal_string(call.args[0]) is None:
+        kind = call.type(0).kind  # a List and a function, or one entry
+        return t.LIST if kind == "List" else t.MAP if kind in t.SCALARS else t.ANY
+    fields = _entries(call, 0)
+    return t.MAP if fields is None else t.shape(fields, call.node.span)
+
+
+def _with(call: Call) -> Type:
+    added = _entries(call, 1)
+    base = call.type(0)
+    if base.kind == "Map" and not base.element.dynamic:
+        values = map(call.context.type, call.args[2::2])
+        return t.map_of(t.join_all([base.element, *values]))
+    known = call.context.declarations.fields(base.options[0])
+    if added is None or known is None:
+        return t.MAP
+    for key, name in zip(call.args[1::2], added, strict=False):
+        near = misspelt(name, known) if base.options[0].name and name not in known else None
+        if near is not None and near not in name and name not in near:  # not `tag` beside `tags`
+            call.context.unknown_field(base, name, near, key)
+            return base
+    return t.join_all(_updated(call, one, added) for one in base.options)
+
+
+def _updated(call: Call, base: Type, added: dict[str, Type]) -> Type:
+    declarations = call.context.declarations
+    known = declarations.fields(base)
+    if known is None:
+        return t.MAP
+    if base.kind == "Record" and all(
+        name in known and not known[name].absence and not declarations.misfit(value, known[name])
+        for name, value in added.items()
+    ):
+        return base
+    return t.shape({**known, **added}, base.origin, base.name)
+
+
+def _without(call: Call) -> Type:
+    base, names = call.type(0), [literal_string(key) for key in call.args[1:]]
+    known = call.context.declarations.fields(base)
+    if known is None or None in names:
+        return base if base.kind == "Map" else t.MAP
+    for name, key in zip(names, call.args[1:], strict=True):
+        call.context.field(base, name or "", key)
+    kept = {name: field for name, field in known.items() if name not in names}
+    return t.shape(kept, call.node.span, base.name)
+
+
+def _merge(call: Call) -> Type:
+    added = call.context.declarations.fields(call.type(1))
+    if added is None or any(call.context.type(side).absence for side in call.args):
+        return t.MAP
+    return _updated(call, call.type(0), dict(added))
+
+
+# --- Lists ---------------------------------------------------------------------------------------
+
+
+def list_literal(items: Iterable[Type]) -> Type:
+    """Return the type of a List of these items. One of mixed types is used like a tuple."""
+    item = t.join_all(items)
+    mixed = item.members and any(member.kind not in t.MAPS for member in item.members)
+    found = t.list_of(t.ANY if mixed else item)
+    return found if item is t.NEVER else found._replace(filled=True)
+
+
+def _list(call: Call) -> Type:
+    if call.args and (call.type(0).kind == "List" or call.type(0).dynamic):
+        return t.list_of(t.ANY)  # may append to its first argument
+    return list_literal(map(call.context.type, call.args))
+
+
+def _push(call: Call) -> Type:
+    added = map(call.context.type, call.args[1:])
+    return t.list_of(t.join_all([call.items.element, *added]))._replace(filled=True)
+
+
+def _flatten(call: Call) -> Type:
+    return call.item.present._replace(filled=False) if call.item.kind == "List" else t.LIST
+
+
+def _by_column(result: Callable[[Call], Type]) -> Callable[[Call], Type]:
+    """Return a rule that checks the field that the second argument names."""
+
+    def rule(call: Call) -> Type:
+        call.column()
+        return result(call)
+
+    return rule
+
+
+def _matching(call: Call) -> Type:
+    column = call.column()
+    if len(call.args) > 2 and (column.kind != "String" or call.type(-1).kind not in t.NUMBERS):
+        operators.compare(call.context, call.args[-1], column, call.type(-1))
+    return call.items if call.name == "filter_by" else t.INT
+
+
+def _total(call: Call) -> Type:
+    column = call.column().present
+    if column.kind in t.NUMBERS:
+        return column if call.name == "sum_by" else t.ANY
+    if column.declared and column.kind != "String":  # numeric Strings are read as numbers
+        message = f"`{call.name}` takes a field of numbers, got {column}"
+        call.context.reject(call.args[1], message, "name a field that holds numbers")
+    return t.ANY
+
+
+def _select(call: Call) -> Type:
+    names = [literal_string(key) for key in call.args[1:]]
+    fields = {name or "": call.column(at) for at, name in enumerate(names, 1)}
+    if None in names or call.context.declarations.fields(call.item) is None:
+        return t.LIST
+    return t.list_of(t.shape(fields, call.node.span, call.item.name))
+
+
+def _agg(call: Call) -> Type:
+    call.column()
+    for measure in call.args[2:]:
+        column, _, function = (literal_string(measure) or "").partition(":")
+        if function and function != "count":
+            call.named_column(column, measure)
+    return t.LIST
+
+
+def _contains(call: Call) -> Type:
+    if len(call.args) > 1 and call.type(0).kind in ("List", "String"):
+        wanted = call.item if call.type(0).kind == "List" else t.STRING
+        if not wanted.members:
+            operators.compare(call.context, call.args[1], wanted, call.type(1))
+    return t.BOOL if call.name == "contains" else t.INT
+
+
+def _sort(call: Call) -> Type:
+    if call.item.kind in t.MAPS and call.item.declared:
+        message = f"`sort` takes numbers or Strings, got {call.items}"
+        call.context.reject(call.args[0], message, 'write `sort_by("field")`')
+    return call.items
+
+
+def _end_item(call: Call) -> Type:
+    return members.end_item(call.context, call.args[0], call.type(0)) if call.args else t.ANY
+
+
+def _same_kind(call: Call) -> Type:
+    return call.type(0)._replace(filled=False, key_of=None)
+
+
+# --- scalars -------------------------------------------------------------------------------------
+
+
+def _converted(call: Call) -> Type:
+    result = t.INT if call.name == "to_int" else t.FLOAT
+    given = call.context.type(call.args[0])
+    if given.kind in t.NUMBERS:
+        return result.optional(given.absence)
+    checked = given.kind == "String" and given.declared
+    return result.optional(Absence.CHECKED if checked else Absence.UNCHECKED)
+
+
+def _widest(call: Call) -> Type:
+    found = t.join_all(call.type(at) for at in range(len(call.args)))
+    return found if found.kind in t.NUMBERS else t.ANY
+
+
+def _joined(call: Call) -> Type:
+    """Type `join`, which also joins rows, and gives markup if an item is markup."""
+    return t.STRING if call.item.kind in t.SCALARS and len(call.args) < 3 else t.ANY
+
+
+_RULES: dict[str, Callable[[Call], Type]] = {
+    "map": _map,
+    "with": _with,
+    "without": _without,
+    "merge": _merge,
+    "list": _list,
+    "push": _push,
+    "flatten": _flatten,
+    "sort": _sort,
+    "select": _select,
+    "agg": _agg,
+    "join": _joined,
+    "nth": lambda call: call.item.optional(Absence.UNCHECKED),
+    "enumerate": lambda call: t.list_of(t.shape({"index": t.INT, "value": call.item})),
+    "zip": lambda call: t.list_of(t.shape({"left": call.item, "right": call.type(1).element})),
+    "distinct": lambda call: t.list_of(call.column().present) if call.args[1:] else call.items,
+    "pluck": lambda call: t.list_of(call.column()),
+    "sort_by": _by_column(lambda call: call.items),
+    "group_by": _by_column(lambda call: t.map_of(call.items._replace(filled=True))),
+    "random": lambda call: t.INT if call.args else t.FLOAT,
+    "round": lambda call: t.ANY if call.args[1:] else t.INT,
+    "concat": lambda call: t.STRING if call.type(0).kind in t.SCALARS[:5] else t.ANY,
+    **dict.fromkeys(("first", "last"), _end_item),
+    **dict.fromkeys(
+("min_by", "max_by"), _by_column(_end_item)),
+    **dict.fromkeys(("top", "take", "drop", "bottom", "filter"), lambda call: call.items),
+    **dict.fromkeys(("slice", "substring", "reverse"), _same_kind),
+    **dict.fromkeys(("filter_by", "count_by"), _matching),
+    **dict.fromkeys(("sum_by", "avg_by"), _total),
+    **dict.fromkeys(("contains", "index_of"), _contains),
+    **dict.fromkeys(("to_int", "to_float"), _converted),
+    **dict.fromkeys(("abs", "min", "max", "clamp"), _widest),
+}

@@ -1,0 +1,216 @@
+"""The representation of types, and their union."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Mapping
+from enum import IntEnum
+from typing import NamedTuple
+
+from ..frontend.limits import TYPE_SIZE, UNION_MEMBERS
+from ..frontend.source import Span
+
+NUMBERS = ("Int", "Float", "Decimal")
+SCALARS = (*NUMBERS, "String", "Bool", "Bytes")
+MAPS = ("Map", "Record", "Shape")
+
+
+class Absence(IntEnum):
+    """Whether a value may be `()`."""
+
+    NEVER = 0
+    UNCHECKED = 1  # it may, but no declaration says so, and it can be used without a test
+    CHECKED = 2
+
+
+class Type(NamedTuple):
+    """A type. `kind` is a scalar's name or one of the following.
+
+    * "Any" is the type of undeclared code, and "Never" that of code that gives no value.
+    * "List" and "Map" have an `item` type.
+    * "Record" and "Variant" are declared types, identified by `name`.
+    * "Shape" is a Map with known `fields`. Its `name` is the record that it was derived from.
+    * "Union" is any of its `members`.
+    * "Unit" and "Lambda".
+
+    `declared` says that the type follows from a declaration or a builtin's signature, and not from
+    literals alone. `origin` is where a Shape or the value of a field was written. `key_of`
+    identifies the slot or Map in which a String is known to be a key, and a `filled` List is
+    known to have an item. `cause` identifies the expression that made the type optional, which is
+    reported only once.
+    """
+
+    kind: str
+    name: str = ""
+    item: Type | None = None
+    fields: Mapping[str, Type] | None = None
+    members: tuple[Type, ...] = ()
+    absence: Absence = Absence.NEVER
+    declared: bool = False
+    origin: Span | None = None
+    key_of: Hashable = None
+    filled: bool = False
+    cause: int = 0
+    size: int = 1
+
+    @property
+    def element(self) -> Type:
+        """The item type of a List or the value type of a Map, and otherwise `Any`."""
+        return ANY if self.item is None else self.item
+
+    @property
+    def options(self) -> tuple[Type, ...]:
+        """The members of a union, or the type itself."""
+        return self.members or (self,)
+
+    @property
+    def dynamic(self) -> bool:
+        """Whether nothing is known that could be checked."""
+        return self.kind in ("Any", "Never")
+
+    @property
+    def present(self) -> Type:
+        """The type without `()`."""
+        if self.kind == "Unit":
+            return ANY
+        return self._replace(absence=Absence.NEVER, cause=0) if self.absence else self
+
+    def optional(self, absence: Absence = Absence.CHECKED) -> Type:
+        """Return the type that also contains `()`."""
+        if self.kind == "Never":
+            return UNIT
+        return self if self.absence >= absence else self._replace(absence=absence)
+
+    def __str__(self) -> str:
+        mark = "?" if self.absence and self.kind != "Any" else ""
+        if self.members:
+            text = " | ".join(dict.fromkeys(map(str, self.members)))
+            return f"({text})?" if mark else text
+        if self.fields is not None:
+            shown = ", ".join(f"{name}: {kind}" for name, kind in self.fields.items())
+            return f"{{ {shown} }}{mark}" if shown else f"Map{mark}"
+        if not self.element.dynamic:
+            key = "String, " if self.kind == "Map" else ""
+            return f"{self.kind}<{key}{self.item}>{mark}"
+        if self.kind in ("Record", "Variant"):
+            return self.name + mark
+        return "()" if self.kind == "Unit" else self.kind + mark
+
+
+ANY = Type("Any")
+NEVER = Type("Never")
+UNIT = Type("Unit")
+LAMBDA = Type("Lambda")
+INT, FLOAT, DECIMAL, STRING, BOOL, BYTES = (Type(kind, declared=True) for kind in SCALARS)
+LIST = Type("List", item=ANY, declared=True)
+MAP = Type("Map", item=ANY, declared=True)
+RESPONSE = MAP._replace(name="response")
+"""An HTTP response, which a handler may return whatever result it declares."""
+JSON_STRING = STRING._replace(name="json")
+"""A String that may contain JSON, whose fields can be read directly."""
+
+
+def list_of(item: Type) -> Type:
+    """Return the type of Lists of `item`."""
+    return _collection("List", item)
+
+
+def map_of(item: Type) -> Type:
+    """Return the type of Maps with any keys and values of type `item`."""
+    return _collection("Map", item)
+
+
+def _collection(kind: str, item: Type) -> Type:
+    if item.size >= TYPE_SIZE:
+        item = ANY
+    return Type(kind, item=item, declared=item.declared, size=item.size + 1)
+
+
+def shape(fields: Mapping[str, Type], origin: Span | None = None, name: str = "") -> Type:
+    """Return the type of Maps with exactly these fields."""
+    size = 1 + sum(field.size for field in fields.values())
+    if size > TYPE_SIZE:
+        return MAP
+    declared = bool(name) or any(field.declared for field in fields.values())
+    return Type("Shape", name, fields=fields, declared=declared, origin=origin, size=size)
+
+
+def join_all(types: Iterable[Type]) -> Type:
+    """Return the type of a value that has one of `types`."""
+    found = NEVER
+    for one in types:
+        found = join(found, one)
+    return found
+
+
+def join(a: Type, b: Type) -> Type:
+    """Return the type of a value that is an `a` or a `b`. It equals `a` if `b` adds nothing."""
+    if a is b or b.kind == "Never":
+        return a
+    if a.kind == "Never":
+        return b
+    if "Unit" in (a.kind, b.kind):
+        other = b if a.kind == "Unit" else a
+        if other.kind == "Unit":
+            return a
+        return other.optional(Absence.CHECKED if is_specific(other) else Absence.UNCHECKED)
+    if "Any" in (a.kind, b.kind):
+        return ANY
+    members = [member.present for member in a.options]
+    for new in b.options:
+        _add_member(members, new.present)
+    return _union(members)._replace(absence=max(a.absence, b.absence), cause=a.cause or b.cause)
+
+
+def is_specific(kind: Type) -> bool:
+    """Return whether a type is declared and says more than that the value is a Map or a List."""
+    if kind.members:
+        return all(map(is_specific, kind.members))
+    if kind.kind == "Shape":
+        return bool(kind.name)
+    return kind.declared and not (kind.item is not None and kind.item.dynamic)
+
+
+def _add_member(members: list[Type], new: Type) -> None:
+    for at, member in enumerate(members):
+        merged = _merge(member, new)
+        if merged is not None:
+            members[at] = merged
+            return
+    members.append(new)
+
+
+def _union(members: list[Type]) -> Type:
+    if len(members) == 1:
+        return members[0]
+    size = sum(member.size for member in members)
+    if len(members) > UNION_MEMBERS or size > TYPE_SIZE:
+        return ANY
+    declared = any(member.declared for member in members)
+    return Type("Union", members=tuple(members), declared=declared, size=size)
+
+
+def _merge(a: Type, b: Type) -> Type | None:
+    """Return one type that covers both, or None if that takes a union."""
+    declared = a.declared or b.declared
+    if a.kind != b.kind:
+        if "Int" in (a.kind, b.kind) and a.kind in NUMBERS and b.kind in NUMBERS:
+            return (b if a.kind == "Int" else a)._replace(declared=declared)
+        return None
+    if a.fields is not None and b.fields is not None:
+        if a.fields.keys() != b.fields.keys():
+            return None
+        fields = {name: _join_field(field, b.fields[name]) for name, field in a.fields.items()}
+        return shape(fields, a.origin, a.name if a.name == b.name else "")
+    if a.kind == "String":
+        key_of = a.key_of if a.key_of == b.key_of else None
+        return a._replace(declared=declared, name=a.name or b.name, key_of=key_of)
+    if a.name != b.name:
+        return None
+    if a.item is not None:
+        found = _collection(a.kind, join(a.item, b.element))
+        return found._replace(declared=declared, name=a.name, filled=a.filled and b.filled)
+    return a._replace(declared=declared)
+
+
+def _join_field(a: Type, b: Type) -> Type:
+    return join(a, b)._replace(origin=a.origin or b.origin)

@@ -1,0 +1,174 @@
+"""Narrowing: what a condition or a write shows about values that may be `()`."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children
+from ..frontend.limits import TYPED_DEPTH
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string, pipe_parts
+from ..resolve.name_resolution import Resolution
+from ..resolve.scopes import Var
+from . import model as t
+from .flow import PRESENT, Flow
+
+_TYPE_TESTS = ("type_of", "is_type", "is_a")
+_HAS = ("has", "contains")
+_OPPOSITE = {"==": "!=", "!=": "=="}
+
+
+class Narrowing:
+    """Records facts about the expressions of one body in its `Flow`.
+
+    A fact is stored under the expression's path, which is equal for expressions that are written
+    alike. A path contains the version of each variable and slot, so an assignment or a deletion
+    ends the facts that depend on it.
+    """
+
+    def __init__(self, resolution: Resolution, body: Body, flow: Flow) -> None:
+        self._flow = flow
+        self._scopes = resolution.scopes(body)
+        self._versions: Counter[Hashable] = Counter()
+        self._conditions: dict[Var, n.Expr] = {}
+
+    def variable(self, node: n.Node) -> Var | None:
+        """Return the variable that `node` is, if it is a plain name."""
+        return self._scopes.var(node) if isinstance(node, n.Name) else None
+
+    def invalidate(self, changed: Var | str) -> None:
+        """Forget the facts about a variable, or about the slot with this name."""
+        self._versions[changed] += 1
+
+    def name_condition(self, var: Var, value: n.Expr) -> None:
+        """Let a test of `var` narrow like a test of `value`, as after `let known = u != ()`."""
+        if var.writes == 1:
+            self._conditions[var] = value
+
+    def path(self, node: n.Node, depth: int = 0) -> Hashable:
+        """Return the key of the facts about an expression."""
+        if isinstance(node, n.Name):
+            owner = self._scopes.var(node) or node.name
+            return owner, self._versions[owner]
+        if depth > TYPED_DEPTH:
+            return id(node)
+        if isinstance(node, n.Field):
+            return "entry", self.path(node.target, depth + 1), node.name
+        if isinstance(node, n.Method) and node.name in ("get", "[]") and node.args:
+            return self.entry(node.target, node.args[0], depth + 1)
+        if isinstance(node, n.Str) and literal_string(node) is not None:
+            return node.value
+        own = (getattr(node, name, None) for name in ("name", "op", "value"))
+        label = tuple(part for part in own if isinstance(part, str | int | float))
+        return type(node), label, *(self.path(child, depth + 1) for child in children(node))
+
+    def entry(self, container: n.Node, key: n.Node, depth: int = 0) -> Hashable:
+        """Return the path of `container.get(key)`."""
+        return "entry", self.path(container, depth), self.path(key, depth)
+
+    def holds(self, path: Hashable) -> bool:
+        """Return whether a fact has been established on every way to this point."""
+        return self._flow.get(path) is PRESENT
+
+    def establish(self, path: Hashable) -> None:
+        self._flow.set(path, PRESENT)
+
+    def has_field(self, var: Var, name: str) -> bool:
+        """Return whether `var.name` is known not to be `()`."""
+        return self.holds(("entry", (var, self._versions[var]), name))
+
+    def is_filled(self, items: n.Node) -> bool:
+        """Return whether the length of a List has been tested."""
+        return self.holds(("filled", self.path(items)))
+
+    def set_present(self, node: n.Node) -> None:
+        """Record that an expression is not `()`."""
+        var = self.variable(node)
+        known = self._flow.get(var)
+        if known is not None:
+            self._flow.set(var, known.present)
+        elif var is None:
+            self.establish(self.path(node))
+
+    def forget(self, node: n.Node) -> None:
+        """Make a variable dynamic."""
+        if (var := self.variable(node)) is not None:
+            self._flow.set(var, t.ANY)
+
+    def assume(self, condition: n.Node, truth: bool, depth: int = 0) -> None:
+        """Record what follows if `condition` has the value `truth`."""
+        if depth > TYPED_DEPTH:
+            return
+        match condition:
+            case n.Not(operand) | n.Unary("!", operand):
+                self.assume(operand, not truth, depth + 1)
+            case n.AllOf(items) | n.AnyOf(items):
+                for item in items if truth == isinstance(condition, n.AllOf) else ():
+                    self.assume(item, truth, depth + 1)
+            case n.Binary("&&" | "||" as op, left, right):
+                for item in (left, right) if truth == (op == "&&") else ():
+                    self.assume(item, truth, depth + 1)
+            case n.Binary("==" | "!=" | "<" | "<=" | ">" | ">=" as op, left, right):
+                self._compared(left, op, right, truth)
+                self._compared(right, op, left, truth)
+            case n.Method(target, name, (key,)) if name in _HAS:
+                self._contains(target, key, truth)
+            case n.Call("contains", (target, key)):
+                self._contains(target, key, truth)
+            case n.Call(name, (tested, *_)) if name in _TYPE_TESTS:
+                self.forget(tested)
+            case _:
+                self._tested(condition, truth)
+
+    def _tested(self, condition: n.Node, truth: bool) -> None:
+        var = self.variable(condition)
+        if var in self._conditions:  # with little depth left, as such names can form a chain
+            self.assume(self._conditions[var], truth, TYPED_DEPTH - 2)
+        elif truth:
+            self.set_present(condition)
+            self.establish(("filled", self.path(condition)))
+
+    def _contains(self, container: n.Node, key: n.Node, truth: bool) -> None:
+        if truth:
+            self.establish(self.entry(container, key))
+            var = self.variable(key)
+            known = self._flow.get(var)
+            if known is not None and known.kind == "String":
+                self._flow.set(var, known._replace(key_of=self.path(container)))
+
+    def _compared(self, value: n.Expr, op: str, other: n.Expr, truth: bool) -> None:
+        holds = op if truth else _OPPOSITE.get(op)
+        name, args = _call_parts(value)
+        if name in _TYPE_TESTS and args:
+            self.forget(args[0])
+            self.set_present(args[0])
+        elif name in ("len", "length") and args:
+            self.establish(("filled", self.path(args[0])))
+        elif isinstance(other, n.ListLit) and not other.items:
+            self.establish(("filled", self.path(value)))
+        elif isinstance(other, n.Unit):
+            if holds == "!=":
+                self.set_present(value)
+        elif isinstance(value, n.Binary) and value.op == "??":
+            if holds in ("!=", "<", ">") and value.right == other:
+                self.set_present(value.left)
+        elif holds not in (None, "!=") and (holds != "==" or self._is_present(other)):
+            self.set_present(value)  # `()` is neither less nor greater than anything
+
+    def _is_present(self, node: n.Expr) -> bool:
+        known = self._flow.get(self.variable(node))
+        if known is not None:
+            return not known.absence and known.kind != "Unit"
+        return type(node) in n.SCALAR_LITERAL_TYPES
+
+
+def _call_parts(node: n.Expr) -> tuple[str, tuple[n.Expr, ...]]:
+    """Return the name and arguments of `f(x)`, `x |> f()`, `x.f` or `x.f()`."""
+    if isinstance(node, n.Call):
+        return node.name, node.args
+    if isinstance(node, n.Field | n.Method):
+        return node.name, (node.target,)
+    parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
+    return ("", ()) if parts is None else parts[1:]

@@ -1,0 +1,82 @@
+"""The typing rules of `match` patterns."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children
+from . import model as t
+from .context import BodyContext
+from .model import Absence, Type
+from .operators import compare
+
+
+def bind(context: BodyContext, pattern: n.Node, subject: Type) -> None:
+    """Give the variables of a pattern their types, and report a pattern that can never match."""
+    match pattern:
+        case n.Binding():
+            _declare(context, pattern, subject)
+        case n.PrefixPattern():
+            _can_match(context, pattern, subject, Type("String"))
+            _declare(context, pattern, t.STRING)
+        case n.LiteralPattern(value):
+            _can_match(context, pattern, subject, Type(n.SCALAR_LITERAL_TYPES.get(type(value), "Unit")))
+        case n.RangePattern():
+            _can_match(context, pattern, subject, Type("Int"))
+        case n.MapPattern(fields):
+            _can_match(context, pattern, subject, Type("Map"))
+            for name, inner in fields:
+                bind(context, inner, context.field(subject.present, name, inner))
+        case n.VariantPattern():
+            _variant(context, pattern, subject)
+        case _:
+            for inner in children(pattern):
+                bind(context, inner, t.ANY)
+
+
+def _declare(context: BodyContext, pattern: n.Node, kind: Type) -> None:
+    context.types[id(pattern)] = kind
+    if (var := context.scopes.var(pattern)) is not None:
+        context.flow.set(var, kind)
+
+
+def _can_match(context: BodyContext, pattern: n.Node, subject: Type, matched: Type) -> None:
+    if not subject.members:  # `match` is how the members of a union are told apart
+        compare(context, pattern, subject, matched)
+
+
+def _variant(context: BodyContext, pattern: n.VariantPattern, subject: Type) -> None:
+    info = context.resolution.program.variants.get(pattern.name)
+    if info is not None:
+        _can_match(context, pattern, subject, Type("Variant", info.type_name))
+    items = dict(enumerate(info.decl.types if info else ()))
+    fields = dict(info.decl.fields if info else ())
+    for at, inner in enumerate(pattern.items):
+        bind(context, inner, context.declarations.type(items.get(at)))
+    for name, inner in pattern.fields:
+        bind(context, inner, context.declarations.type(fields.get(name)))
+
+
+def matches_unit(pattern: n.Node) -> bool:
+    """Return whether a pattern is `()`."""
+    return isinstance(pattern, n.LiteralPattern) and isinstance(pattern.value, n.Unit)
+
+
+def is_exhaustive(subject: Type, patterns: Iterable[n.Node]) -> bool:
+    """Return whether one of `patterns` is taken to match every value.
+
+    Variants are left to the exhaustiveness check of sum types, and the structure of Maps and Lists
+    is trusted.
+    """
+    literals = set()
+    for pattern in patterns:
+        if isinstance(pattern, n.Wildcard | n.Binding):
+            return True
+        if isinstance(pattern, n.LiteralPattern):
+            literals.add(getattr(pattern.value, "value", None))
+        elif not isinstance(pattern, n.RangePattern | n.PrefixPattern):
+            literals.add(Ellipsis)
+    if subject.absence is Absence.CHECKED and None not in literals:
+        return False
+    return Ellipsis in literals or (subject.kind == "Bool" and {True, False} <= literals)

@@ -1,0 +1,107 @@
+"""Generated changes to typed programs: `check` rejects those that break a declared type."""
+
+import random
+from pathlib import Path
+
+import pytest
+from typed_programs import LIBRARY, loaded, rejections
+
+from somac.frontend import nodes as n
+from somac.frontend.slot_operations import OPERATIONS
+from somac.resolve import resolve
+from somac.resolve.name_resolution import HandlerCall
+
+EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
+WRONG = {"String": "7", "Int": '"7"', "Float": '"7"', "Bool": '"yes"', "Map": "7", "List": "7"}
+
+
+def source(node):
+    return node.span.source.text[node.span.start : node.span.end]
+
+
+def edit(node, text):
+    return node.span.start, node.span.end, text
+
+
+class Mutations:
+    """Finds type-breaking edits from the declarations alone, without the type checker."""
+
+    def __init__(self, program):
+        self.program, self.resolution = program, resolve(program)
+        self.fields = {f.name for record in program.records.values() for f in record.fields}
+
+    def all(self):
+        for body in self.resolution.bodies():
+            if body.cell.kind != "test":
+                yield from self.result(body)
+                for node in self.resolution.nodes(body):
+                    if not getattr(node, "sugar", False):
+                        yield from self.arguments(body, node)
+                        yield from self.slot_values(body, node)
+                        yield from self.field_names(node)
+                        yield from self.null_checks(body, node)
+
+    def wrong(self, ref):
+        return "7" if ref.name in self.program.records else WRONG.get(ref.name)
+
+    def result(self, body):
+        declared = body.handler and body.handler.returns
+        if declared and self.wrong(declared) and isinstance(body.root.statements[-1], n.ExprStmt):
+            yield "result", edit(body.root.statements[-1], self.wrong(declared))
+
+    def arguments(self, body, node):
+        if not isinstance(node, n.Call | n.Later) or id(node) in self.resolution.scopes(body).piped:
+            return
+        target = self.resolution.call(body, node, node.name, node.args)
+        params = target.body.handler.params if isinstance(target, HandlerCall) else ()
+        for argument, param in zip(node.args, params, strict=False):
+            if self.wrong(param.type):
+                yield "argument", edit(argument, self.wrong(param.type))
+        names = [param.type.name for param in params[:2]]
+        if len(node.args) > 1 and len(set(names)) == 2 and all(self.wrong(p.type) for p in params):
+            a, b = node.args[:2]
+            yield "swap", (a.span.start, b.span.end, f"{source(b)}, {source(a)}")
+
+    def slot_values(self, body, node):
+        slot = isinstance(node, n.Method) and self.resolution.slot(body, node.target)
+        if slot and OPERATIONS[node.name].name == "set" and self.wrong(slot[1].type.args[-1]):
+            value = node.args[1]
+            yield "slot value", edit(value, self.wrong(slot[1].type.args[-1]))
+            written = isinstance(value, n.Call) and value.name == "map" and "map(" in source(value)
+            if written and slot[1].type.args[-1].name in self.program.records:
+                yield "missing field", (value.args[0].span.start, value.args[2].span.start, "")
+
+    def field_names(self, node):
+        if isinstance(node, n.Field) and node.name in self.fields and "." in source(node):
+            yield "field", edit(node, source(node) + node.name[-1])
+        if isinstance(node, n.Call) and node.name in ("sort_by", "pluck", "sum_by", "with"):
+            for name in node.args[:1]:
+                if isinstance(name, n.Str) and name.value in self.fields:
+                    yield "field", edit(name, f'"{name.value[:-2]}{name.value[:-3:-1]}"')
+
+    def null_checks(self, body, node):
+        if isinstance(node, n.Binary) and node.op in "+-" and isinstance(node.left, n.Binary):
+            lookup = node.left.left
+            if node.left.op == "??" and self.resolution.slot(body, getattr(lookup, "target", node)):
+                yield "null check", edit(node.left, source(lookup))
+        tested = node.constraint if isinstance(node, n.Require) else None
+        if self.fields and isinstance(tested, n.Binary) and tested.right == n.Unit():
+            yield "null check", edit(tested, "true")
+
+
+def mutants():
+    for text in (LIBRARY, *(path.read_text("utf-8") for path in EXAMPLES)):
+        if "\nuse " not in f"\n{text}":
+            for kind, (start, end, new) in Mutations(loaded(text)).all():
+                yield kind, new, text[:start] + new + text[end:], text
+
+
+@pytest.mark.parametrize("count", [pytest.param(60, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.soak)])
+def test_nine_in_ten_mutations_are_rejected(count):
+    found = list(mutants())
+    chosen = random.Random(30).sample(found, min(count, len(found)))
+    before = {text: len(rejections(text)) for text in {mutant[3] for mutant in chosen}}
+    missed = [(kind, new) for kind, new, text, old in chosen if len(rejections(text)) <= before[old]]
+    print(f"{len(chosen) - len(missed)} of {len(chosen)} rejected; missed: {missed}")
+    assert len({kind for kind, *_ in chosen}) >= 5
+    assert len(missed) <= len(chosen) // 10, missed
