@@ -18,12 +18,14 @@ _FOREIGN_SYNTAX = ("A340", "A342", "A347")
 def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list[Diagnostic]:
     """Return `found` with the type errors added, at most one for each line.
 
-    A line that already has an error gets none, because that error is usually the cause.
+    A line that already has an error gets none, because that error is usually the cause. A
+    value that may be missing has the lowest priority, as it fails only sometimes.
     """
     result = list(found)
     reported = {_line(d.span) for d in found if d.span and d.severity is Severity.ERROR}
     advised = {_line(d.span): at for at, d in enumerate(found) if d.span and _is_habit(d)}
-    for kind, span, message, fix, _ in context.types.mismatches:
+    mismatches = sorted(context.types.mismatches, key=lambda one: one.kind == ABSENT)
+    for kind, span, message, fix, _ in mismatches:
         line, code = _line(span), _CODES[kind]
         if line in reported:
             continue

@@ -12,6 +12,7 @@ from ..reference.entries import entries
 from ..resolve.handler_effects import effects
 from ..verify.report import VerifyReport
 from .documents import Document
+from .expression_types import typed_name
 from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 _WORD = re.compile(r"\w+")
@@ -23,6 +24,10 @@ def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -
     symbol_index = SymbolIndex() if found is None else found.symbol_index
     mention = symbol_index.at(document.path, offset) if document.exact else None
     word = word_at(document.text, offset)
+    if found is not None and found.program is not None and document.exact:
+        typed = typed_name(found.program, document.path, offset, word)
+        if typed and (mention is None or mention.symbol.kind is SymbolKind.VARIABLE):
+            return _code(typed)
     symbol = mention.symbol if mention else next(iter(symbol_index.named(word)), None)
     if symbol is not None and found is not None and found.program is not None:
         return _describe_symbol(found.program, symbol_index, symbol, proofs)

@@ -42,7 +42,8 @@ _PARAMETERS = {
         "s": """lowercase uppercase trim str_len hash_password check_password env base64_decode
             redirect http_get http_post read_file write_file read_csv normalize""",
         "sss": "replace regex_replace",
-        "ss": "split starts_with ends_with regex_test regex_match regex_count http_request",
+        "ss": """split starts_with ends_with http_request regex_test regex_match regex_count
+            regex_find regex_find_all regex_split""",
         "bii": "substring",
         "bS": "sha256 sha512 sha1 md5 base64_encode bytes",
         "bbSS": "hmac",
@@ -75,7 +76,7 @@ _FIXED = {
     **dict.fromkeys(("env", "call_key"), t.STRING.optional(Absence.UNCHECKED)),
     **dict.fromkeys(("to_json", "base64_decode"), t.JSON_STRING),
     "split": _STRINGS._replace(filled=True),
-    "valid_transitions": _STRINGS,
+    **dict.fromkeys(("valid_transitions", "regex_split"), _STRINGS),
     "range": t.list_of(t.INT),
     "bytes": t.BYTES,
     "transition": t.shape(dict.fromkeys(("id", "from", "to"), t.STRING)),
@@ -387,8 +388,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "round": lambda call: t.ANY if call.args[1:] else t.INT,
     "concat": lambda call: t.STRING if call.type(0).kind in t.SCALARS[:5] else t.ANY,
     **dict.fromkeys(("first", "last"), _end_item),
-    **dict.fromkeys(
-("min_by", "max_by"), _by_column(_end_item)),
+    **dict.fromkeys(("min_by", "max_by"), _by_column(_end_item)),
     **dict.fromkeys(("top", "take", "drop", "bottom", "filter"), lambda call: call.items),
     **dict.fromkeys(("slice", "substring", "reverse"), _same_kind),
     **dict.fromkeys(("filter_by", "count_by"), _matching),

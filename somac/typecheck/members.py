@@ -36,9 +36,9 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         context.infer(argument)
     if slot is not None:
         return _slot_operation(context, node, slot[1], args)
-    if node.name == "[]":
+    if node.name == n.INDEX:
         return _index(context, node.target, args[0], context.present(node.target, "`[…]`"))
-    if not node.name.isidentifier():
+    if node.name == n.ARGUMENT:
         return _lambda_argument(context.type(node.target), args)
     owner = context.present(node.target, f"`.{node.name}`")
     if owner.dynamic:
@@ -175,6 +175,9 @@ def _check_key(context: BodyContext, slot: n.Slot, key: n.Expr, written: bool) -
     """Report a key that is a Map, or may be `()` in a write. Other keys are converted."""
     place = f"key of slot '{slot.name}'"
     found = context.present(key, place) if written else context.type(key)
+    if _has_compound_keys(slot) and isinstance(key, n.ListLit):
+        parts = map(context.declarations.type, slot.type.args[0].args)
+        return all(context.expect(*pair, place) for pair in zip(key.items, parts, strict=False))
     if found.kind not in t.MAPS or not found.declared:
         return True
     context.reject(key, f"{place}: expected a String or a number, got {found}", "use its id")

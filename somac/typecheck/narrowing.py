@@ -56,7 +56,7 @@ class Narrowing:
             return id(node)
         if isinstance(node, n.Field):
             return "entry", self.path(node.target, depth + 1), node.name
-        if isinstance(node, n.Method) and node.name in ("get", "[]") and node.args:
+        if isinstance(node, n.Method) and node.name in ("get", n.INDEX) and node.args:
             return self.entry(node.target, node.args[0], depth + 1)
         if isinstance(node, n.Str) and literal_string(node) is not None:
             return node.value

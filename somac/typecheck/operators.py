@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from ..frontend import nodes as n
 from . import model as t
 from .context import BodyContext
@@ -9,7 +11,7 @@ from .declarations import conversion
 from .model import Absence, Type
 
 ORDERINGS = ("<", "<=", ">", ">=")
-_ORDERED = (*t.NUMBERS, "String", "Bytes")
+_ORDERED = (*t.NUMBERS, "String", "Bytes", "List")
 _CONCATENATED = ("String", "List", "Bytes")
 
 
@@ -34,7 +36,7 @@ def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) 
     """Type the operands of `&&` or `||`, each with what the earlier ones have shown."""
     context.infer(items[0])
     mark = context.flow.mark()
-    for before, item in zip(items, items[1:], strict=False):
+    for before, item in pairwise(items):
         context.narrowing.assume(before, proceeds_if)
         context.infer(item)
     context.flow.merge([{}, context.flow.undo(mark)])

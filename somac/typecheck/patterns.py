@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import children
 from . import model as t
 from .context import BodyContext
 from .model import Absence, Type
@@ -21,7 +20,9 @@ def bind(context: BodyContext, pattern: n.Node, subject: Type) -> None:
             _can_match(context, pattern, subject, Type("String"))
             _declare(context, pattern, t.STRING)
         case n.LiteralPattern(value):
-            _can_match(context, pattern, subject, Type(n.SCALAR_LITERAL_TYPES.get(type(value), "Unit")))
+            _can_match(
+                context, pattern, subject, Type(n.SCALAR_LITERAL_TYPES.get(type(value), "Unit"))
+            )
         case n.RangePattern():
             _can_match(context, pattern, subject, Type("Int"))
         case n.MapPattern(fields):
@@ -30,9 +31,13 @@ def bind(context: BodyContext, pattern: n.Node, subject: Type) -> None:
                 bind(context, inner, context.field(subject.present, name, inner))
         case n.VariantPattern():
             _variant(context, pattern, subject)
-        case _:
-            for inner in children(pattern):
-                bind(context, inner, t.ANY)
+        case n.ListPattern(items, rest):
+            _can_match(context, pattern, subject, Type("List"))
+            item = subject.element if subject.kind == "List" else t.ANY
+            for inner in items:
+                bind(context, inner, item)
+            if rest is not None:
+                bind(context, rest, t.list_of(item))
 
 
 def _declare(context: BodyContext, pattern: n.Node, kind: Type) -> None:

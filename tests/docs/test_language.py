@@ -13,6 +13,7 @@ DOCS = Path(__file__).parents[2] / "docs"
 PAGES = (
     "reference/language.md",
     "reference/cells.md",
+    "reference/types.md",
     "guides/http.md",
     "tutorial/coming-from-other-languages.md",
 )

@@ -20,7 +20,10 @@ MISTAKES = {
     "arguments swapped": ("_owns(viewer, book)", "_owns(book, viewer)"),
     "record for an Int": ('"member", member.id', '"member", member'),
     "null not checked": ('require book != () else 404 "no such book"\n        book', "book"),
-    "wrong result type": ("_date(ms: Int) -> String { format_time(ms)", "_date(ms: Int) -> String { ms"),
+    "wrong result type": (
+        "_date(ms: Int) -> String { format_time(ms)",
+        "_date(ms: Int) -> String { ms",
+    ),
     "Int compared with String": ("l.member == member.id", "l.member == member.name"),
     "misspelled field in a lambda": ("m.name == name", "m.nmae == name"),
     "misspelled field in sort_by": ('sort_by("added"', 'sort_by("adedd"'),

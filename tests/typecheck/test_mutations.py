@@ -96,12 +96,17 @@ def mutants():
                 yield kind, new, text[:start] + new + text[end:], text
 
 
-@pytest.mark.parametrize("count", [pytest.param(60, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize(
+    "count",
+    [pytest.param(60, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.soak)],
+)
 def test_nine_in_ten_mutations_are_rejected(count):
     found = list(mutants())
     chosen = random.Random(30).sample(found, min(count, len(found)))
     before = {text: len(rejections(text)) for text in {mutant[3] for mutant in chosen}}
-    missed = [(kind, new) for kind, new, text, old in chosen if len(rejections(text)) <= before[old]]
+    missed = [
+        (kind, new) for kind, new, text, old in chosen if len(rejections(text)) <= before[old]
+    ]
     print(f"{len(chosen) - len(missed)} of {len(chosen)} rejected; missed: {missed}")
     assert len({kind for kind, *_ in chosen}) >= 5
     assert len(missed) <= len(chosen) // 10, missed

@@ -27,18 +27,22 @@ FORMS = {
     "Bool": """b; <Int> < <Int>; <String> == <String>; !<Bool>; <Bool> && <Bool>; <Item?> == ();
         maybe != () && maybe.count > <Int>; maybe == () || maybe.name == <String>;
         items.has(<String>); contains(<Item>.tags, <String>)""",
-    "Item": """item; <Item?> ?? <Item>; with(<Item>, "count", <Int>); with(<Item>, "note", <String>);
+    "Item": """item; <Item?> ?? <Item>; with(<Item>, "count", <Int>);
+        with(<Item>, "note", <String>);
         map("name", <String>, "count", <Int>, "tags", [<String>]);
         if items.has(s) { items.get(s) } else { item }""",
     "Items": """all_; items.values; [<Item>]; push(<Items>, <Item>); <Items> + <Items>;
         filter(<Items>, x => x.name != <String>); map(<Items>, x => with(x, "count", <Int>));
         sort_by(<Items>, "count"); take(<Items>, <Int>)""",
     "Int?": "opt; counts.get(<String>); to_int(<String>); <Int>",
-    "Item?": "maybe; lookup(<String>); first(<Items>); find(<Items>, x => x.count == <Int>); <Item>",
+    "Item?": """maybe; lookup(<String>); first(<Items>); <Item>;
+        find(<Items>, x => x.count == <Int>)""",
     "Statement": """items.set(<String>, <Item>); counts.set(<String>, <Int>); n = <Int>; n += <Int>;
         s = <String>; item = <Item>; maybe = <Item?>; opt = <Int?>; all_ = <Items>; items.delete(s);
-        if <Bool> { <Statement> } else { <Statement> }; for e in <Items> { n += e.count <Statement> };
-        if maybe != () { <Statement> item = maybe }; if opt == () { return <Int> } <Statement> n = opt""",
+        if <Bool> { <Statement> } else { <Statement> };
+        for e in <Items> { n += e.count <Statement> };
+        if maybe != () { <Statement> item = maybe };
+        if opt == () { return <Int> } <Statement> n = opt""",
 }
 CHOICES = {kind: [form.strip() for form in forms.split(";")] for kind, forms in FORMS.items()}
 VALUES = [kind for kind in CHOICES if kind != "Statement"]
@@ -58,7 +62,11 @@ def generated(rng, kind, depth):
 
 
 @pytest.mark.parametrize(
-    "seed", [pytest.param(0, marks=pytest.mark.slow), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 20))]
+    "seed",
+    [
+        pytest.param(0, marks=pytest.mark.slow),
+        *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 20)),
+    ],
 )
 def test_an_accepted_handler_raises_no_type_error(seed):
     rng = random.Random(seed)

@@ -32,7 +32,7 @@ def messages(body, result=""):
     ("body", "shown"),
     [
         ("us |> filter(x => x.age > 1) |> map(x => x.bio)", "List<String?>"),
-        ("us |> filter(x => x.bio != ()) |> pluck(\"bio\")", "List<String>"),
+        ('us |> filter(x => x.bio != ()) |> pluck("bio")', "List<String>"),
         ("us |> map(x => x.boss) |> filter(x => x != ())", "List<User>"),
         ('us |> group_by("name")', "Map<String, List<User>>"),
         ('us |> select("age") |> first()', "{ age: Int }?"),
@@ -46,6 +46,11 @@ def messages(body, result=""):
         ("let xs = []\nfor x in us { xs = push(xs, x.name) }\nxs", "List<String>"),
         ("let best = ()\nfor x in us { best = x }\nbest", "User?"),
         ("untyped(n)", "Any"),
+        ("let r = { n, ...u, bio: s }\nr.bio", "String"),
+        ("us[0]", "User"),
+        ("us |> reduce(0, (sum, x) => sum + x.age)", "Int"),
+        ("match us { [x, ...rest] -> rest\n _ -> us }", "List<User>"),
+        ("A.age(u)", "Int"),
     ],
 )
 def test_inferred_types(body, shown):
@@ -119,6 +124,9 @@ def test_correct_or_undeclared_code_gets_no_message(body):
         ('users.set(s, u |> without("age"))', "field 'age' of 'User' is missing"),
         ('users.set(s, u |> with("token", s))', "'User' has no field 'token'"),
         ('if n > 0 { u = u |> with("age", s) }\nusers.set(s, u)', "expected Int, got String"),
+        ("us[s]", "index: expected Int, got String"),
+        ('u["aeg"]', "did you mean 'age'"),
+        ("users.set(s, { ...u, nmae: s })", "did you mean 'name'"),
         ("later job(s)", "parameter 'n' of 'job'"),
         ('delegate("A", "age", n)', "expected User, got Int"),
         ("each 10 x in us { print(x.aeg) }", "did you mean 'age'"),
