@@ -26,6 +26,7 @@ from .resolve.index_queries import (
     declared_indexes,
     index_of,
 )
+from .resolve.key_queries import PREFIX, key_queries
 from .resolve.pagination import PagedRead, paged_reads
 from .resolve.scale_settings import consistency_of, is_replicated, scale_of
 
@@ -67,6 +68,7 @@ def plans(program: Program) -> Iterator[QueryPlan]:
         found = analyze_queries(program).of(body)
         asked = {id(one.read): one for one in found if isinstance(one, SlotQuery)}
         paged = {id(one.read): one for one in paged_reads(resolution, body)}
+        ranges = {id(one.read): one for one in key_queries(resolution, body)}
         within = {
             id(one.read): one for one in found if isinstance(one, TopNQuery | GroupCountQuery)
         }
@@ -81,6 +83,8 @@ def plans(program: Program) -> Iterator[QueryPlan]:
                 columns = _usable_index(one, storage)
                 if page is not None:
                     lines = (_page(page), *([_MERGED] if storage.sharded else []))
+                elif id(node) in ranges:
+                    lines = (_key_range(ranges[id(node)]), *([_MERGED] if storage.sharded else []))
                 else:
                     lines = tuple(_lines(node, one, columns, storage))
                 yield QueryPlan(node, body, slot[1].name, columns, lines)
@@ -113,6 +117,20 @@ def _page(page: PagedRead) -> str:
     most = "entry" if page.most is None else f"{expr_text(page.most)} entries"
     after = "" if page.after is None else f" after {expr_text(page.after)}"
     return f"reads the {end} {most}{after}"
+
+
+def _key_range(query: SlotQuery | TopNQuery) -> str:
+    """Describe a range of keys. A component narrows it only if the earlier ones are fixed."""
+    fixed = {one.column for one in query.conditions if one.op == "=="}
+    used = []
+    for one in query.conditions:
+        if fixed.issuperset(map(str, range(int(one.column or 0)))):
+            key, value = f"key[{one.column}]" if one.column else "key", expr_text(one.value)
+            call = one.op == PREFIX
+            used.append(f"{PREFIX}({key}, {value})" if call else f"{key} {one.op} {value}")
+    if not used:
+        return "reads all keys, because no condition is on their first component"
+    return f"reads the range of keys with {' and '.join(used)}"
 
 
 def _lines(

@@ -74,6 +74,10 @@ __all__ = [
     "text",
     "trunc_div",
     "truthy",
+    "tuple_ge",
+    "tuple_gt",
+    "tuple_le",
+    "tuple_lt",
     "uncallable",
     "unwrap",
     "within",
@@ -203,6 +207,21 @@ def ge(a: Value, b: Value) -> bool:
     if kind is type(b) and (kind is int or kind is str or kind is float):
         return a >= b  # type: ignore[no-any-return]
     return order(a, b) in (0, 1)
+
+
+def _by_component(compare: Callable[[Value, Value], bool]) -> Callable[[Value, Value], bool]:
+    """Extend an ordering to tuples. Without tuples, ordering two Lists remains an error."""
+
+    def compare_tuples(a: Value, b: Value) -> bool:
+        if type(a) is not list or type(b) is not list:
+            return compare(a, b)
+        differing = ((x, y) for x, y in zip(a, b, strict=False) if ne(x, y))
+        return compare_tuples(*next(differing, (len(a), len(b))))
+
+    return compare_tuples
+
+
+tuple_lt, tuple_gt, tuple_le, tuple_ge = map(_by_component, (lt, gt, le, ge))
 
 
 def loose_eq(a: Value, b: Value) -> bool:

@@ -14,6 +14,13 @@ CODES: tuple[CodeInfo, ...] = (
         "cell property sticky { } cell A { memory { s: Map<String, Int> [sticky] } }",
     ),
     CodeInfo(
+        "E107",
+        "Invalid component of a tuple key",
+        "Each component of a tuple key is an `Int` or a `String`.",
+        "cell A { memory { s: Map<(Int, Float), Int> } }",
+        "cell A { memory { s: Map<(Int, String), Int> } }",
+    ),
+    CodeInfo(
         "W108",
         "Unique cannot be enforced",
         "Under `eventual` and `causal` consistency, each node accepts writes without waiting for"

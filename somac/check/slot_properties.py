@@ -11,6 +11,7 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, sections
 from ..frontend.spelling import misspelt
 from ..resolve.index_queries import INDEXED
+from ..resolve.key_queries import tuple_key
 from ..resolve.unique_fields import UNIQUE
 from .slot_property_arguments import wrong_value
 
@@ -178,6 +179,7 @@ def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:
             yield from _implications(slot, table)
             yield from _requirements(slot, table)
             yield from _lifetimes(slot)
+            yield from _key_components(slot)
 
 
 def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
@@ -302,6 +304,14 @@ def _lifetimes(slot: n.Slot) -> Iterator[Diagnostic]:
             " data would expire before retention period ends",
             f"raise `ttl` of slot '{slot.name}' to at least {format_duration(retain)}",
         )
+
+
+def _key_components(slot: n.Slot) -> Iterator[Diagnostic]:
+    for part in slot.type.args[0].args if tuple_key(slot) else ():
+        if part.name not in ("Int", "String") or part.optional or part.args:
+            message = f"a component of the key of '{slot.name}' must be an Int or a String"
+            fix = "write `Int` or `String`"
+            yield Diagnostic("E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix)
 
 
 def format_duration(milliseconds: int) -> str:

@@ -18,6 +18,7 @@ from ..frontend.source import Span
 from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside
+from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
 from ..resolve.scale_settings import scale_of
@@ -50,6 +51,7 @@ class Slot(NamedTuple):
     shared: bool
     indexes: Sequence[Sequence[str]]
     unique: Sequence[Sequence[str]]
+    tuple_key: Sequence[str]
 
 
 class Transition(NamedTuple):
@@ -253,6 +255,7 @@ class CellLowering:
                     shared,
                     with_unique(analyze_queries(program).indexes(slot), unique),
                     unique,
+                    tuple_key(slot),
                 )
 
     def _machines(self) -> Iterator[StateMachine]:
@@ -370,7 +373,8 @@ class CellLowering:
 
     def _invariants(self) -> Iterator[Invariant]:
         numbers = count(1)
-        params = ("_slot_len: int", "_slot_name: str", "_key: str")
+        key = "Value" if self._routines.has_tuple_keys else "str"
+        params = ("_slot_len: int", "_slot_name: str", f"_key: {key}")
         for memory in sections(self._cell, n.Memory):
             slots = [slot.name for slot in memory.slots]
             for expr in memory.invariants if slots else ():  # else no write can violate it

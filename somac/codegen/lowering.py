@@ -31,6 +31,7 @@ from ..resolve.index_queries import (
     analyze_queries,
 )
 from ..resolve.jobs import policy_of
+from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
@@ -126,6 +127,7 @@ class RoutineLowering:
         self.fresh = EscapeAnalysis(self.routines, routine)
         self.increments = increments_of(self.routines, self.effects, routine)
         asked = analyze_queries(self.routines.program).of(routine.source)
+        asked += tuple(key_queries(self.routines.resolution, routine.source))
         self.asked = {id(one.read): one for one in asked if isinstance(one, SlotQuery)}
         self.firsts = {id(one.node): one for one in asked if isinstance(one, TopNQuery)}
         self.group_counts = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
@@ -745,6 +747,9 @@ class RoutineLowering:
             left = self._even_test(node, left)
             return self._compared(op, left, right)
         helper = _NAMES[op]
+        tuples = (isinstance(s, n.ListLit) and s.is_tuple for s in (node.left, node.right))
+        if op not in ("==", "!=") and (self.routines.has_tuple_keys or any(tuples)):
+            helper = f"tuple_{helper}"
         if self.routine.bare and op in ("==", "!="):
             helper = f"loose_{helper}"
         call = f"{self.use('ops')}.{helper}"
@@ -1065,9 +1070,10 @@ class RoutineLowering:
     def among(self, question: SlotQuery) -> PyExpr:
         """Lower `slot.values` so that an index can skip the rows that fail the predicates."""
         listed = self._conditions(question.conditions)
-        if question.few:
+        method = "keys_among" if reads_keys(question.read) else "among"
+        if question.few and method == "among":
             listed.append("few=True")
-        text = f"{self.slot_path(*question.slot)}.among({', '.join(listed)})"
+        text = f"{self.slot_path(*question.slot)}.{method}({', '.join(listed)})"
         return self.awaited(text, self.routines.shares(*question.slot), k.LIST)
 
     def first(self, question: TopNQuery) -> PyExpr:
@@ -1079,7 +1085,8 @@ class RoutineLowering:
             listed.append(f"by={string(question.order)}")
         if question.descending:
             listed.append("descending=True")
-        text = f"{self.slot_path(*question.slot)}.first({', '.join(listed)})"
+        method = "first_keys" if reads_keys(question.read) else "first"
+        text = f"{self.slot_path(*question.slot)}.{method}({', '.join(listed)})"
         found = self.awaited(text, self.routines.shares(*question.slot), k.LIST)
         return found if question.most else PyExpr(f"{self.use('std')}.first({found.text})")
 

@@ -167,6 +167,14 @@ FEATURES = (
         error="this package has no indexes because no query of its program uses one",
     ),
     Feature(
+        markers=("keys_among", "first_keys", "tuple_key"),
+        boundary={
+            "txn.key_ranges": ("KeyBounds", "first_keys", "string_bounds"),
+            "txn.tuple_slot": ("TupleSlot",),
+        },
+        error="this package has no key ranges or tuple keys because its program uses none",
+    ),
+    Feature(
         markers=("unique",),
         boundary={"txn.unique_fields": ("UniqueFields",)},
         error="this package cannot enforce `unique` because no slot of its program declares it",

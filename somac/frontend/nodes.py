@@ -166,7 +166,10 @@ class Record(Node):
 
 
 class ListLit(Node):
+    """A List, `[a, b]`, which may also be written as a tuple, `(a, b)`."""
+
     items: tuple[Expr, ...]
+    is_tuple: bool = False
 
 
 class Binary(Node):
@@ -505,6 +508,10 @@ class AnyOf(Node):
 Constraint = Not | AllOf | AnyOf | Expr
 
 # --- declarations --------------------------------------------------------------------------------
+
+
+TUPLE = "()"
+"""The name of the type of a tuple key, `(Int, String)`. Its `args` are the components."""
 
 
 class TypeRef(Node):

@@ -135,14 +135,14 @@ class QueryAnalysis:
         found = self._known.get(id(body.root))
         if found is None:
             asks = body.cell.kind != "test" and body.kind != "guard" and not body.native
-            found = tuple(_QueryFinder(self.resolution, body).find()) if asks else ()
+            found = tuple(QueryFinder(self.resolution, body).find()) if asks else ()
             self._known[id(body.root)] = found
         return found
 
     def late(self, body: Body) -> Iterator[tuple[n.Node, n.Expr]]:
         """Yield each full scan with a condition that could use an index if it came first."""
         if body.cell.kind != "test" and not body.native:
-            yield from _QueryFinder(self.resolution, body).late()
+            yield from QueryFinder(self.resolution, body).late()
 
     def indexes(self, slot: n.Slot) -> tuple[Columns, ...]:
         """Return the columns of a slot's indexes: the declared ones, then those queries need."""
@@ -187,7 +187,7 @@ def analyze_queries(program: Program) -> QueryAnalysis:
     return found
 
 
-class _QueryFinder:
+class QueryFinder:
     """Finder of the queries in one body."""
 
     def __init__(self, resolution: Resolution, body: Body) -> None:
@@ -389,7 +389,8 @@ class _QueryFinder:
             var = self.scopes.var(node)
             if isinstance(node, n.Name) and (var is None or var is loop):
                 return False
-            if not isinstance(node, _FREE) or not self._is_pure_node(node):
+            indexes = isinstance(node, n.Method) and node.name == n.INDEX
+            if not (indexes or isinstance(node, _FREE)) or not self._is_pure_node(node):
                 return False
             if isinstance(node, n.Field) and self.resolution.slot(self.body, node.target):
                 return False
@@ -419,7 +420,7 @@ class _QueryFinder:
 _WAYS: tuple[list[str | None], ...] = ([], ["desc"], ["asc"])
 _FREE = (
     n.Int | n.Float | n.Str | n.Hole | n.Bool | n.Unit | n.Duration | n.Percent | n.Name | n.Field
-    | n.Binary | n.Unary | n.Call
+    | n.Binary | n.Unary | n.Call | n.ListLit
 )  # fmt: skip
 
 

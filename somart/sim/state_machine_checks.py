@@ -133,7 +133,8 @@ def _violated_invariants(process: Any, touched: Sequence[tuple[Cell, Slot, Key]]
                 if slot.name not in info.slots:
                     continue
                 try:
-                    holds = drive(getattr(cell, info.method)(slot.len(), slot.name, str(key)))
+                    shown = slot.visible_key(str(key))
+                    holds = drive(getattr(cell, info.method)(slot.len(), slot.name, shown))
                 except FAILURES:
                     continue  # only an outcome of `false` is a violation
                 if holds is False:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..model.query import Asked
 from ..values import Lambda, Value
-from .slot import Keys, Slot, SlotDecl, Values
+from .slot import Keys, SlotDecl, Values
 from .transaction import fetched
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class SharedSlot:
     """A slot of a cell with `scale`. Operations need a running transaction."""
 
     def __init__(self, decl: SlotDecl[Any], cell: Cell) -> None:
-        self.local = Slot(decl, cell)
+        self.local = decl.bind(cell)
         self.name = decl.name
         self.rules = self.local.rules
         self.table = self.local.table
@@ -54,6 +54,12 @@ class SharedSlot:
 
     def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Awaitable[Keys]:
         return fetched(self.local.keys, after, most, last)
+
+    def keys_among(self, *conditions: Asked) -> Awaitable[Keys]:
+        return fetched(self.local.keys_among, *map(_evaluated_once, conditions))
+
+    def first_keys(self, most: Value, test: Lambda, *conditions: Asked) -> Awaitable[Keys]:
+        return fetched(self.local.first_keys, most, test, *map(_evaluated_once, conditions))
 
     def values(self, most: Value = None, last: bool = False) -> Awaitable[Values]:
         return fetched(self.local.values, most, last)

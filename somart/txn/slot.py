@@ -18,7 +18,7 @@ from ..errors import (
     require_failed,
 )
 from ..model.program_spec import Prop
-from ..model.query import Asked, Columns, is_state
+from ..model.query import Asked, Columns, QueryCondition, is_state
 from ..model.slot_properties import rules_of
 from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle
 from ..storage.rows import IncrementEntry, TableEntry
@@ -28,7 +28,8 @@ from ..values.json_codec import looks_like_json
 from ..values.number_coercion import as_int
 from ..values.slot_keys import key_for_write
 from .eviction_cursor import EvictionCursor
-from .slot_queries import SlotQueries, first_by_scan
+from .key_ranges import KeyBounds, first_keys, string_bounds
+from .slot_queries import SlotQueries, evaluated, first_by_scan
 from .transaction import CURRENT, Transaction, drive
 from .unique_fields import UniqueFields
 
@@ -42,8 +43,8 @@ _UNDONE: tuple[type[BaseException], ...] = (*FAILURES, NotFetched)
 """The exceptions after which an operation must have had no effect."""
 
 Values = list[Any]
-Keys = list[str]
-Invariant = Callable[[int, str, str], Any]
+Keys = list[Any]
+Invariant = Callable[[int, str, Value], Any]
 Make = Callable[[Any, int, int], TableEntry]
 """Builds a table entry from a value, its write time and its expiry time."""
 
@@ -146,6 +147,36 @@ class Slot:
             self._table, ALL if wanted is ALL else wanted._replace(after=after)
         )
 
+    def keys_among(self, *conditions: Asked) -> Keys:
+        """Return the keys that may satisfy all conditions, in ascending order."""
+        bounds, _ = self._bounds(evaluated(conditions) or ())
+        pages = bounds.pages(CURRENT.get(), self._table, None)
+        return self._visible(list(chain.from_iterable(pages)))
+
+    def first_keys(self, most: Value, test: Lambda, *conditions: Asked) -> Keys:
+        """Return the first `most` keys that pass `test`, which `conditions` are equivalent to."""
+        number, known = as_int(most), evaluated(conditions)
+        bounds, complete = self._bounds(known or ())
+        # A condition that is not part of the bounds may fail for any key.
+        size = number + 1 if known and complete and number >= 0 else None
+        pages = map(self._visible, bounds.pages(CURRENT.get(), self._table, size))
+        return first_keys(pages, number, lambda key: ops.truthy(test(key)))
+
+    def _bounds(self, conditions: Iterable[QueryCondition]) -> tuple[KeyBounds, bool]:
+        return string_bounds(conditions)
+
+    def _visible(self, keys: Keys) -> Keys:
+        return keys
+
+    def visible_key(self, key: str) -> Value:
+        """Return a stored key as the program sees it."""
+        return key
+
+    def _call_text(self, operation: str, key: str | None) -> str:
+        """Return a write as error messages name it, such as `set("pear")`."""
+        shown = "" if key is None else self.visible_key(key)
+        return f'{operation}("{key}")' if shown is key else f"{operation}({text(shown)})"
+
     def values(self, most: Value = None, last: bool = False) -> Values:
         """Return the values as stored, in the order of `keys`."""
         return [entry.value for _, entry in CURRENT.get().scan(self._table, _page(most, last))]
@@ -225,7 +256,7 @@ class Slot:
     ) -> Value:
         if key.__class__ is not str:
             key = key_for_write(key, amount)
-        value = self.get(key)
+        value = Slot.get(self, key)  # the key has its stored form
         before = default if value is None else value
         after = operator(before, amount)
         self._put(key, storable(after), self._increment_factory(key, before, after, value is None))
@@ -254,7 +285,7 @@ class Slot:
         mark = transaction.guard()
         try:
             self._set(transaction, key, value, make)
-            self._check(f'set("{key}")', key)
+            self._check("set", key)
         except _UNDONE:
             transaction.rollback(mark)
             raise
@@ -272,10 +303,10 @@ class Slot:
             return False
         mark = transaction.guard()
         try:
-            self._reject_if_retained(entry, f'delete("{key}")')
+            self._reject_if_retained(entry, key)
             self._save_version(transaction, key, entry)
             transaction.write(self._table, key, None)
-            self._check(f'delete("{key}")', key)
+            self._check("delete", key)
         except _UNDONE:
             transaction.rollback(mark)
             raise
@@ -292,9 +323,9 @@ class Slot:
             self._limit_element(stored)
             for unique in self._unique:
                 unique.check(transaction, self._log, key, stored)
-            self._ensure_capacity(transaction, "append()", log_first=True)
+            self._ensure_capacity(transaction, "append", None)
             self._add(transaction, self._log, key, self._entry(stored), new=True)
-            self._check("append()", "")
+            self._check("append", None)
         except _UNDONE:
             transaction.rollback(mark)
             raise
@@ -307,11 +338,10 @@ class Slot:
             unique.check(transaction, self._table, key, value)
         old = transaction.get(self._table, key)
         if old is None:
-            self._ensure_capacity(transaction, f'set("{key}")', log_first=False)
+            self._ensure_capacity(transaction, "set", key)
         elif self.rules.immutable:
-            raise require_failed(
-                f"slot '{self.name}' is immutable: set(\"{key}\") refused, the key exists"
-            )
+            what = self._call_text("set", key)
+            raise require_failed(f"slot '{self.name}' is immutable: {what} refused, the key exists")
         else:
             self._save_version(transaction, key, old)
             if self._evicts:
@@ -339,8 +369,9 @@ class Slot:
         retain = self.rules.retain
         return retain is not None and self._clock() < entry.written + retain
 
-    def _reject_if_retained(self, entry: TableEntry, what: str) -> None:
+    def _reject_if_retained(self, entry: TableEntry, key: str) -> None:
         if self._retained(entry):
+            what = self._call_text("delete", key)
             left = entry.written + (self.rules.retain or 0) - self._clock()
             raise require_failed(
                 f"slot '{self.name}' retains its entries: {what} refused for {left} ms more"
@@ -371,13 +402,14 @@ class Slot:
         if limit is not None and size > limit:
             raise require_failed(f"{name}({limit}) of slot '{self.name}' exceeded: {size} bytes")
 
-    def _ensure_capacity(self, transaction: Transaction, what: str, log_first: bool) -> None:
+    def _ensure_capacity(self, transaction: Transaction, operation: str, key: str | None) -> None:
         capacity = self.rules.capacity
         if capacity is None:
             return
         used = transaction.count(self._table, local=True) + transaction.count(self._log, local=True)
         while used >= capacity:
-            if not (self._evicts and self._evict(transaction, log_first)):
+            if not (self._evicts and self._evict(transaction, log_first=key is None)):
+                what = self._call_text(operation, key)
                 raise require_failed(
                     f"capacity({capacity}) of slot '{self.name}' reached: {what} refused"
                 )
@@ -395,21 +427,22 @@ class Slot:
 
     # --- invariants ------------------------------------------------------------------------------
 
-    def _check(self, what: str, key: str) -> None:
+    def _check(self, operation: str, key: str | None) -> None:
         """Raise SomaError if an invariant of the slot's memory block is now false."""
         if self._invariants:
             transaction = CURRENT.get()
             # If an invariant needs remote data, the whole write is undone and repeated.
             before, transaction.no_wait = transaction.no_wait, True
             try:
-                self._check_invariants(what, key)
+                self._check_invariants(operation, key)
             finally:
                 transaction.no_wait = before
 
-    def _check_invariants(self, what: str, key: str) -> None:
+    def _check_invariants(self, operation: str, key: str | None) -> None:
+        shown = "" if key is None else self.visible_key(key)
         for invariant in self._invariants:
             try:
-                holds = drive(invariant(self.len() if self._counts else 0, self.name, key))
+                holds = drive(invariant(self.len() if self._counts else 0, self.name, shown))
             except FAILURES as error:
                 # An invariant does not apply to values of another type, such as the `()` of a
                 # missing key. Any other error leaves it unchecked, so the write must fail.
@@ -417,6 +450,7 @@ class Slot:
                     raise
                 continue
             if holds is False:
+                what = self._call_text(operation, key)
                 raise require_failed(f"memory invariant violated on '{self.name}' after {what}")
 
 
@@ -432,6 +466,7 @@ class SlotDecl(Generic[S]):
         shared: Literal[False] = False,
         indexes: Sequence[Columns] = (),
         unique: Sequence[Columns] = (),
+        tuple_key: Sequence[str] = (),
     ) -> None: ...
 
     @overload
@@ -444,6 +479,7 @@ class SlotDecl(Generic[S]):
         shared: Literal[True],
         indexes: Sequence[Columns] = (),
         unique: Sequence[Columns] = (),
+        tuple_key: Sequence[str] = (),
     ) -> None: ...
 
     def __init__(
@@ -454,6 +490,7 @@ class SlotDecl(Generic[S]):
         shared: bool = False,
         indexes: Sequence[Columns] = (),
         unique: Sequence[Columns] = (),
+        tuple_key: Sequence[str] = (),
     ) -> None:
         self.name = name
         self.type_text = type_text
@@ -461,7 +498,16 @@ class SlotDecl(Generic[S]):
         self.shared = shared
         self.indexes = tuple(indexes)
         self.unique = tuple(unique)
+        self.tuple_key = tuple(tuple_key)
         self.attribute = name
+
+    def bind(self, cell: Cell) -> Slot:
+        """Return the slot of a cell instance, with synchronous operations."""
+        if not self.tuple_key:
+            return Slot(self, cell)
+        from .tuple_slot import TupleSlot
+
+        return TupleSlot(self, cell)
 
     def __set_name__(self, owner: type[Cell], attribute: str) -> None:
         self.attribute = attribute
@@ -475,7 +521,7 @@ class SlotDecl(Generic[S]):
     def __get__(self, cell: Cell | None, owner: type[Cell]) -> SlotDecl[S] | S:
         if cell is None:
             return self
-        bound: Any = _replicated_slot(self, cell) if self.shared else Slot(self, cell)
+        bound: Any = _replicated_slot(self, cell) if self.shared else self.bind(cell)
         cell.__dict__[self.attribute] = bound  # shadows the descriptor from now on
         return cast("S", bound)
 

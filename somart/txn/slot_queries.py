@@ -73,22 +73,9 @@ class SlotQueries:
         return first_by_scan(transaction, self._table, most, order, test)
 
     def _query(self, asked: Sequence[Asked]) -> Query | None:
-        """Return the query with its values evaluated, or None if no index may be used.
-
-        A value that may fail or is nondeterministic is passed as a function. If it fails, the full
-        scan raises the error, provided there is a row to compare. A recorded call also uses the
-        full scan, so that it takes such values once per row.
-        """
-        conditions = []
-        for column, op, value in asked:
-            if type(value) is FunctionType:
-                if replay_recording.is_recording_active():
-                    return None
-                try:
-                    value = value()
-                except FAILURES:
-                    return None
-            conditions.append(QueryCondition(column, op, value))
+        """Return the query with its values evaluated, or None if no index may be used."""
+        if (conditions := evaluated(asked)) is None:
+            return None
         return Query(conditions, machine=self._machine, initial=self._initial)
 
     def _pages(self, transaction: Transaction, query: Query) -> Iterator[Value]:
@@ -109,6 +96,26 @@ class SlotQueries:
             if len(page) < limits.ROWS_PER_PAGE:
                 return
             last = page[-1][0]
+
+
+def evaluated(asked: Sequence[Asked]) -> list[QueryCondition] | None:
+    """Return the conditions with their values, or None if the caller has to scan.
+
+    A value that may fail or is nondeterministic is passed as a function. If it fails, the full
+    scan raises the error, provided there is a row to compare. A recorded call also uses the
+    full scan, so that it takes such values once per row.
+    """
+    conditions = []
+    for column, op, value in asked:
+        if type(value) is FunctionType:
+            if replay_recording.is_recording_active():
+                return None
+            try:
+                value = value()
+            except FAILURES:
+                return None
+        conditions.append(QueryCondition(column, op, value))
+    return conditions
 
 
 def first_by_scan(

@@ -23,6 +23,7 @@ class SlotRows:
 
     def __init__(self, slot: Slot | SharedSlot) -> None:
         self._table = slot.table
+        self._slot = slot if isinstance(slot, Slot) else slot.local
         self._seen: list[Item] = []
 
     @contextmanager
@@ -61,8 +62,7 @@ class SlotRows:
 
     def keys(self, keys: list[Value]) -> list[Value]:
         """Return those of `keys` that still exist."""
-        transaction = CURRENT.get()
-        return [key for key in keys if transaction.get(self._table, key) is not None]
+        return [key for key in keys if self._slot.has(key)]
 
     async def values_async(self, keys: list[Value]) -> list[Value]:
         """Return the same as `values`, waiting for remote rows."""

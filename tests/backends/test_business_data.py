@@ -52,10 +52,24 @@ async def unique_fields(call):
     await call("put", "fourth", {"email": "new"})
 
 
+async def key_ranges(call):
+    assert await call("between", "u298", "u3") == ["u298", "u299", "u3"]
+    assert await call("page", "u29") == ["u29", "u290"]
+    for key in [(10, "a"), (9, "b"), (9, "a b"), (9, "b"), (-2, "a"), (-10, "a")]:
+        await call("receive", *key)
+    assert await call("held", 9) == [["a b", 1], ["b", 2]]
+    assert await call("above", -10) == [[-2, "a"], [9, "a b"], [9, "b"]]
+    async with trio.open_nursery() as clients:
+        for item in "abcd":
+            clients.start_soon(call, "receive_if_empty", 5, item)
+    assert len(await call("held", 5)) == 1
+
+
 def test_business_data(host, spec):
     """The scenarios share one test, because starting the nodes takes most of the time."""
 
     async def test(call):
         await unique_fields(call)
+        await key_ranges(call)
 
     run(host, spec, test, seconds=90)

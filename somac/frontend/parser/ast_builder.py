@@ -219,6 +219,13 @@ class AstBuilder:
         name = ".".join(word(t) for t in names)
         return n.TypeRef(name, items, optional, span=self.span(tree))
 
+    def visit_tuple_map(self, tree: ParseTree) -> n.TypeRef:
+        name, *args = tree.kids
+        return n.TypeRef(word(name), self.all(args), span=self.span(tree))
+
+    def visit_tuple_type(self, tree: ParseTree) -> n.TypeRef:
+        return n.TypeRef(n.TUPLE, self.all(tree.kids), span=self.span(tree))
+
     def visit_memory(self, tree: ParseTree) -> n.Memory:
         slots, invariants = [], []
         for part in tree.kids:
@@ -825,6 +832,8 @@ class AstBuilder:
         return n.Unit(span=self.span(tree))
 
     def visit_paren(self, tree: ParseTree) -> n.Expr:
+        if len(tree.kids) > 1:
+            return n.ListLit(self.all(tree.kids), is_tuple=True, span=self.span(tree))
         expr: n.Expr = self.only(tree)
         return expr
 

@@ -149,8 +149,8 @@ class ExpressionPrinter:
                 return text or f"{milliseconds}ms"
             case n.Percent(number, text):
                 return text or f"{number_text(number)}%"
-            case n.ListLit(items):
-                return f"[{self.args(items)}]"
+            case n.ListLit(items, is_tuple):
+                return f"({self.args(items)})" if is_tuple else f"[{self.args(items)}]"
             case n.Record(name, fields):
                 inside = ", ".join(f"{key}: {self.expr(value)}" for key, value in fields)
                 return f"{name} {{ {inside} }}" if inside else f"{name} {{}}"

@@ -10,6 +10,8 @@ from .expressions import ExpressionPrinter
 
 def type_text(ref: n.TypeRef) -> str:
     """Return a type in source form, such as `Map<String, Int?>`."""
+    if ref.name == n.TUPLE:
+        return f"({', '.join(map(type_text, ref.args))})"
     args = f"<{', '.join(map(type_text, ref.args))}>" if ref.args else ""
     return f"{ref.name}{args}{'?' if ref.optional else ''}"
 

@@ -125,7 +125,7 @@ _CASTS = {
     "Bool": "_bool",
     "Bytes": "_bytes",
 }
-_VALUE_TYPE = re.compile(r"(?:\w+<(?:\w+,)?)?([\w.]+)\??>?\??")
+_VALUE_TYPE = re.compile(r"(?:\w+<(?:(?:\w+|\([\w,]+\)),)?)?([\w.]+)\??>?\??")
 _UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()) * 1000)"
 _KEY = f"{SCHEMA}._text(key)"
 _POSITION = "('x' || encode(key, 'hex'))::bit(64)::bigint"

@@ -1,0 +1,62 @@
+"""The encoding of tuple keys as strings that sort by component (decision 064).
+
+`(7, "ink")` is stored as `(a7 'ink `. Each component ends with a space, which sorts below every
+character inside one, so the encoding of a prefix is a prefix of the encoding.
+
+* An Int starts with a letter for its number of digits: `a` upwards, or `Z` downwards if it is
+  negative. A negative Int has each digit replaced by its difference from 9.
+* A String starts with `'`. A character up to `!` is written as `!` and the character 64 above it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from .value_types import Value
+
+INT_DIGITS = 26
+"""The most digits of an Int component, one for each letter."""
+
+_INT_BOUND = 10**INT_DIGITS
+_COMPLEMENT = str.maketrans("0123456789", "9876543210")
+_ESCAPES = {code: f"!{chr(code + 64)}" for code in range(ord("!") + 1)}
+_ESCAPED = re.compile("!([@-a])")
+_KEY = re.compile(r"\((?:(?:[A-Za-z][0-9]{1,26}|'[^ ]*) )+")
+
+
+def fits(component: Value, declared: str) -> bool:
+    """Return whether a value can be a component of the type `Int` or `String`."""
+    if declared == "String":
+        return type(component) is str
+    return type(component) is int and abs(component) < _INT_BOUND
+
+
+def encode_key(components: Iterable[Value]) -> str:
+    """Return the stored form of a key, or of a prefix of one. Each component must fit its type."""
+    return "(" + "".join([_encoded(component) for component in components])
+
+
+def _encoded(component: int | str) -> str:
+    if isinstance(component, str):
+        return f"'{component.translate(_ESCAPES)} "
+    digits = str(abs(component))
+    if component >= 0:
+        return f"{chr(ord('a') - 1 + len(digits))}{digits} "
+    return f"{chr(ord('Z') + 1 - len(digits))}{digits.translate(_COMPLEMENT)} "
+
+
+def decode_key(key: str) -> list[Value] | None:
+    """Return the components of a stored key, or None if it is not a tuple key."""
+    return [_decoded(part) for part in key[1:-1].split(" ")] if _KEY.fullmatch(key) else None
+
+
+def _decoded(part: str) -> int | str:
+    if part[0] == "'":
+        return _ESCAPED.sub(lambda found: chr(ord(found[1]) - 64), part[1:])
+    return int(part[1:]) if part[0] >= "a" else -int(part[1:].translate(_COMPLEMENT))
+
+
+def first_component(key: str) -> str:
+    """Return the prefix that a stored tuple key shares with all keys of its first component."""
+    return key[: key.index(" ") + 1]
