@@ -13,6 +13,7 @@ import selectors
 from base64 import b64encode
 from collections import deque
 from collections.abc import Callable, Mapping
+from decimal import Decimal
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from types import TracebackType
 from typing import Any, TypeVar
@@ -190,13 +191,15 @@ def _as_word(value: Value) -> str:
 
 
 def _as_json(value: Value) -> str:
-    return json.dumps(value, ensure_ascii=False, allow_nan=False, default=_as_base64)
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, default=_as_string)
 
 
-def _as_base64(value: object) -> str:
-    """Encode bytes as Base64, the JSON form that a `Bytes` parameter accepts."""
+def _as_string(value: object) -> str:
+    """Return the JSON form of bytes, which is Base64, or of a Decimal."""
     if isinstance(value, bytes | bytearray | memoryview):
         return b64encode(value).decode("ascii")
+    if isinstance(value, Decimal):
+        return f"{value:f}"
     raise TypeError(f"{type(value).__name__} has no form in JSON")
 
 

@@ -14,6 +14,22 @@ CODES: tuple[CodeInfo, ...] = (
         "cell property sticky { } cell A { memory { s: Map<String, Int> [sticky] } }",
     ),
     CodeInfo(
+        "A113",
+        "Decimal is only documentation",
+        "`Decimal` is the exact type in a program that has an edition or calls `decimal`. In other"
+        " programs it is an unknown name, as it was in earlier versions, so such a parameter"
+        " receives a Float.",
+        "cell A { on twice(price: Decimal) { price * 2 } }",
+        "cell A { on twice(price: Decimal) { price * decimal(2) } }",
+    ),
+    CodeInfo(
+        "E113",
+        "Inexact default of a Decimal",
+        "A default is a literal, and `1.5` is a Float, which cannot be mixed with Decimals.",
+        "cell A { on f(fee: Decimal = 1.5) { decimal(2) * fee } }",
+        "cell A { on f(fee: Decimal?) { 2 * (fee ?? decimal(1.5)) } }",
+    ),
+    CodeInfo(
         "E107",
         "Invalid component of a tuple key",
         "Each component of a tuple key is an `Int` or a `String`.",

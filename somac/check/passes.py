@@ -11,6 +11,7 @@ from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from .advice import advise
 from .context import CheckContext
+from .decimal_types import check_decimals
 from .declared_types import check_types
 from .determinism import check_determinism
 from .duplicate_declarations import check_structure
@@ -90,6 +91,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_definitions,
     check_checkers,
     check_types,
+    check_decimals,
     check_values,
     check_native,
     check_steps,

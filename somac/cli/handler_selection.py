@@ -15,7 +15,7 @@ from somart.executor.command_line_arguments import EntryCall, choose_entry, pars
 from somart.executor.interior_runner import first_child_handler
 from somart.validation.handler_signature import ContractRegistry, ValidationError
 from somart.validation.request_type import COMMAND_LINE, request_value, with_request
-from somart.values.json_codec import InvalidJSON
+from somart.values.json_codec import InvalidJSON, keeping_digits
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
@@ -132,6 +132,7 @@ def _rejection(program: Program, words: Sequence[str], nameless: int) -> CallRej
 # --- arguments -----------------------------------------------------------------------------------
 
 
+@keeping_digits()
 def _checked(
     program: Program, spec: ProgramSpec, entry: EntryCall, words: Sequence[str]
 ) -> EntryCall | CallRejection:
@@ -147,6 +148,8 @@ def _checked(
     args = []
     for word, param in zip(own, handler.params, strict=False):
         declared = "Map" if param.type.name in program.records else param.type.name
+        if spec.decimals and declared == "Decimal":
+            declared = "String"  # validation reads all its digits
         try:
             args.append(parse_argument(word, declared))
         except InvalidJSON as error:
@@ -154,7 +157,7 @@ def _checked(
             return CallRejection(f"{wanted}, and this is no JSON: {word}", (str(error),))
     cell = next(cell for cell in spec.all_cells if cell.soma_path == entry.cell)
     info = cell.soma_handlers[handler.name]
-    if not _has_untyped_arguments(program, entry, handler):
+    if spec.decimals or not _has_untyped_arguments(program, entry, handler):
         try:
             args = ContractRegistry(spec).of(info).values(args)
         except ValidationError as invalid:

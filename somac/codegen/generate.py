@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
+from ..frontend.decimals import has_decimals
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.printer import type_text
 from ..frontend.program import Program, sections
@@ -135,6 +136,7 @@ def _program_module(
             name: [(field.name, type_text(field.type)) for field in record.fields]
             for name, record in program.records.items()
         },
+        decimals=has_decimals(program),
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},

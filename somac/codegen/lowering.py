@@ -18,6 +18,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import HIGHER_ORDER, PROGRESS, suggest
 from ..frontend.operators import COMPARISONS
+from ..frontend.printer import type_text
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.source import Span
 from ..resolve.call_syntax import is_piped, pipe_parts
@@ -1292,6 +1293,15 @@ class RoutineLowering:
             return self.markup(args[0])
         if target.builtin.family == "regular expressions":
             self.patterns.add(id(args[1]))
+        row = args[1] if name == "from_csv" and len(args) > 1 else None
+        if isinstance(row, n.Str) and row.names_record:
+            fields = self.routines.program.records[row.value].fields
+            types = ", ".join(f"{string(f.name)}: {string(type_text(f.type))}" for f in fields)
+            self.substitutes[id(row)] = PyExpr(f"{{{types}}}", k.MAP, pure=True)
+            listed = self.argument_list(self.operands(args))
+            return PyExpr(f"{self.use('std')}.typed_from_csv({listed})", k.LIST)
+        if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
+            self.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
         values = self.operands(args)
         if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
             return PyExpr(f"len({values[0].text})", k.NAT)

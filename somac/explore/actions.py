@@ -113,7 +113,7 @@ class ActionGenerator:
         self.left_out: list[str] = []
         """Handlers that are skipped because a parameter has no candidate values."""
         self._more_ids = False
-        self._records = records_of(world.app.spec.records)
+        self._records = records_of(world.app.spec.records, world.app.spec.decimals)
         entry_points = list(self._find_entry_points(program, values))
         self.entry_points = [one for one in entry_points if one.info.changes]
         self._asked = [one for one in entry_points if not one.info.changes]

@@ -10,6 +10,7 @@ import itertools
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from decimal import Decimal
 from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
@@ -229,6 +230,8 @@ class ValueGenerator:
             case t.FloatType():
                 wider = self._boundary_numbers() if self._wide else ()
                 return [*FRACTIONS, *map(float, (*self._nearby_numbers(name), *wider))]
+            case t.DecimalType():
+                return [Decimal(repr(x)) for x in (*FRACTIONS, *self._nearby_numbers(name))]
             case t.BoolType():
                 return (True, False)
             case t.ListType():

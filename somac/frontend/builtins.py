@@ -47,7 +47,7 @@ class Builtin(Frozen):
 _PURE: dict[str, str] = {
     "core": """
         to_string 1 String, to_int 1, to_float 1, to_json 1 String, from_json 1, type_of 1 String,
-        is_type 0 Bool, is_a 0 Bool""",
+        is_type 0 Bool, is_a 0 Bool, decimal 1""",
     "numbers": """
         abs 1, round 1 Int, floor 1 Int, ceil 1 Int, sqrt 1 Float, log 1 Float, ln 1 Float,
         log10 1 Float, exp 1 Float, pow 0 Float, min 1, max 1, clamp 0, idiv 0 Int""",
@@ -110,7 +110,7 @@ _LATE = """
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
     drop slice first last progress sse_progress regex_test regex_find regex_find_all regex_split
-    regex_replace regex_count regex_match format_number normalize"""
+    regex_replace regex_count regex_match format_number normalize decimal"""
 _LATE_NAMES = frozenset(_LATE.split())
 
 _LAMBDA_ONLY = "filter 0 List, find 0, any 0 Bool, all 0 Bool, count 0 Int, reduce 0"
@@ -148,11 +148,12 @@ _MOST: dict[int, str] = {
         zip distinct top take drop bottom merge group_by sum_by avg_by min_by max_by pluck
         random write_file write_csv read_files par_read_files html render_each transition
         publish http_get http_post filter find any all count sign_in check_password sha256
-        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv progress issue_token
+        sha512 sha1 md5 base64_encode to_csv bytes read_file read_csv progress issue_token
         regex_test regex_find regex_find_all regex_split regex_count regex_match normalize""",
     3: """
         clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce
-        format_time parse_time http_request slice regex_replace format_number""",
+        format_time parse_time http_request slice regex_replace format_number decimal
+        from_csv""",
     4: "filter_by hmac",
 }
 _PAIRS = {

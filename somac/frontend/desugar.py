@@ -15,7 +15,7 @@ from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
 from .program import Program, slots_of
 
-_SUGAR = re.compile(r"\bconst\b|\S\[")
+_SUGAR = re.compile(r"\bconst\b|\S\[|\bfrom_csv\b")
 
 
 def desugar(program: Program, top: tuple[n.Const, ...]) -> tuple[Program, list[Diagnostic]]:
@@ -67,11 +67,26 @@ class _CellRewriter:
             if node.name == n.INDEX:
                 return self._index(node)
             return self._qualified(node, node.args)
+        if isinstance(node, n.Call) and node.name == "from_csv":
+            return self._typed_csv(node)
         if isinstance(node, n.Pipe) and isinstance(node.right, n.Field):
             return replace(node, right=self._qualified(node.right, ()))
         if isinstance(node, n.Field) and self._is_cell(node.target):
             return self.constants.qualified(node)
         return self.constants.substitute(node)
+
+    def _typed_csv(self, node: n.Call) -> n.Call:
+        """Replace the record type in `from_csv(file, Row)` with its name."""
+        if node.name in self.program.handlers:
+            return node
+        return replace(node, args=tuple(map(self._row_type, node.args)))
+
+    def _row_type(self, arg: n.Expr) -> n.Expr:
+        if not isinstance(arg, n.Name) or arg.name not in self.program.records:
+            return arg
+        if self._is_variable(arg) or arg.name in self.program.variants:
+            return arg
+        return n.Str(arg.name, (arg.name,), names_record=True, span=arg.span)
 
     def _is_variable(self, node: n.Name) -> bool:
         return self.variables.get(node.name, node.span.end) <= node.span.start

@@ -32,6 +32,7 @@ class Int(Node):
 
 class Float(Node):
     value: float
+    digits: str = field(default="", compare=False, repr=False)  # as written, for `decimal(19.90)`
 
 
 class Str(Node):
@@ -40,6 +41,7 @@ class Str(Node):
     value: str
     parts: tuple[str | Hole, ...] = ()  # literal text and interpolations; adjacent text is merged
     triple: bool = False
+    names_record: bool = field(default=False, repr=False)  # the `Row` of `from_csv(file, Row)`
 
 
 class Duration(Node):

@@ -20,7 +20,7 @@ from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 LOOK_BACK = 4000
 """The number of characters before the cursor that are examined to determine the context."""
-TYPES = ("Int", "Float", "String", "Bool", "Map", "List", "Any", "Bytes", "Request")
+TYPES = ("Int", "Float", "Decimal", "String", "Bool", "Map", "List", "Any", "Bytes", "Request")
 SECTIONS = {
     "on": "a handler: one transaction",
     "memory": "what the cell remembers",

@@ -321,7 +321,7 @@ ENDED_AT_ONCE = 200
 invisible until they are deleted.
 """
 
-DECIMAL_DIGITS = 100
+DECIMAL_DIGITS = 1_000
 """The most digits of a Decimal before its point, and after it."""
 
 REGEX_PATTERN_CHARS = 10_000

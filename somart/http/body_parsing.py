@@ -11,7 +11,7 @@ import msgspec
 from ..base.text_decoding import TextDecodingError, decode_text
 from ..validation.handler_signature import Form, form_of
 from ..values import Value
-from ..values.json_codec import MAX_DEPTH, TOO_DEEP, InvalidJSON, parse_json
+from ..values.json_codec import MAX_DEPTH, TOO_DEEP, InvalidJSON, keeps_digits, parse_json
 from .message import Request, RequestRejected
 
 FORM = "application/x-www-form-urlencoded"
@@ -116,7 +116,7 @@ def is_json(kind: str) -> bool:
 
 def parse_json_body(raw: bytes) -> Value:
     """Parse JSON, sorting keys. Raises InvalidJSON, or RequestRejected if it is not UTF-8."""
-    if len(raw) <= _QUICK_JSON_BYTES and not _needs_strict_parser(raw):
+    if len(raw) <= _QUICK_JSON_BYTES and not (_needs_strict_parser(raw) or keeps_digits()):
         try:
             return _sorted(_decode(raw), MAX_DEPTH)
         except (msgspec.DecodeError, UnicodeDecodeError, InvalidJSON, RecursionError):

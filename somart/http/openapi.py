@@ -67,7 +67,11 @@ def document(
         elif handler.name != CATCH_ALL:
             paths[path] = _path(path, handler, contracts, _access(handler, schemes))
     errors = dict.fromkeys(_SCHEMAS, _SOMETHING) if shapes_errors else _SCHEMAS
-    records = {name: record.definition() for name, record in contracts.records.items()}
+    records = {
+        name: record.definition()
+        for name, record in contracts.records.items()
+        if isinstance(record, RecordType)
+    }
     info = {"title": manifest.name, "version": manifest.version}
     if text := " ".join(filter(None, about)):
         info["description"] = text

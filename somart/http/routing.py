@@ -219,12 +219,13 @@ class Router:
         in_url = {name for name, _ in query if handler.types[handler.params.index(name)].plain}
         left = handler.body_params({*found.variables, *in_url})
         content: Value | Form | None = None
-        if left and request.method in _WITH_CONTENT:
-            content = _content(handler, () if route.embed else left, request)
-            if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
-                content = _without_files(handler, content)
-        with _bounded_validation():
-            args = handler.route_arguments(found.variables, query, content, route.embed)
+        with handler.reading():
+            if left and request.method in _WITH_CONTENT:
+                content = _content(handler, () if route.embed else left, request)
+                if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
+                    content = _without_files(handler, content)
+            with _bounded_validation():
+                args = handler.route_arguments(found.variables, query, content, route.embed)
         return HandlerCall(handler.name, args, cell)
 
     def _route_request(self, path: str, request: Request, handler: HandlerLike) -> Route:
@@ -293,10 +294,11 @@ class Router:
         """
         query = parse_query(request.query) if request.query else ()
         content: Value | Form | None = None
-        if request.method in _WITH_CONTENT:
-            left = _unbound_params(handler, words, query) if handler.takes_raw_body else ()
-            content = _content(handler, left, request)
-        return _bind(handler, words, query, content, request)
+        with handler.reading():
+            if request.method in _WITH_CONTENT:
+                left = _unbound_params(handler, words, query) if handler.takes_raw_body else ()
+                content = _content(handler, left, request)
+            return _bind(handler, words, query, content, request)
 
     def _call_qualified(
         self, segments: list[str], request: Request
@@ -336,8 +338,11 @@ class Router:
         query = _own_query(handler, request)
         named = {name for name, _ in query}
         left = [name for name in handler.params[len(words) :] if name not in named]
-        content = _content_for(handler, left, request) if request.method in _WITH_CONTENT else None
-        return HandlerCall(handler.name, _bind(handler, words, query, content, request))
+        with handler.reading():
+            content = (
+                _content_for(handler, left, request) if request.method in _WITH_CONTENT else None
+            )
+            return HandlerCall(handler.name, _bind(handler, words, query, content, request))
 
     def _call_request(self, path: str, request: Request, handler: HandlerLike) -> HandlerCall:
         if self._watched.get(CATCH_ALL) and not handler.params:

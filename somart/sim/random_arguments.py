@@ -6,6 +6,7 @@ The values come from small sets, so that calls often touch the same keys.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from decimal import Decimal
 from random import Random
 from typing import Any
 
@@ -55,8 +56,10 @@ class ArgumentGenerator:
         variants: Mapping[str, Any],
         pool: IdentifierPool,
         records: Mapping[str, Fields] | None = None,
+        decimals: bool = False,
     ) -> None:
         self._pool = pool
+        self._decimals = decimals
         self._records = records or {}
         self._variants: dict[str, list[str]] = {}
         for name, type_name in variants.items():
@@ -100,6 +103,8 @@ class ArgumentGenerator:
                 return rng.choice((0, 1, 2, 3, 5, 10, 100, -1, rng.randrange(1000)))
             case "Float":
                 return rng.choice((0.0, 0.5, 1.0, 2.5, -1.0, rng.random() * 100))
+            case "Decimal" if self._decimals:
+                return Decimal(rng.randrange(-100, 10_000)).scaleb(-2)
             case "Bool":
                 return rng.random() < 0.5
             case "String":

@@ -24,9 +24,9 @@ from .bits import (
 )
 from .clock import format_date, now, now_ms, sleep, today
 from .connections import link, subscribe, ws_connect, ws_send
-from .conversions import from_json, is_type, to_float, to_int, to_json, to_string, type_of
+from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
 from .conversions import print_ as print
-from .csv_format import from_csv, to_csv
+from .csv_format import from_csv, to_csv, typed_from_csv
 from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
 from .digests import bytes_ as bytes
 from .environment import env
@@ -213,6 +213,7 @@ __all__ = [
     "count",
     "count_async",
     "count_by",
+    "decimal",
     "diag",
     "distinct",
     "drop",
@@ -365,6 +366,7 @@ __all__ = [
     "trace",
     "trim",
     "type_of",
+    "typed_from_csv",
     "uppercase",
     "uuid",
     "var_gaussian",

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import math
 import sys
+from decimal import Decimal
 
 from ..errors import invalid_value, type_error
 from ..txn.transaction import CURRENT
+from ..values.decimals import checked, parse_decimal, rounded
 from ..values.json_codec import from_json as _from_json
 from ..values.json_codec import to_json as _to_json
 from ..values.number_coercion import as_int, string_to_int
@@ -38,7 +40,7 @@ def to_int(v: Value, *_: Value) -> Value:
         if has_too_many_digits(v):
             raise invalid_value(f"to_int: {TOO_MANY_DIGITS}")
         return string_to_int(v)
-    return as_int(v, "to_int") if kind is float or kind is bool else None
+    return as_int(v, "to_int") if kind in (float, bool, Decimal) else None
 
 
 def to_float(v: Value, *_: Value) -> Value:
@@ -48,10 +50,25 @@ def to_float(v: Value, *_: Value) -> Value:
         return v
     if kind is int:
         return int_to_float(v)
+    if kind is Decimal:
+        v, kind = text(v), str
     x = parse_float(v) if kind is str else None
     if x is not None and math.isinf(x) and v[-1] not in "fFyY":  # not "inf" or "infinity"
         raise invalid_value(f"to_float: {excerpt(v)} is out of Float range")
     return x
+
+
+def decimal(v: Value, places: Value = None, rounding: Value = None, *_: Value) -> Value:
+    """Convert a number or a numeric String to a Decimal, and round it if `places` is given."""
+    if type(v) is int or type(v) is Decimal:
+        number: Decimal | None = checked(Decimal(v))
+    else:
+        number = parse_decimal(text(v)) if type(v) in (str, float) else None
+    if number is None:
+        raise invalid_value(f"decimal: {excerpt(v)} is not a decimal number")
+    if places is None and rounding is None:
+        return number
+    return rounded("decimal", number, places, rounding)
 
 
 def to_json(v: Value, *_: Value) -> str:

@@ -12,6 +12,7 @@ from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv_reader import CSVOptions, decode_csv, read_rows
 from .csv_records import SEPARATORS, CSVError
+from .csv_typed_rows import read_typed_rows
 from .csv_writer import write_rows
 
 _SEPARATED_BY = 'cells are separated by ",", ";", "|" or a tab'
@@ -59,6 +60,15 @@ def _content(source: Value, encoding: str | None) -> str:
         wanted = "takes a String, Bytes, or a file of a form"
         raise invalid_value(f"from_csv(text, options) {wanted}, got {excerpt(source)}")
     return source
+
+
+def typed_from_csv(source: Value, columns: dict[str, str], *rest: Value) -> list[Value]:
+    """Evaluate `from_csv(source, Row, options)`. `columns` has the type of each field of `Row`."""
+    options = csv_options("from_csv", rest)
+    try:
+        return read_typed_rows(_content(source, options.encoding), options, columns)
+    except (CSVError, TextDecodingError) as error:
+        raise invalid_value(f"from_csv: {error}") from None
 
 
 def to_csv(*args: Value) -> str:

@@ -84,6 +84,17 @@ def decode_csv(data: bytes, encoding: str | None = None) -> str:
 
 def read_rows(content: str, options: CSVOptions) -> list[Value]:
     """Return the rows of CSV text. Raises CSVError."""
+    header, found = read_records(content, options)
+    if header is None:
+        return []
+    names = [unescape_formula(name) for name in header.fields]
+    columns = _named_columns(names, [record.fields for record in found], header.line)
+    values = [_column_values(name, column, options) for name, column in columns.items()]
+    return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
+
+
+def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list[Record]]:
+    """Return the header, and the other records with as many fields. Raises CSVError."""
     content, line, separator = content.removeprefix("\ufeff"), 1, options.separator
     if declared := _DECLARED_SEPARATOR.match(content):
         content, line, separator = content[declared.end() :], 2, separator or declared[1]
@@ -95,17 +106,14 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
     found = records(content, separator or detect_separator(content), line)
     header = next(found, None)
     if header is None:
-        return []
-    names = [unescape_formula(name) for name in header.fields]
+        return None, []
     table, missing = [], 0
     for record in found:
         missing += _fit_to_header(record, header)
         if missing > MAX_EMPTY_CELLS:
             raise CSVError(record.line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
-        table.append(record.fields)
-    columns = _named_columns(names, table, header.line)
-    values = [_column_values(name, column, options) for name, column in columns.items()]
-    return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
+        table.append(record)
+    return header, table
 
 
 def _fit_to_header(record: Record, header: Record) -> int:
@@ -180,12 +188,17 @@ def _reversible_numbers(fields: set[str]) -> dict[str, int | float | None]:
     return numbers
 
 
+def plain_amount(field: str, decimal_sign: str) -> str | None:
+    """Return an amount with a decimal point and without digit groups, or None if it is not one."""
+    is_amount = _GROUPED[decimal_sign].fullmatch(field)
+    return field.translate(_PLAIN[decimal_sign]) if is_amount else None
+
+
 def _amount(field: str, decimal_sign: str) -> int | float | None:
-    if _GROUPED[decimal_sign].fullmatch(field) is None:
+    if (plain := plain_amount(field, decimal_sign)) is None:
         return _exact_float(field) if "e" in field.lower() and _DECIMAL.fullmatch(field) else None
     if field[0] == "+" and decimal_sign not in field:  # a phone number
         return None
-    plain = field.translate(_PLAIN[decimal_sign])
     return _exact_float(plain) if "." in plain else parse_int(plain)
 
 

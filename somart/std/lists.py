@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 from ..errors import type_error, undefined_function
@@ -12,7 +13,7 @@ from ..values.string_format import text
 from ..values.value_types import Value, operand_type_name
 from .argument_checks import is_descending, list_argument, require_args
 
-_SORTABLE = (int, float, str, bool, bytes)
+_SORTABLE = (int, float, Decimal, str, bool, bytes)
 
 
 def list_(*args: Value) -> list[Value]:
@@ -74,7 +75,7 @@ def sort(*args: Value) -> list[Value]:
         raise type_error('sort(list) or sort(list, "desc")')
     descending = is_descending("sort", args[1:])
     kinds = {type(x) for x in xs}
-    if len(kinds) > 1 and kinds != {int, float}:
+    if len(kinds) > 1 and kinds not in ({int, float}, {int, Decimal}):
         raise _mixed_types_error(xs)
     if not kinds <= set(_SORTABLE):
         if len(xs) > 1 and xs[0] is not None:
@@ -90,7 +91,7 @@ def _nan_last(x: float) -> tuple[bool, float]:
 
 def _mixed_types_error(xs: list[Value]) -> Exception:
     first = xs[0]
-    numbers = (int, float)
+    numbers = (int, Decimal if Decimal in map(type, xs) else float)
     other = next(
         x
         for x in xs

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from decimal import Decimal
 
 from ..errors import invalid_value, type_error
 from ..values.arithmetic import truncated_quotient
+from ..values.decimals import is_exact_pair, mixed_with_float, rounded
 from ..values.number_coercion import as_float, as_int, read_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float
-from ..values.string_format import number_text
+from ..values.string_format import number_text, text
 from ..values.value_types import Value
 from .argument_checks import require_args
 
@@ -21,6 +23,8 @@ def abs_(v: Value, *_: Value) -> Value:
         return abs(v)
     if type(v) is float:
         return abs(v)
+    if type(v) is Decimal:
+        return v.copy_abs()
     raise type_error("abs expects a number")
 
 
@@ -29,6 +33,8 @@ def _to_integer(name: str, v: Value, rounding: Callable[[float], float]) -> int:
         v = read_number(v, name)
     if type(v) is int:
         return v
+    if type(v) is Decimal:
+        return int(rounded(name, v, 0, None if name == "round" else name))
     if math.isfinite(v):
         n = int(rounding(v))
         if I64_MIN <= n <= I64_MAX + 1:  # the bound as a double is 2^63
@@ -42,8 +48,10 @@ def _half_away(x: float) -> float:
     return whole + math.copysign(1, x) if abs(x - whole) >= 0.5 else whole
 
 
-def round_(v: Value, *_: Value) -> int:
-    """Round half away from zero to an Int. A digits argument is ignored."""
+def round_(v: Value, *digits: Value) -> int:
+    """Round half away from zero to an Int. A digits argument is ignored for a Float."""
+    if digits and type(v) is Decimal:
+        raise type_error("round returns an Int: write decimal(x, places) to keep decimal places")
     return _to_integer("round", v, _half_away)
 
 
@@ -134,6 +142,8 @@ def _same_type(name: str, *values: Value) -> list[int | float]:
     numbers = [read_number(v, name) for v in values]
     if float not in map(type, numbers):
         return numbers
+    if Decimal in map(type, numbers):
+        raise mixed_with_float()
     return [int_to_float(x) if isinstance(x, int) else x for x in numbers]
 
 
@@ -147,10 +157,13 @@ def _clamped(v: float, low: float, high: float) -> float:
 
 
 def _bound(v: float) -> str:
-    return str(v) if type(v) is int else number_text(v)
+    return number_text(v) if type(v) is float else text(v)
 
 
 def idiv(*args: Value) -> int:
     """Return the integer quotient, rounded toward zero."""
     require_args(args, 2, "idiv(a, b) requires 2 args")
+    if is_exact_pair(*args[:2]):
+        (a, scale_a), (b, scale_b) = args[0].as_integer_ratio(), args[1].as_integer_ratio()
+        return truncated_quotient(a * scale_b, b * scale_a)
     return truncated_quotient(as_int(args[0], "idiv"), as_int(args[1], "idiv"))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 from ..errors import invalid_value, type_error
@@ -16,7 +17,8 @@ from ..model.row_fields import (
     sort_rows,
     total,
 )
-from ..ops import div
+from ..ops import div, eq
+from ..values.decimals import mixed_with_float
 from ..values.markup import escaped, is_markup, markup_of
 from ..values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
 from ..values.string_format import excerpt, text
@@ -72,6 +74,8 @@ def _comparison(op: str, wanted: Value) -> Callable[[Value], bool]:
 
 
 def _same(v: Value, wanted: Value) -> bool:
+    if Decimal in (type(v), type(wanted)):
+        return eq(number_or_none(v), number_or_none(wanted))
     if type(v) is not float and type(wanted) is not float:
         return text(v) == text(wanted)
     for side in (v, wanted):
@@ -88,6 +92,8 @@ def _ordered(
 ) -> bool:
     x = number_or_none(v)
     if x is not None and bound is not None:
+        if {type(x), type(bound)} == {Decimal, float}:
+            raise mixed_with_float()
         return compare(x, bound)
     if v is None or wanted is None or (v == "" and bound is not None):
         return False  # consistent with `() < 1`

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from decimal import Decimal
 
 from ..model.query import STATE, STATE_OF, QueryCondition, is_state
 from ..values import Value, text
@@ -31,6 +32,7 @@ Place = int | float | str
 ABSENT = float("-inf")
 """The index key of unit and of unindexable values. It sorts before all numbers and strings."""
 
+_EXACT_FLOATS = 2.0**53
 _LONGEST = 100
 """The length of the indexed prefix of a string. Names, states and times are shorter."""
 _FIRST_OF_NUMERALS = frozenset("+-.0123456789iInN")
@@ -52,7 +54,17 @@ def index_key(value: Value) -> tuple[Place, int]:
         return int_to_float(value), NUMBER | ROUGH
     if kind is float:
         return (value, NUMBER) if value > ABSENT else (ABSENT, NUMBER | ROUGH)  # -inf or NaN
+    if kind is Decimal:
+        return _decimal_index_key(value)
     return ABSENT, OTHER
+
+
+def _decimal_index_key(value: Decimal) -> tuple[Place, int]:
+    """Return the nearest Float, which is exact if it prints as the same number."""
+    nearest = float(value)
+    if abs(nearest) >= _EXACT_FLOATS:  # it must have the key of an equal Int
+        return index_key(int(value))[0], NUMBER | ROUGH
+    return nearest, NUMBER if Decimal(repr(nearest)) == value else NUMBER | ROUGH
 
 
 def _string_index_key(value: str) -> tuple[Place, int]:

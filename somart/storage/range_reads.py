@@ -11,6 +11,7 @@ proposal type (decision 041).
 
 from __future__ import annotations
 
+from decimal import Decimal
 from typing import NamedTuple
 
 from .index_keys import Place, column_index_key, may_satisfy
@@ -65,12 +66,12 @@ class RangeRead(NamedTuple):
         within = True
         for bound in self.bounds:
             place, sort = column_index_key(bound.column, key, row.value, status)
-            if sort & ~bound.sorts:
+            if sort & ~bound.sorts or _is_decimal(row, bound.column):
                 return True
             within = within and may_satisfy(place, bound.op, bound.place)
         if within and (order := self.order) is not None:
             place, sort = column_index_key(order.column, key, row.value, status)
-            if sort & ~order.sorts:
+            if sort & ~order.sorts or _is_decimal(row, order.column):
                 return True
             if self.last is not None and place != order.place:
                 return may_satisfy(place, order.op, order.place)
@@ -83,3 +84,8 @@ class RangeRead(NamedTuple):
         ):
             return False
         return self.last is None or may_satisfy(key, precedes, self.last)
+
+
+def _is_decimal(row: TableEntry, column: str) -> bool:
+    """Return whether a field is a Decimal, which earlier versions take for an unindexable value."""
+    return type(row.value) is dict and type(row.value.get(column)) is Decimal

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from binascii import a2b_base64
 from collections.abc import Callable, Iterable, Sequence
+from decimal import Decimal
 from functools import cache
 from itertools import repeat
 from operator import contains
@@ -18,7 +19,7 @@ from typing import Any, cast
 
 from ..base import limits
 from ..errors import type_error
-from ..values import Lambda, Value, Variant, text
+from ..values import Lambda, Value, Variant, decimals, text
 from ..values.byte_strings import NAME as BYTES_NAME
 from ..values.byte_strings import TYPE as BYTES
 from ..values.byte_strings import base64_of
@@ -53,7 +54,7 @@ def storable(value: Value) -> Value:
         return as_data(value)
     if kind is Variant:
         return _storable_variant(value)
-    if kind is bytes:
+    if kind is bytes or kind is Decimal:
         return value
     return "<lambda>" if kind is Lambda else text(value)
 
@@ -92,7 +93,7 @@ def encode(value: Value) -> tuple[str, str]:
             return "json", fast_encoder()(value).decode()
         except ValueError:
             pass  # a lone surrogate, or more digits than Python will print
-    tag = "variant" if kind is Variant or kind is bytes else "json"
+    tag = "variant" if kind in (Variant, bytes, Decimal) else "json"
     if _deeper_than(value, limits.STORED_DEPTH):
         raise type_error(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
     encoded = json.dumps(_plain(value), ensure_ascii=False, separators=(",", ":"))
@@ -182,6 +183,8 @@ def _plain(value: Value) -> Any:
         return _plain_variant(value)
     if kind is bytes:
         return _plain_variant(Variant(BYTES, BYTES_NAME, (base64_of(value),)))
+    if kind is Decimal:
+        return _plain_variant(Variant(decimals.TYPE, decimals.NAME, (text(value),)))
     if _VARIANT in value or _MAP in value:
         return {_MAP: [[key, _plain(item)] for key, item in value.items()]}
     return {key: _plain(item) for key, item in value.items()}
@@ -217,7 +220,7 @@ def decode(tag: str, stored: str) -> Value:
         if "_" in stored and (_VARIANT in stored or _MAP in stored):  # "_" is a fast prefilter
             return _restore_values(plain)
         return plain
-    except (ValueError, KeyError, TypeError) as error:
+    except (ValueError, KeyError, TypeError, ArithmeticError) as error:
         raise type_error(f"damaged record in the database: {tag} {stored[:40]!r}") from error
 
 
@@ -279,6 +282,8 @@ def _restore_values(found: Any) -> Value:
     items = tuple(map(_restore_values, fields)) if kind == "tuple" else None
     if items is not None and found[_VARIANT] == BYTES:
         return a2b_base64(items[0])
+    if items is not None and found[_VARIANT] == decimals.TYPE:
+        return Decimal(items[0])
     named = (
         {intern(name): _restore_values(item) for name, item in fields} if kind == "struct" else None
     )

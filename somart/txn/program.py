@@ -30,6 +30,8 @@ class ProgramSpec:
     evidence: Mapping[str, CellEvidence] = field(default_factory=dict)
     records: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
     """The fields and declared field types of each record type, by name."""
+    decimals: bool = False
+    """Whether the type name `Decimal` is validated, rather than documentation."""
 
     modules: str = ""
     """The directory of the Python modules of a program that was compiled in memory."""

@@ -10,13 +10,16 @@ from __future__ import annotations
 
 import math
 import re
+import sys
 from collections.abc import Iterable, Mapping, Sequence
+from decimal import Decimal
 from itertools import takewhile
 from typing import Any
 
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
-from ..values.json_codec import InvalidJSON, parse_json, to_json
+from ..values.decimals import PATTERN, parse_decimal
+from ..values.json_codec import InvalidJSON, parse_json, to_json, written_digits
 from .work_budget import spend
 
 Place = tuple[str | int, ...]
@@ -152,6 +155,36 @@ class FloatType(Type):
         ):
             return number
         raise TypeMismatch(self.name, preview_value(value))
+
+    def read(self, word: str) -> Value:
+        return self.accept(word)
+
+
+class DecimalType(Type):
+    """The `Decimal` type: a string in JSON, where a number is accepted too."""
+
+    optional = False
+    exact = Decimal
+
+    def schema(self) -> Schema:
+        return {"type": ["string", "number"], "format": "decimal", "pattern": f"^{PATTERN}$"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is Decimal:
+            return value
+        digits = text(value) if type(value) in (str, int) else ""
+        if type(value) is float:
+            digits = written_digits(value) or self._digits_of(value)
+        spend(4 + len(digits) // 16)
+        if (number := parse_decimal(digits)) is None:
+            raise TypeMismatch(self.name, preview_value(value))
+        return number
+
+    def _digits_of(self, value: float) -> str:
+        """Return the digits of a Float whose source is unknown, unless it may have lost some."""
+        if float(f"{value:.{sys.float_info.dig}g}") != value:
+            raise TypeMismatch(f"{self.name} (as a string)", preview_value(value))
+        return repr(value)
 
     def read(self, word: str) -> Value:
         return self.accept(word)
@@ -333,7 +366,7 @@ class OptionalType(Type):
 
     def schema(self) -> Schema:
         found = self.inner.schema()
-        if "type" in found:
+        if isinstance(found.get("type"), str):
             return {**found, "type": [found["type"], "null"]}
         return {"anyOf": [found, {"type": "null"}]} if found else found
 
@@ -361,13 +394,16 @@ BYTES = "Bytes"
 """A record type of this name takes precedence, because programs may predate the builtin type."""
 
 
-Records = Mapping[str, RecordType]
+Records = Mapping[str, Type]
+"""The types that depend on the program: its records, and `Decimal` unless that is documentation."""
 
 
-def records_of(declared: Mapping[str, Fields]) -> Records:
+def records_of(declared: Mapping[str, Fields], decimals: bool = False) -> Records:
     """Build the record types of a program, which may be recursive or mutually recursive."""
     fields: dict[str, dict[str, Type]] = {name: {} for name in declared}
-    records = {name: RecordType(name, fields[name]) for name in declared}
+    records: dict[str, Type] = {name: RecordType(name, fields[name]) for name in declared}
+    if decimals:
+        records["Decimal"] = DecimalType("Decimal")
     for name, listed in declared.items():
         fields[name].update((field, type_of(text, records)) for field, text in listed)
     return records

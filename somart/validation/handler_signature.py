@@ -9,15 +9,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from difflib import get_close_matches
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..errors import wrong_arity
 from ..values import I64_MAX, I64_MIN, Value
+from ..values.json_codec import keeping_digits
 from .declared_types import (
     ANYTHING,
     BoolType,
+    DecimalType,
     ListType,
     OptionalType,
     Records,
@@ -101,6 +104,10 @@ class HandlerContract:
         known = [type_of(text, records) for text in declared]
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
         self.strict = bool(declared)
+        self.reading: Callable[[], AbstractContextManager[None]] = (
+            keeping_digits if isinstance(records.get("Decimal"), DecimalType) else nullcontext
+        )
+        """The context in which to parse and validate a request, so that Decimals are exact."""
         self.takes_bytes = any(map(is_bytes, self.types))
         self.takes_raw_body = self.takes_bytes or any(map(is_string, self.types))
         self.has_checkboxes = any(isinstance(kind, BoolType) for kind in self.types)
@@ -168,7 +175,7 @@ class ContractRegistry:
     """The contracts of a program's handlers, each created on first use."""
 
     def __init__(self, spec: ProgramSpec) -> None:
-        self.records = records_of(spec.records)
+        self.records = records_of(spec.records, spec.decimals)
         self.loose = spec.manifest.serve.types == LOOSE
         self._made: dict[int, tuple[HandlerInfo, HandlerContract]] = {}
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import math
+from decimal import Decimal
 
 from ..errors import SomaError, type_error
+from .decimals import calculate, is_exact_pair, mixed_with_float
 from .markup import is_markup, sum_of
 from .numbers import I64_MAX, I64_MIN, int_to_float
 from .string_format import debug, text
@@ -16,6 +18,8 @@ _PLURALS: dict[type, str] = {str: "strings", list: "lists", bool: "bools"}
 def invalid_operands(verb: str, op: str, a: Value, b: Value) -> SomaError:
     """Return the error for an operator that does not support its operands."""
     ka, kb = type(a), type(b)
+    if {ka, kb} == {Decimal, float}:
+        return mixed_with_float()
     if ka is float:
         return type_error(f"expected Float, got {debug(b)}")
     if kb is float:
@@ -46,26 +50,36 @@ def add_slow(a: Value, b: Value) -> Value:
         return a + b
     if (is_markup(a) or is_markup(b)) and (both := sum_of(a, b)) is not None:
         return both
+    if is_exact_pair(a, b):
+        return calculate("+", a, b)
     x, y = float_pair("add", "+", a, b)
     return x + y
 
 
 def subtract_slow(a: Value, b: Value) -> Value:
+    if is_exact_pair(a, b):
+        return calculate("-", a, b)
     x, y = float_pair("subtract", "-", a, b)
     return x - y
 
 
 def multiply_slow(a: Value, b: Value) -> Value:
+    if is_exact_pair(a, b):
+        return calculate("*", a, b)
     x, y = float_pair("multiply", "*", a, b)
     return x * y
 
 
 def divide_slow(a: Value, b: Value) -> Value:
+    if is_exact_pair(a, b):
+        return calculate("/", a, b)
     x, y = float_pair("divide", "/", a, b)
     return divide_floats(x, y)
 
 
 def modulo_slow(a: Value, b: Value) -> Value:
+    if is_exact_pair(a, b):
+        return calculate("%", a, b)
     x, y = float_pair("modulo", "%", a, b)
     return modulo_floats(x, y)
 

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from decimal import Decimal
+
 from ..errors import SomaError, type_error
+from .decimals import is_exact_pair, mixed_with_float
 from .markup import is_markup, plain
 from .string_format import debug
 from .value_types import Value, Variant, operand_type_name
@@ -11,11 +14,11 @@ from .value_types import Value, Variant, operand_type_name
 def equal(a: Value, b: Value) -> bool:
     """Evaluate `==` without type errors: values of different types are unequal.
 
-    The exceptions are Int with Float, and markup with the String of its HTML.
+    The exceptions are Int with Float or Decimal, and markup with the String of its HTML.
     """
     ka, kb = type(a), type(b)
     if ka is not kb:
-        if _is_number(ka) and _is_number(kb):
+        if (_is_number(ka) and _is_number(kb)) or is_exact_pair(a, b):
             return bool(a == b)  # exact between int and float
         return _is_markup_and_string(a, b) and bool(plain(a) == plain(b))
     if ka is list:
@@ -92,6 +95,8 @@ def order(a: Value, b: Value) -> int | None:
     ka, kb = type(a), type(b)
     if (_is_number(ka) and _is_number(kb)) or (ka is kb and ka in (str, bytes)):
         return None if a != a or b != b else (a > b) - (a < b)
+    if is_exact_pair(a, b):
+        return int(a > b) - int(a < b)
     if a is None or b is None:
         return None
     if ka is bool and kb is bool:
@@ -104,6 +109,8 @@ def order(a: Value, b: Value) -> int | None:
 def incomparable(a: Value, b: Value) -> SomaError:
     """Return the error for comparing values of incompatible types."""
     ka, kb = type(a), type(b)
+    if {ka, kb} == {Decimal, float}:
+        return mixed_with_float()
     if ka is float and kb is not int:
         return type_error(f"expected Float, got {debug(b)}")
     if kb is float and ka is not int:
@@ -115,10 +122,10 @@ def comparable(a: Value, b: Value) -> bool:
     """Return whether `==` is allowed between two values."""
     ka, kb = type(a), type(b)
     if ka is kb:
-        return ka in (int, str, float, bool, list, dict, Variant, type(None), bytes)
-    return (
-        (_is_number(ka) and _is_number(kb)) or a is None or b is None or _is_markup_and_string(a, b)
-    )
+        return ka in (int, str, float, bool, list, dict, Variant, type(None), bytes, Decimal)
+    if (_is_number(ka) and _is_number(kb)) or a is None or b is None:
+        return True
+    return is_exact_pair(a, b) or _is_markup_and_string(a, b)
 
 
 def _is_markup_and_string(a: Value, b: Value) -> bool:

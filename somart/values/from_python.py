@@ -6,7 +6,10 @@ dicts, which ensures that stored data changes only in transactions.
 
 from __future__ import annotations
 
+from decimal import Decimal
+
 from ..errors import type_error
+from .decimals import checked
 from .markup import is_markup, plain
 from .value_types import Lambda, Value, Variant
 
@@ -32,6 +35,8 @@ def from_python(given: object) -> Value:
         return str.__str__(given)
     if isinstance(given, bytes | bytearray | memoryview):
         return bytes(given)
+    if isinstance(given, Decimal):
+        return checked(Decimal(given))
     if isinstance(given, int | float):
         return int(given) if isinstance(given, int) else float(given)
     raise type_error(

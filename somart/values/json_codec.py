@@ -7,7 +7,9 @@ import json
 import math
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import cache, partial
 from itertools import accumulate
 from typing import NoReturn
@@ -23,6 +25,11 @@ TOO_DEEP = "nested too deeply"
 
 _EXPONENT = re.compile(rb"e[-+]?[0-9]+(?![^,\]}])")
 """Matches the end of a number with an exponent. Few Strings contain such a sequence."""
+_SMALL_DECIMAL = b"E-"
+"""Occurs in msgspec's form of a Decimal below 0.000001."""
+
+_WRITTEN: ContextVar[dict[int, tuple[float, str]] | None] = ContextVar("written", default=None)
+"""The digits of the parsed Floats by their `id`, which stays theirs while they are listed here."""
 
 MAX_REQUEST_VALUES = 750_000
 """Values in the JSON of one request; an object member counts as two. Its size alone does not bound
@@ -50,7 +57,7 @@ class JSONLimitExceeded(InvalidJSON):
 def to_json(v: Value) -> str:
     """Return valid JSON, spaced like the printed form. NaN and infinities become null.
 
-    Variants and lambdas become strings of their printed form.
+    Decimals, variants and lambdas become strings of their printed form.
     """
     kind = type(v)
     if kind is str:
@@ -77,7 +84,7 @@ def json_bytes(v: Value) -> bytes:
     write, space = _fast_encoder()
     try:
         written = write(v)
-        if _EXPONENT.search(written) is None:
+        if _EXPONENT.search(written) is None and _SMALL_DECIMAL not in written:
             return space(written, indent=0)
     except (TypeError, ValueError, RecursionError):
         pass  # a lone surrogate, an Int with too many digits, or a non-String key
@@ -121,6 +128,30 @@ def parse_json(s: str, exact: bool = False, request: bool = False) -> Value:
     return value
 
 
+@contextmanager
+def keeping_digits() -> Iterator[None]:
+    """Remember how the Floats that are parsed in this context were written.
+
+    Which numbers of a request are Decimals is known only when its values are validated.
+    """
+    token = _WRITTEN.set({})
+    try:
+        yield
+    finally:
+        _WRITTEN.reset(token)
+
+
+def keeps_digits() -> bool:
+    """Return whether the caller is inside `keeping_digits`."""
+    return _WRITTEN.get() is not None
+
+
+def written_digits(number: float) -> str | None:
+    """Return the JSON text of a Float that was parsed inside `keeping_digits`."""
+    found = (_WRITTEN.get() or {}).get(id(number))
+    return None if found is None else found[1]
+
+
 def _parse_long(s: str, exact: bool, request: bool) -> Value:
     """Check the limits with whole-text operations first: a callback per value is too slow."""
     syntax = _without_strings(s)
@@ -134,7 +165,7 @@ def _parse_long(s: str, exact: bool, request: bool) -> Value:
         raise InvalidJSON(TOO_DEEP)
     may_overflow = b"e000" in alike or b"0" * 200 in alike
     negative_zero = not exact and _NEGATIVE_ZERO.search(syntax) is not None
-    decoder = _decoder(may_overflow, negative_zero, request)
+    decoder = _decoder(may_overflow or keeps_digits(), negative_zero, request)
     collecting = gc.isenabled()
     gc.disable()  # JSON has no cycles, and searching new containers for them doubles the time
     try:
@@ -225,6 +256,8 @@ def _real(digits: str) -> float:
     x = float(digits)
     if math.isinf(x):
         raise InvalidJSON("number out of range")
+    if (written := _WRITTEN.get()) is not None:
+        written[id(x)] = x, digits
     return x
 
 

@@ -21,11 +21,11 @@ _FORMATTED = re.compile(
 )
 
 
-def number_or_none(v: Value) -> int | float | None:
+def number_or_none(v: Value) -> Value:
     """Return the number that a value is or spells. Bools are 1 and 0; "nan" and "inf" are words."""
     kind = type(v)
-    if kind is int or kind is float:
-        return v  # type: ignore[no-any-return]
+    if kind is int or kind is float or kind is Decimal:
+        return v
     if kind is str:
         n = parse_integer(v)
         if n is not None:
@@ -51,7 +51,7 @@ def not_a_number(where: str, v: Value) -> SomaError:
     return invalid_value(f"{where}: {excerpt(v)} is not a number{hint}")
 
 
-def read_number(v: Value, where: str) -> int | float:
+def read_number(v: Value, where: str) -> Value:
     """Return the number that a value is or spells, or raise SomaError."""
     found = number_or_none(v)
     if found is None:
@@ -78,12 +78,14 @@ def as_float(v: Value, where: str) -> float:
     if type(v) is float:
         return v
     found = read_number(v, where)
-    return int_to_float(found) if isinstance(found, int) else found
+    if type(found) is Decimal:
+        raise invalid_value(f"{where} computes with Floats: convert the Decimal with to_float(x)")
+    return int_to_float(found) if isinstance(found, int) else float(found)
 
 
 def string_to_int(s: str) -> int | None:
     """Return the finite number that `s` spells, truncated toward zero; None if there is none."""
-    found = number_or_none(s)
+    found: int | float | None = number_or_none(s)
     if isinstance(found, float):
         return int(found) if abs(found) < _EXACT_FLOATS else int(Decimal(s))
     return found

@@ -52,6 +52,8 @@ def _composite(v: Value, kind: type) -> str:
         return _variant_text(v)
     if kind is bytes:
         return base64_of(v)
+    if kind is Decimal:
+        return f"{v:f}"
     return repr(v) if kind is Lambda else str(v)
 
 
@@ -130,6 +132,8 @@ def debug(v: Value) -> str:
         return f"Markup({debug_quote(plain(v))})" if is_markup(v) else _debug_variant(v)
     if kind is bytes:
         return f"Bytes({len(v)})"
+    if kind is Decimal:
+        return f"Decimal({v:f})"
     return "Unit" if v is None else text(v)
 
 

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 Value = Any
-"""A Soma value: int, float, str, bytes, bool, None, list, dict with str keys, Lambda or Variant."""
+"""A Soma value: int, float, Decimal, str, bytes, bool, None, list, dict with str keys, Lambda or
+Variant.
+"""
 
 
 class Lambda:
@@ -62,6 +65,7 @@ class Variant:
 _TYPE_NAMES: dict[type, str] = {
     int: "Int",
     float: "Float",
+    Decimal: "Decimal",
     str: "String",
     bytes: "Bytes",
     bool: "Bool",

@@ -1,5 +1,6 @@
 """Unique fields, key ranges, tuple keys and Decimals on every engine."""
 
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
@@ -65,11 +66,19 @@ async def key_ranges(call):
     assert len(await call("held", 5)) == 1
 
 
+async def decimals(call):
+    for start in (0, 100, 200):
+        await call("sell", start)
+    assert set(map(str, await call.everywhere("revenue", Decimal("29.7")))) == {"89.40"}
+    assert await call("dearest") == [{"price": Decimal("29.90")}]
+
+
 def test_business_data(host, spec):
     """The scenarios share one test, because starting the nodes takes most of the time."""
 
     async def test(call):
         await unique_fields(call)
         await key_ranges(call)
+        await decimals(call)
 
     run(host, spec, test, seconds=90)

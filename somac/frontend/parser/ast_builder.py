@@ -959,7 +959,7 @@ class AstBuilder:
 
     def _number(self, text: str, tree: ParseTree) -> n.Int | n.Float:
         if not text.lstrip("-").isdigit():
-            return n.Float(float(text), span=self.span(tree))
+            return n.Float(float(text), text, span=self.span(tree))
         if len(text) > limits.INTEGER_DIGITS:
             message = f"integer literal has more than {limits.INTEGER_DIGITS} digits"
             raise self.reject("E023", message, tree)

@@ -1,0 +1,26 @@
+"""Decimals in requests, responses and the OpenAPI document."""
+
+import pytest
+from openapi_spec_validator import validate
+from served_programs import Served
+
+TILL = """
+cell type Line { price: Decimal, tip: Decimal?, weight: Float }
+cell Till {
+    on total(line: Line) -> Decimal ROUTE { line.price + (line.tip ?? decimal(0)) }
+}"""
+
+
+@pytest.mark.parametrize("route", ["", '[POST "/total"]'])
+def test_requests_keep_all_digits(route):
+    till = Served(TILL.replace("ROUTE", route))
+    for price in ("0.10000000000000000010", '"0.10000000000000000010"', "1.10" + " " * 300):
+        body = f'{{"line": {{"price": {price}, "tip": 2, "weight": 0.5}}}}'
+        expected = "3.10" if price[0] == "1" else "2.10000000000000000010"
+        assert till.ask("POST", "/total", body).json == {"result": expected}
+    for price in ('"NaN"', "true", '"1_0"', '"1e9999"'):
+        response = till.ask("POST", "/total", f'{{"line": {{"price": {price}, "weight": 1}}}}')
+        assert (response.status, response.json["fields"][0]["field"]) == (422, "line.price")
+    document = till.ask("GET", "/openapi.json").json
+    validate(document)
+    assert document["components"]["schemas"]["Line"]["properties"]["price"]["format"] == "decimal"
