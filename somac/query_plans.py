@@ -114,9 +114,13 @@ def _usable_index(one: Asking | None, storage: _Storage) -> Columns:
 
 def _page(page: PagedRead) -> str:
     end = "last" if page.last else "first"
-    most = "entry" if page.most is None else f"{expr_text(page.most)} entries"
+    most = "entry" if page.most is None else f"{_skipped(page)}{expr_text(page.most)} entries"
     after = "" if page.after is None else f" after {expr_text(page.after)}"
     return f"reads the {end} {most}{after}"
+
+
+def _skipped(read: PagedRead | TopNQuery) -> str:
+    return "" if read.skip is None else f"{expr_text(read.skip)} + "
 
 
 def _key_range(query: SlotQuery | TopNQuery) -> str:
@@ -159,7 +163,7 @@ def _selection(one: Asking, storage: _Storage) -> str:
         order = f"in the order of {one.order}" if one.order else "in the order of their keys"
         if one.descending:
             order += ", the last ones first"
-        first = "row" if one.most is None else f"{expr_text(one.most)} rows"
+        first = "row" if one.most is None else f"{_skipped(one)}{expr_text(one.most)} rows"
         return f"reads the first {first} {rows}{order}"
     until = ", up to the first one that fits" if one.few and not storage.sharded else ""
     return f"reads the rows {rows.rstrip()}{until}"

@@ -66,6 +66,7 @@ __all__ = [
     "ne",
     "neg",
     "not_",
+    "page_end",
     "propagates",
     "record",
     "resumable",
@@ -273,6 +274,14 @@ def refused(status: int, value: Value) -> SomaError:
 
 
 # --- control flow ---------------------------------------------------------------------------------
+
+
+def page_end(skip: Value, most: Value) -> int:
+    """Return how many rows `drop(skip) |> take(most)` needs, or -1 for all of them."""
+    if type(skip) is not int or type(most) is not int or most < 0:
+        return -1  # `drop` and `take` convert or reject their own arguments
+    end = max(skip, 0) + most
+    return end if end < 2**31 else -1  # no backend takes a limit of any size
 
 
 def iterate(v: Value) -> Iterable[Value]:

@@ -1058,9 +1058,14 @@ class RoutineLowering:
             return self.among(asked)
         return None if page is None else self._page(page, OPERATIONS[node.name].name)
 
+    def _rows_needed(self, read: PagedRead | TopNQuery) -> str:
+        most = "1" if read.most is None else self.expr(read.most).text
+        if read.skip is None:
+            return most
+        return f"{self.use('ops')}.page_end({self.expr(read.skip).text}, {most})"
+
     def _page(self, page: PagedRead, name: str) -> PyExpr:
-        most = "1" if page.most is None else self.expr(page.most).text
-        listed = [f"most={most}"]
+        listed = [f"most={self._rows_needed(page)}"]
         if page.after is not None:
             listed.insert(0, f"after={self.expr(page.after).text}")
         if page.last:
@@ -1079,7 +1084,7 @@ class RoutineLowering:
 
     def first(self, question: TopNQuery) -> PyExpr:
         """Lower a top-N query to a single call that can use the slot's indexes."""
-        most = "1" if question.most is None else self.expr(question.most).text
+        most = self._rows_needed(question)
         test = "None" if question.test is None else self.expr(question.test).text
         listed = [most, test, *self._conditions(question.conditions)]
         if question.order:

@@ -20,6 +20,7 @@ from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from .bodies import Body
 from .call_syntax import calls, literal_string, pipe_parts
 from .name_resolution import BuiltinCall, FoundSlot, Resolution, resolve
+from .pagination import is_offset
 from .scopes import Scopes
 
 if TYPE_CHECKING:
@@ -75,6 +76,9 @@ class TopNQuery(Frozen):
 
     `test` is the filter's lambda, which `conditions` cover completely. `node` is the callee node of
     the last call. If `most` is None the call is `first()`, which returns the row itself.
+
+    With `… |> drop(skip) |> top(most)`, `node` is the call before `drop`, and the query is for as
+    many rows as those two calls need.
     """
 
     slot: FoundSlot
@@ -85,6 +89,7 @@ class TopNQuery(Frozen):
     conditions: tuple[ColumnPredicate, ...]
     order: str = ""
     descending: bool = False
+    skip: n.Expr | None = None
 
     @property
     def columns(self) -> Columns:
@@ -270,7 +275,12 @@ class QueryFinder:
         most = args[1] if wanted == 2 else None
         if most and not (isinstance(most, n.Int | n.Name) and self._is_row_independent(most, None)):
             return None
-        rows, order, descending = self._order(args[0])
+        source, skip = args[0], None
+        dropped = self._call(source, "drop") if most else None
+        if dropped is not None and len(dropped) == 2 and is_offset(self.scopes, dropped[1]):
+            source, skip = dropped
+            node = source.right if isinstance(source, n.Pipe) else source
+        rows, order, descending = self._order(source)
         if rows is None:
             return None
         slot, read = self._values(rows), rows
@@ -283,7 +293,7 @@ class QueryFinder:
             slot, read, test, conditions = found
         if not (order or conditions):
             return None  # No index would help.
-        return TopNQuery(slot, read, node, most, test, conditions, order, descending)
+        return TopNQuery(slot, read, node, most, test, conditions, order, descending, skip)
 
     def _group_count(
         self, name: str, args: Sequence[n.Expr], node: n.Node

@@ -15,6 +15,7 @@ from ..frontend.slot_operations import OPERATIONS
 from .bodies import Body
 from .call_syntax import calls, pipe_parts
 from .name_resolution import BuiltinCall, FoundSlot, Resolution
+from .scopes import Scopes
 
 _LISTS = frozenset({"keys", "values", "list"})
 _FIRST = frozenset({"top", "take"})
@@ -25,7 +26,7 @@ class PagedRead(Frozen):
     """A `read` that needs only `most` entries, or one if `most` is None.
 
     These are the last entries if `last` is set, or else the first, optionally after the key
-    `after`.
+    `after`. With `skip`, the program drops so many entries first, which are needed too.
     """
 
     slot: FoundSlot
@@ -33,6 +34,7 @@ class PagedRead(Frozen):
     most: n.Int | n.Name | None
     last: bool = False
     after: n.Name | n.Str | None = None
+    skip: n.Expr | None = None
 
 
 def paged_reads(resolution: Resolution, body: Body) -> Iterator[PagedRead]:
@@ -56,6 +58,15 @@ def paged_reads(resolution: Resolution, body: Body) -> Iterator[PagedRead]:
             yield from finder.part(node.target, None, last=node.name == "last")
 
 
+def is_offset(scopes: Scopes, count: n.Expr) -> bool:
+    """Return whether the count of a `drop` can be evaluated a second time, before the rows."""
+    if isinstance(count, n.Binary):
+        return is_offset(scopes, count.left) and is_offset(scopes, count.right)
+    if isinstance(count, n.Field):
+        return is_offset(scopes, count.target)
+    return isinstance(count, n.Int) or (isinstance(count, n.Name) and scopes.var(count) is not None)
+
+
 class _PagedReadFinder:
     """Finder of the paged reads in one body."""
 
@@ -73,10 +84,13 @@ class _PagedReadFinder:
         if isinstance(rows, n.Call):
             parts = rows, rows.name, rows.args
         after: n.Name | n.Str | None = None
+        skip = None
         if parts is not None and self.is_builtin(*parts):
             _, name, args = parts
             if name == "reverse" and len(args) == 1:
                 rows, last = args[0], not last
+            elif name == "drop" and len(args) == 2 and not last and is_offset(self.scopes, args[1]):
+                rows, skip = args
             elif name == "filter" and len(args) == 2 and not last:
                 after = self._after(args[1])
                 rows = args[0] if after is not None else rows
@@ -87,7 +101,7 @@ class _PagedReadFinder:
         if slot is None or operation is None or operation.name not in _LISTS:
             return
         if after is None or operation.name == "keys":
-            yield PagedRead(slot, rows, most, last, after)
+            yield PagedRead(slot, rows, most, last, after, skip)
 
     def _after(self, test: n.Expr) -> n.Name | n.Str | None:
         """Return the `after` operand of `k => k > after`."""

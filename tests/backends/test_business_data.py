@@ -71,6 +71,7 @@ async def decimals(call):
         await call("sell", start)
     assert set(map(str, await call.everywhere("revenue", Decimal("29.7")))) == {"89.40"}
     assert await call("dearest") == [{"price": Decimal("29.90")}]
+    assert await call("cheapest", 11) == [{"price": Decimal("1.10")}]
 
 
 def test_business_data(host, spec):

@@ -99,3 +99,29 @@ def test_invariants_and_batches_see_components(soma):
 def test_keys_of_an_earlier_type_are_reported(soma):
     soma('s.set("old", 1)', key="String")
     assert 'holds the key "old"' in soma("s.keys")
+
+
+PAGES = [
+    "ROWS.values",
+    "ROWS.keys",
+    'ROWS.keys |> filter(k => k >= "2")',
+    "ROWS.values |> filter(r => r.odd == 1)",
+    'ROWS.values |> filter(r => r.odd == 1) |> sort_by("n", "desc")',
+]
+
+
+def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(soma):
+    compare = "".join(
+        f"""let all = {rows}
+        print(try {{ {rows} |> drop(at.skip) |> take(most) }}
+            == try {{ all |> drop(at.skip) |> take(most) }})\n""".replace("ROWS", "t")
+        for rows in PAGES
+    )
+    body = f"""for i in range(0, 300) {{ t.set(i, map("n", i, "odd", i % 2)) }}
+        for skip in from_json("[-1, 7, 400, 99999999999999999999, null]") {{
+            let at = map("skip", skip)
+            for most in from_json("[0, 3, -1, null]") {{ {compare} }} }}"""
+    more = "t: Map<String, Map>"
+    assert soma(body, more=more).split() == ["true"] * 20 * len(PAGES) + ["null"]
+    plans = soma(body, "explain", more=more)
+    assert plans.count("reads the first at.skip + most") == len(PAGES) - 1  # one is a key range
