@@ -26,6 +26,7 @@ from .resolve.index_queries import (
     declared_indexes,
     index_of,
 )
+from .resolve.item_queries import item_queries
 from .resolve.key_queries import PREFIX, key_queries
 from .resolve.pagination import PagedRead, paged_reads
 from .resolve.scale_settings import consistency_of, is_replicated, scale_of
@@ -69,6 +70,7 @@ def plans(program: Program) -> Iterator[QueryPlan]:
         asked = {id(one.read): one for one in found if isinstance(one, SlotQuery)}
         paged = {id(one.read): one for one in paged_reads(resolution, body)}
         ranges = {id(one.read): one for one in key_queries(resolution, body)}
+        by_item = {id(one.read): one.conditions[0] for one in item_queries(resolution, body)}
         within = {
             id(one.read): one for one in found if isinstance(one, TopNQuery | GroupCountQuery)
         }
@@ -83,6 +85,8 @@ def plans(program: Program) -> Iterator[QueryPlan]:
                 columns = _usable_index(one, storage)
                 if page is not None:
                     lines = (_page(page), *([_MERGED] if storage.sharded else []))
+                elif id(node) in by_item and not storage.sharded:
+                    lines = _by_item(by_item[id(node)])
                 elif id(node) in ranges:
                     lines = (_key_range(ranges[id(node)]), *([_MERGED] if storage.sharded else []))
                 else:
@@ -117,6 +121,13 @@ def _page(page: PagedRead) -> str:
     most = "entry" if page.most is None else f"{_skipped(page)}{expr_text(page.most)} entries"
     after = "" if page.after is None else f" after {expr_text(page.after)}"
     return f"reads the {end} {most}{after}"
+
+
+def _by_item(condition: ColumnPredicate) -> tuple[str, ...]:
+    return (
+        f"reads the rows whose {condition.column} contains {expr_text(condition.value)}",
+        f"by an index of the items of {condition.column}; on PostgreSQL, it reads all rows",
+    )
 
 
 def _skipped(read: PagedRead | TopNQuery) -> str:

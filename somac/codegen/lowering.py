@@ -31,6 +31,7 @@ from ..resolve.index_queries import (
     TopNQuery,
     analyze_queries,
 )
+from ..resolve.item_queries import CONTAINS, item_queries
 from ..resolve.jobs import policy_of
 from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
@@ -129,6 +130,7 @@ class RoutineLowering:
         self.increments = increments_of(self.routines, self.effects, routine)
         asked = analyze_queries(self.routines.program).of(routine.source)
         asked += tuple(key_queries(self.routines.resolution, routine.source))
+        asked += tuple(item_queries(self.routines.resolution, routine.source))
         self.asked = {id(one.read): one for one in asked if isinstance(one, SlotQuery)}
         self.firsts = {id(one.node): one for one in asked if isinstance(one, TopNQuery)}
         self.group_counts = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
@@ -1077,6 +1079,8 @@ class RoutineLowering:
         """Lower `slot.values` so that an index can skip the rows that fail the predicates."""
         listed = self._conditions(question.conditions)
         method = "keys_among" if reads_keys(question.read) else "among"
+        if question.conditions[0].op == CONTAINS:
+            method = "containing"
         if question.few and method == "among":
             listed.append("few=True")
         text = f"{self.slot_path(*question.slot)}.{method}({', '.join(listed)})"

@@ -175,6 +175,11 @@ FEATURES = (
         error="this package has no key ranges or tuple keys because its program uses none",
     ),
     Feature(
+        markers=("containing",),
+        boundary={"backends.tables.item_index": ("ItemIndex",)},
+        error="this package has no indexes of List fields because no query of its program uses one",
+    ),
+    Feature(
         markers=("unique",),
         boundary={"txn.unique_fields": ("UniqueFields",)},
         error="this package cannot enforce `unique` because no slot of its program declares it",

@@ -227,7 +227,7 @@ class QueryFinder:
             if slot is None or not isinstance(test, n.Lambda) or _expression(test) is None:
                 continue
             if self._filtered(name, args, node) is None and self._is_builtin(node, name, args):
-                parts = list(_conjuncts(_expression(test) or test))
+                parts = list(conjuncts(_expression(test) or test))
                 found = (part for part in parts[1:] if self._condition(part, test, slot))
                 if (condition := next(found, None)) is not None:
                     yield node, condition
@@ -356,7 +356,7 @@ class QueryFinder:
     ) -> tuple[tuple[ColumnPredicate, ...], bool]:
         """Return the leading indexable conditions, and whether they are the whole condition."""
         found: list[ColumnPredicate] = []
-        for part in _conjuncts(condition):
+        for part in conjuncts(condition):
             asked = self._condition(part, over, slot)
             if asked is None:
                 return tuple(found), False
@@ -447,10 +447,10 @@ def _expression(test: n.Lambda) -> n.Expr | None:
     return only.value if isinstance(only, n.ExprStmt | n.Return) else None
 
 
-def _conjuncts(condition: n.Expr) -> Iterator[n.Expr]:
+def conjuncts(condition: n.Expr) -> Iterator[n.Expr]:
     """Yield the operands of `a && b && c` in evaluation order."""
     if isinstance(condition, n.Binary) and condition.op == "&&":
-        yield from _conjuncts(condition.left)
-        yield from _conjuncts(condition.right)
+        yield from conjuncts(condition.left)
+        yield from conjuncts(condition.right)
     else:
         yield condition

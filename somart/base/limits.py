@@ -321,6 +321,9 @@ ENDED_AT_ONCE = 200
 invisible until they are deleted.
 """
 
+INDEXED_ITEMS = 1_000_000
+"""The items in the index of one List field, which is held in memory. Beyond that, queries scan."""
+
 DECIMAL_DIGITS = 1_000
 """The most digits of a Decimal before its point, and after it."""
 

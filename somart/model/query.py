@@ -20,6 +20,8 @@ STATE_OF = "state of "
 
 EQUAL = "=="
 RANGES = ("<", "<=", ">", ">=")
+CONTAINS = "contains"
+"""The condition that a List field has an item. It is the only one of its query."""
 
 
 class QueryCondition(NamedTuple):

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Iterable
 from decimal import Decimal
 
-from ..model.query import STATE, STATE_OF, QueryCondition, is_state
+from ..model.query import CONTAINS, STATE, STATE_OF, QueryCondition, is_state
 from ..values import Value, text
 from ..values.number_coercion import is_formatted_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
@@ -101,7 +101,7 @@ def comparable(sorts: int, op: str, value: Value) -> bool:
     rows to omit.
     """
     sort = index_key(value)[1]
-    if sort & OTHER or value != value:
+    if sort & OTHER or value != value or op == CONTAINS:
         return False
     if op != "==" and not sort & (NUMBER | TEXT):
         return False

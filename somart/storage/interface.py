@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
-from ..model.query import Columns, QueryCondition
+from ..model.query import CONTAINS, Columns, QueryCondition
 from ..model.slot_properties import SlotRules
 from .rows import Event, Item, Key, TableEntry
 from .table_writes import TableWrites
@@ -102,6 +102,8 @@ class Query(NamedTuple):
     Rows are sorted by the field `order`, if there is one, and then by key. Conditions are judged by
     index keys (`index_keys.py`), so the caller must test the rows again. State columns refer to the
     table `machine`, where an entity without a row is in state `initial`.
+
+    A `CONTAINS` query has no order, limit or `accept`, and is never made of a `remote` table.
     """
 
     conditions: Sequence[QueryCondition]
@@ -111,6 +113,11 @@ class Query(NamedTuple):
     accept: Callable[[Key, TableEntry], bool] | None = None
     machine: TableHandle | None = None
     initial: str = ""
+
+    @property
+    def is_by_item(self) -> bool:
+        """Whether its condition is `CONTAINS`."""
+        return bool(self.conditions) and self.conditions[0].op == CONTAINS
 
 
 class QueryResult(NamedTuple):

@@ -77,6 +77,8 @@ class Overlay:
         pending = self._unindexed(table, query)
         if pending is None or not (own := pending.data):
             return self.base.query(table, query)
+        if query.is_by_item:
+            return _with_all_changes(self.base.query(table, query), own)
         accept, order = query.accept, query.order
         if not all(comparable(pending.column(c).sorts, op, v) for c, op, v in query.conditions):
             return None  # a full scan raises the error, or does not, in the right order
@@ -184,6 +186,14 @@ def _present(own: Changed, wanted: KeyRange) -> list[Item]:
         and (after is None or key > after)
         and (before is None or key < before)
     ]
+
+
+def _with_all_changes(found: QueryResult | None, own: Changed) -> QueryResult | None:
+    """Return the result of a query with every changed row as a candidate."""
+    if found is None:
+        return None
+    rows = [one for one in found.rows if one[0] not in own] + _present(own, ALL)
+    return QueryResult(sorted(rows, key=itemgetter(0)))
 
 
 def _widened(wanted: KeyRange, own: Changed) -> KeyRange:

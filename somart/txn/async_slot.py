@@ -67,6 +67,9 @@ class SharedSlot:
     def among(self, *conditions: Asked, few: bool = False) -> Awaitable[Iterable[Any]]:
         return fetched(partial(self.local.among, few=few), *map(_evaluated_once, conditions))
 
+    def containing(self, condition: Asked) -> Awaitable[Iterable[Any]]:
+        return fetched(self.local.containing, _evaluated_once(condition))
+
     def first(
         self,
         most: Value,

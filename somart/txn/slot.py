@@ -20,7 +20,7 @@ from ..errors import (
 from ..model.program_spec import Prop
 from ..model.query import Asked, Columns, QueryCondition, is_state
 from ..model.slot_properties import rules_of
-from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle
+from ..storage.interface import ALL, KeyRange, NotFetched, Query, TableHandle
 from ..storage.rows import IncrementEntry, TableEntry
 from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
@@ -189,6 +189,12 @@ class Slot:
         if self._queries is None:
             return self.values()
         return self._queries.among(CURRENT.get(), conditions, few)
+
+    def containing(self, condition: Asked) -> Iterable[Any]:
+        """Return the values whose List field may contain an item, in the order of their keys."""
+        conditions = None if self._table.remote else evaluated([condition])
+        found = None if conditions is None else CURRENT.get().query(self._table, Query(conditions))
+        return self.values() if found is None else [entry.value for _, entry in found.rows]
 
     def first(
         self,

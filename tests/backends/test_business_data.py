@@ -1,14 +1,14 @@
-"""Unique fields, key ranges, tuple keys and Decimals on every engine."""
+"""Unique fields, key ranges, tuple keys, Decimals and List fields on every engine."""
 
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
 import trio
-from engine_hosts import run
+from engine_hosts import on_disk, run, standalone
 from etcd_apps import program
 
-from somart import SomaError
+from somart import SomaError, std
 
 pytestmark = pytest.mark.slow
 
@@ -70,8 +70,17 @@ async def decimals(call):
     for start in (0, 100, 200):
         await call("sell", start)
     assert set(map(str, await call.everywhere("revenue", Decimal("29.7")))) == {"89.40"}
-    assert await call("dearest") == [{"price": Decimal("29.90")}]
-    assert await call("cheapest", 11) == [{"price": Decimal("1.10")}]
+    assert await call("dearest") == [Decimal("29.90")]
+    assert await call("cheapest", 11) == [Decimal("1.10")]
+
+
+async def list_fields(call):
+    assert await call.everywhere("tagged", 10) == [[1, 16]] * len(call.apps)
+    assert await call("retag", 20, [10.0, "ink"], 10) == [1, 16, 2]
+    assert await call("retag", 10, "a pink pen", "ink") == [1, 2]
+    await call("unsell", 160)
+    assert await call.everywhere("tagged", 10) == [[2]] * len(call.apps)
+    assert await call.everywhere("tagged", "ink") == [[1, 2]] * len(call.apps)
 
 
 def test_business_data(host, spec):
@@ -81,5 +90,22 @@ def test_business_data(host, spec):
         await unique_fields(call)
         await key_ranges(call)
         await decimals(call)
+        await list_fields(call)
 
     run(host, spec, test, seconds=90)
+
+
+def test_business_data_on_disk(spec, tmp_path):
+    test_business_data(on_disk(tmp_path), spec)
+
+
+def test_a_query_by_item_tests_only_the_candidates(spec, monkeypatch):
+    tested = []
+    monkeypatch.setattr(std, "contains", lambda tags, tag: tested.append(tags))
+
+    async def test(call):
+        await decimals(call)
+        await call("tagged", 10)
+
+    run(standalone, spec, test)
+    assert tested == [[10], [10]]

@@ -17,6 +17,7 @@ from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...storage.table_writes import TableWrites
 from .eviction import EvictionOrder, Victims
 from .index_scan import scan_index
+from .item_index import ItemIndex
 from .read_set import PageRead, ReadSet
 from .table import Table
 
@@ -103,11 +104,29 @@ class TableReader:
     # --- indexes ----------------------------------------------------------------------------------
 
     def query(self, table: Table, query: Query) -> QueryResult | None:
+        if query.is_by_item:
+            return self._by_item(table, query.conditions[0].column, query.conditions[0].value)
         if table.secondary is None:
             return None
         if table.secondary.machine is not None:
             self._open(table.secondary.machine)
         return scan_index(table.secondary, query, self.reads, self._open(table))
+
+    def _by_item(self, table: Table, field: str, item: Any) -> QueryResult | None:
+        hide = self._open(table)
+        if table.total() < limits.INDEXED_ROWS:
+            return None
+        if (index := table.item_indexes.get(field)) is None:
+            index = table.item_indexes[field] = ItemIndex(table, field)
+        if not (index.built or index.too_large):
+            index.build(self.stream(table))
+        keys = index.candidates(item)
+        if keys is None or (not table.resident and len(keys) > table.total() // limits.INDEX_SHARE):
+            return None
+        if self.reads is not None:  # replicas cannot validate such a read by a range
+            self.reads.add_table(table, values=True)
+        rows = ((key, table.entry(key)) for key in keys)
+        return QueryResult([(k, e) for k, e in rows if e is not None and not 0 < e.expires <= hide])
 
     def tally(self, table: Table, column: str) -> list[tuple[str, int]] | None:
         hide = self._open(table)

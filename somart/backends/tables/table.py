@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from .disk_table import RowStore
     from .index_file import IndexJournal
     from .indexes import TableIndexes
+    from .item_index import ItemIndex
 
 Loader = Callable[[], Iterable[tuple[Key, "TableEntry"]]]
 Watcher = Callable[["Table", Key, "TableEntry | None", "TableEntry | None"], None]
@@ -177,6 +178,7 @@ class Table:
         "going_back",
         "has",
         "indexes",
+        "item_indexes",
         "journal",
         "loading",
         "log",
@@ -262,6 +264,8 @@ class Table:
         """The indexes that the program's queries need."""
         self.secondary: TableIndexes | None = None
         """The same object, if it can answer queries."""
+        self.item_indexes: dict[str, ItemIndex] = {}
+        """The indexes of List fields, by field."""
         self.journal: IndexJournal | None = None
         """The journal through which the indexes may be stored on disk."""
 
