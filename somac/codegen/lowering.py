@@ -134,7 +134,6 @@ class RoutineLowering:
         self.asked = {id(one.read): one for one in asked if isinstance(one, SlotQuery)}
         self.firsts = {id(one.node): one for one in asked if isinstance(one, TopNQuery)}
         self.group_counts = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
-        self.patterns: set[int] = set()
         parts = paged_reads(self.routines.resolution, routine.source)
         self.pages = {id(one.read): one for one in parts}
         self.annotated: set[Var] = set()
@@ -912,11 +911,6 @@ class RoutineLowering:
         if self.routine.native:
             return PyExpr(string(node.value), k.STRING, constant=True, pure=True)
         parts = self.routine.scopes.parts(node)
-        if id(node) in self.patterns:  # the `{3}` of `[0-9]{3}` is a repetition count
-            parts = tuple(
-                f"{{{p.text}}}" if isinstance(p, n.Hole) and isinstance(p.expr, n.Int) else p
-                for p in parts
-            )
         return self._interpolate(parts, [self._interpolation_text] * len(parts))
 
     def markup(self, node: n.Expr) -> PyExpr:
@@ -1300,8 +1294,6 @@ class RoutineLowering:
             return self._higher_order(target, name, args, piped)
         if name == "markup":
             return self.markup(args[0])
-        if target.builtin.family == "regular expressions":
-            self.patterns.add(id(args[1]))
         row = args[1] if name == "from_csv" and len(args) > 1 else None
         if isinstance(row, n.Str) and row.names_record:
             fields = self.routines.program.records[row.value].fields

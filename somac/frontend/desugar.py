@@ -14,8 +14,9 @@ from .ast_walk import bound_names, rewrite, walk
 from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
 from .program import Program, slots_of
+from .regex_literals import with_literal_pattern
 
-_SUGAR = re.compile(r"\bconst\b|\S\[|\bfrom_csv\b")
+_SUGAR = re.compile(r"\bconst\b|\S\[|\bfrom_csv\b|\bregex_")
 
 
 def desugar(program: Program, top: tuple[n.Const, ...]) -> tuple[Program, list[Diagnostic]]:
@@ -67,21 +68,21 @@ class _CellRewriter:
             if node.name == n.INDEX:
                 return self._index(node)
             return self._qualified(node, node.args)
-        if isinstance(node, n.Call) and node.name == "from_csv":
-            return self._typed_csv(node)
+        if isinstance(node, n.Call) and self._may_be_builtin(node):
+            if node.name == "from_csv":
+                return replace(node, args=tuple(map(self._row_type, node.args)))
+            node = with_literal_pattern(node)
         if isinstance(node, n.Pipe) and isinstance(node.right, n.Field):
             return replace(node, right=self._qualified(node.right, ()))
         if isinstance(node, n.Field) and self._is_cell(node.target):
             return self.constants.qualified(node)
         return self.constants.substitute(node)
 
-    def _typed_csv(self, node: n.Call) -> n.Call:
-        """Replace the record type in `from_csv(file, Row)` with its name."""
-        if node.name in self.program.handlers:
-            return node
-        return replace(node, args=tuple(map(self._row_type, node.args)))
+    def _may_be_builtin(self, call: n.Call) -> bool:
+        return not (self.native or call.name in self.program.handlers)
 
     def _row_type(self, arg: n.Expr) -> n.Expr:
+        """Return the `Row` of `from_csv(file, Row)` as a string, and other arguments unchanged."""
         if not isinstance(arg, n.Name) or arg.name not in self.program.records:
             return arg
         if self._is_variable(arg) or arg.name in self.program.variants:

@@ -69,3 +69,13 @@ def test_a_repetition_count_is_not_interpolated(tmp_path, capsys):
     } }""")
     assert invoke(["run", str(file)]) == 0
     assert capsys.readouterr().out == '["x123", "x1"]\n'
+
+
+def test_the_braces_of_a_pattern_get_no_warning(tmp_path, capsys):
+    file = tmp_path / "app.cell"
+    file.write_text(r"""const CODE = "^\\p{Lu}{2}[0-9]{3,4}$"
+        cell A { on run() { regex_test("ÄB123", CODE) } }""")
+    assert invoke(["run", str(file)]) == invoke(["check", str(file)]) == 0
+    output = "".join(capsys.readouterr())
+    assert output.startswith("true\n")
+    assert "literal text" not in output
