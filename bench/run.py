@@ -98,7 +98,7 @@ def pure_code() -> list[Figure]:
             lambda: summary(RECORDS),
         ),
         compare(
-            "map, filter over 1e5 records from outside",
+            "map, filter over 1e5 typed records from outside",
             lambda: pure.select_rows(rows),
             lambda: select_rows(rows),
         ),

@@ -61,6 +61,7 @@ __all__ = [
     "lt",
     "matches",
     "method",
+    "misfit",
     "mod",
     "mul",
     "ne",
@@ -367,6 +368,11 @@ _NO_FIELDS: Final[dict[str, Value]] = {}
 def record(name: str, fields: dict[str, Value] = _NO_FIELDS, /, **more: Value) -> Value:
     """Evaluate a record literal `P { a: 1 }` to a Map whose first key is `_type`."""
     return {"_type": name, **fields, **more}
+
+
+def misfit() -> NoReturn:
+    """Leave a loop over typed records, because a value does not have its declared type."""
+    raise TypeError
 
 
 def fail(error: SomaError) -> NoReturn:

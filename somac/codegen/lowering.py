@@ -37,6 +37,7 @@ from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
+from ..typecheck import infer
 from . import type_inference as k
 from .code_writer import CodeLine, CodeWriter, Method
 from .collection_types import fields_of, list_of
@@ -65,6 +66,7 @@ from .py_expr import (
     PyExpr,
     into,
 )
+from .record_pipelines import RecordPipeline
 from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
 from .type_inference import INTS, SpecializedTypes, TypeInference
@@ -1038,12 +1040,26 @@ class RoutineLowering:
         if len(values) < needed:
             return self.after(values, self.type_error(operation.missing))
         listed = [v.text for v in values[:needed]]
+        if operation.name in ("set", "append"):
+            listed[-1] = self._stored(found[1], values[needed - 1])
         if operation.name == "set" and isinstance(args[0], n.Unit):
             listed[0] = string("null")  # a literal `()` is intended; `set` rejects a computed one
         text = f"{self.slot_path(*found)}.{operation.name}({', '.join(listed)})"
         ex = self.awaited(text, self.routines.shares(*found), operation.result or k.ANY)
         surplus = [v for v in values[needed:] if not v.pure]
         return self.before(ex, surplus) if surplus else ex
+
+    def _stored(self, slot: n.Slot, value: PyExpr) -> str:
+        """Return a value for a slot. With an edition, it is checked unless its type is proved."""
+        program = self.routines.program
+        if program.edition is None:
+            return value.text
+        wanted = infer(program).declarations.type(slot.type).element
+        proved = k.INT if value.kind in INTS else value.kind
+        if wanted.dynamic or (wanted.kind == proved and wanted.element.dynamic):
+            return value.text
+        declared = string(type_text(slot.type.args[-1]))
+        return f"self.app.slot_types.checked({value.text}, {string(slot.name)}, {declared})"
 
     # --- partial reads of slots -------------------------------------------------------------------
 
@@ -1119,7 +1135,8 @@ class RoutineLowering:
         parts: list[n.Expr] = [key, increment.amount]
         if increment.default is not None:
             parts.append(increment.default)
-        listed = ", ".join(value.text for value in self.operands(parts))
+        stored_key, *values = self.operands(parts)
+        listed = ", ".join([stored_key.text, *(self._stored(found[1], v) for v in values)])
         return self.awaited(f"{self.slot_path(*found)}.{increment.method}({listed})", True, k.UNIT)
 
     def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
@@ -1162,6 +1179,10 @@ class RoutineLowering:
         """Lower a call by name. `node` is the AST node that holds the name."""
         if (first := self.firsts.get(id(node))) is not None:
             return self.first(first)
+        if name in HIGHER_ORDER and self.routines.program.records:
+            fused = RecordPipeline(self).lower(node, name, args)
+            if fused is not None:
+                return fused
         target = self.routines.call(self.routine, node, name, args)
         piped = is_piped(node, args)
         if isinstance(target, BuiltinCall):

@@ -154,6 +154,11 @@ FEATURES = (
         error="this package cannot use bearer tokens because its soma.toml configures none",
     ),
     Feature(
+        markers=("slot_types",),
+        boundary={"validation.slot_types": ("SlotTypes",)},
+        error="this package cannot check writes to slots because its program needs no such check",
+    ),
+    Feature(
         markers=("webhooks",),
         boundary={"http.auth.webhook_signatures": ("WebhookVerifier",)},
         error="this package cannot verify webhooks because its soma.toml configures none",

@@ -11,6 +11,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
+from functools import cached_property
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 from weakref import WeakKeyDictionary
@@ -45,6 +46,7 @@ from .transaction_loop import Body, Ended, TransactionLoop
 if TYPE_CHECKING:
     import trio
 
+    from ..validation.slot_types import SlotTypes
     from .time_slicer import TimeSlicer
 
 T = TypeVar("T")
@@ -114,6 +116,13 @@ class App:
         self._resolved: dict[tuple[str, str], BoundHandler] = {}
         self.news = NodeEvents(self)
         self._start()
+
+    @cached_property
+    def slot_types(self) -> SlotTypes:
+        """The check of writes to typed slots, which only programs with an edition use."""
+        from ..validation.slot_types import SlotTypes
+
+        return SlotTypes(self.spec)
 
     def _start(self) -> None:
         cells = (*self.top_level, *self.tests)

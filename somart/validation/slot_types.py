@@ -1,0 +1,92 @@
+"""The run-time check of values that a program with an edition writes to typed slots.
+
+Unlike input, such a value is never converted: it is stored as it is, or rejected.
+"""
+
+from __future__ import annotations
+
+from ..errors import type_error
+from ..txn.program import ProgramSpec
+from ..values import Value
+from ..values.markup import is_markup
+from .declared_types import (
+    RECORD_MARK,
+    ListType,
+    MapType,
+    OptionalType,
+    RecordType,
+    Type,
+    TypeMismatch,
+    preview_value,
+    type_of,
+)
+from .handler_signature import ContractRegistry
+
+_TAKES_INTS = ("Float", "Decimal")
+
+
+class SlotTypes:
+    """The value types of a program's slots, each parsed on first use."""
+
+    def __init__(self, spec: ProgramSpec) -> None:
+        self._records = ContractRegistry(spec).records
+        self._types: dict[str, Type] = {}
+
+    def checked(self, value: Value, slot: str, declared: str) -> Value:
+        """Return `value`, or raise SomaError if it does not have the type `declared`."""
+        wanted = self._types.get(declared)
+        if wanted is None:
+            wanted = self._types[declared] = type_of(declared, self._records)
+        try:
+            _check(wanted, value)
+        except TypeMismatch as mismatch:
+            path = "".join(f"[{at}]" if type(at) is int else f".{at}" for at in mismatch.place)
+            place = f"{path.removeprefix('.')}: " if path else ""
+            raise type_error(f"slot '{slot}' holds {declared}: {place}{mismatch}") from None
+        return value
+
+
+def _check(wanted: Type, value: Value) -> None:
+    kind = type(value)
+    if kind is wanted.exact or (value is None and wanted.optional):
+        return
+    if isinstance(wanted, OptionalType):
+        _check(wanted.inner, value)
+    elif isinstance(wanted, RecordType) and kind is dict:
+        _check_record(wanted, value)
+    elif isinstance(wanted, ListType) and kind is list:
+        for at, item in enumerate(value):
+            _check_part(wanted.item, at, item)
+    elif isinstance(wanted, MapType) and kind is dict:
+        for key, item in value.items():
+            _check_part(wanted.item, key, item)
+    elif not _is_equivalent(wanted, value):
+        raise TypeMismatch(wanted.name, preview_value(value))
+
+
+def _is_equivalent(wanted: Type, value: Value) -> bool:
+    if type(value) is int and wanted.name in _TAKES_INTS:
+        return True
+    if wanted.name == "Bytes" and type(value) is bytes:
+        return True
+    return type(wanted) is Type or (wanted.exact is str and is_markup(value))
+
+
+def _check_record(wanted: RecordType, value: dict[str, Value]) -> None:
+    for name in value:
+        if name not in wanted.fields and name != RECORD_MARK:
+            known = f"a field of {wanted.name} ({', '.join(wanted.fields)})"
+            raise TypeMismatch(known, preview_value(name))
+    for name, field in wanted.fields.items():
+        if name in value:
+            _check_part(field, name, value[name])
+        elif not field.optional:
+            raise TypeMismatch(field.name, "nothing", (name,))
+
+
+def _check_part(wanted: Type, key: str | int, value: Value) -> None:
+    if type(value) is not wanted.exact:
+        try:
+            _check(wanted, value)
+        except TypeMismatch as mismatch:
+            raise mismatch.inside(key) from None

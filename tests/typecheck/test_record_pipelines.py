@@ -1,0 +1,58 @@
+"""A pipeline over typed records gives what the untyped one gives, whatever the rows hold."""
+
+import pytest
+from typed_programs import loaded, running
+
+from somac.codegen.generate import generate
+from somac.manifest import Manifest
+from somart.errors import SomaError
+
+PIPELINES = [
+    "rows |> filter(r => r.n > 1) |> map(x => x.n * 2)",
+    'rows |> filter(r => r.name == "a" && r.n % 2 == limit) |> filter(r => !r.sold)',
+    "rows |> count(r => r.n == other.n || r.price / 2 > 1.0)",
+    'map(rows, r => { name: r.name + "!", tags: r.tags, total: r.price * r.n, r })',
+    "rows |> filter(r => r.name) |> map(r => 6 / r.n)",
+    "[1, 2] |> map(i => rows |> count(r => r.n > i))",
+    "limit > 0 && (rows |> count(r => -r.n < limit)) > 0",
+]
+ROW = {"name": "a", "n": 3, "price": 2.5, "sold": False, "tags": ["x"]}
+ODD = ["3", True, None, 2.0, 0, [1], "", {}]
+ROWS = [
+    [ROW, {**ROW, "name": "", "n": 2}],
+    *([ROW, {**ROW, field: value}] for field in ("name", "n", "price", "sold") for value in ODD),
+    *([ROW, value] for value in ODD),
+    *ODD,
+]
+
+
+def program(row):
+    handlers = "\n".join(
+        f"on f{at}(rows: List<{row}>, limit: Int, other: {row}) {{ {body} }}"
+        for at, body in enumerate(PIPELINES)
+    )
+    fields = "name: String, n: Int, price: Float, sold: Bool, tags: List<String>"
+    return f"cell type Row {{ {fields} }}\ncell A {{ {handlers} }}"
+
+
+def outcome(app, name, arguments):
+    try:
+        return repr(app.call("A", name, arguments))
+    except SomaError as error:
+        return f"error: {error}"
+
+
+@pytest.mark.slow
+def test_results_and_errors_are_those_of_dynamic_code():
+    calls = [[rows, 1, ROW] for rows in ROWS] + [[[ROW], odd, odd] for odd in ODD]
+    with running(program("Row")) as typed, running(program("Any")) as dynamic:
+        for name in (f"f{at}" for at in range(len(PIPELINES))):
+            assert not outcome(typed, name, calls[0]).startswith("error")
+            for arguments in calls:
+                assert outcome(typed, name, arguments) == outcome(dynamic, name, arguments)
+
+
+def test_each_pipeline_has_a_loop_with_plain_operators():
+    modules = generate(loaded(program("Row")), Manifest(), runtime="somart").modules
+    text = "".join(module.text for module in modules)
+    assert text.count("except (KeyError, TypeError):") == len(PIPELINES)
