@@ -80,6 +80,7 @@ class Resolution:
             for interior in sections(cell, n.Interior)
             for child in interior.cells
         }
+        self._machine_owners = [c for c in program.live for _ in sections(c, n.Machine)]
         self._scopes: dict[int, Scopes] = {}
         self._written: dict[int, tuple[n.Node, ...]] = {}
         self._running: dict[int, tuple[n.Node, ...]] = {}
@@ -277,8 +278,7 @@ class Resolution:
         """Return the cell that `transition` acts on: `cell`, or the owner of the only machine."""
         if sections(cell, n.Machine):
             return cell
-        owners = [c for c in self.program.live for _ in sections(c, n.Machine)]
-        return owners[0] if len(owners) == 1 else None
+        return self._machine_owners[0] if len(self._machine_owners) == 1 else None
 
     def peers(self, cell: n.Cell) -> tuple[n.Cell, ...]:
         """Return the cells in the signal scope of `cell`: its interior block or the top level."""

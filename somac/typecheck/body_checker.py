@@ -240,7 +240,7 @@ class BodyChecker:
     def _item(self, iterable: n.Expr) -> Type:
         found = self.context.present(iterable, "`for`")
         if found.kind in t.MAPS:
-            key = t.STRING._replace(key_of=self.narrowing.path(iterable))
+            key = t.STRING._replace(key_of=self.narrowing.container(iterable))
             return t.shape({"key": key, "value": found.element})
         if found.declared and found.kind in (*t.NUMBERS, "Bool"):
             message = f"`for` takes a List, a Map or a String, got {found}"

@@ -79,6 +79,7 @@ _FIXED = {
     **dict.fromkeys(("valid_transitions", "regex_split"), _STRINGS),
     "range": t.list_of(t.INT),
     "bytes": t.BYTES,
+    "decimal": t.DECIMAL,
     "transition": t.shape(dict.fromkeys(("id", "from", "to"), t.STRING)),
 }
 
@@ -335,6 +336,11 @@ def _sort(call: Call) -> Type:
     return call.items
 
 
+def _csv_rows(call: Call) -> Type:
+    named = (arg.value for arg in call.args if isinstance(arg, n.Str) and arg.names_record)
+    return next((t.list_of(call.context.declarations.type(n.TypeRef(x))) for x in named), t.LIST)
+
+
 def _end_item(call: Call) -> Type:
     return members.end_item(call.context, call.args[0], call.type(0)) if call.args else t.ANY
 
@@ -385,8 +391,8 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "sort_by": _by_column(lambda call: call.items),
     "group_by": _by_column(lambda call: t.map_of(call.items._replace(filled=True))),
     "random": lambda call: t.INT if call.args else t.FLOAT,
-    "round": lambda call: t.ANY if call.args[1:] else t.INT,
-    "concat": lambda call: t.STRING if call.type(0).kind in t.SCALARS[:5] else t.ANY,
+    "from_csv": _csv_rows,
+    "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
     **dict.fromkeys(("first", "last"), _end_item),
     **dict.fromkeys(("min_by", "max_by"), _by_column(_end_item)),
     **dict.fromkeys(("top", "take", "drop", "bottom", "filter"), lambda call: call.items),

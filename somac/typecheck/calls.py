@@ -26,7 +26,11 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
     for argument in args:
         context.infer(argument)
     if isinstance(target, HandlerCall):
-        return _handler_call(context, target.body, args)
+        found = _handler_call(context, target.body, args)
+        if _always_fails(target.body):
+            context.flow.reachable = False
+            return t.NEVER
+        return found
     if isinstance(target, VariantCall):
         for argument, ref in zip(args, target.info.decl.types, strict=False):
             context.expect(argument, context.declarations.type(ref), f"value of '{name}'")
@@ -35,6 +39,12 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
         for body in context.resolution.delegates(context.body.cell, args):
             return _handler_call(context, body, args[2:])
     return t.ANY
+
+
+def _always_fails(callee: Body) -> bool:
+    """Return whether a handler only rejects its caller, by `require false else …`."""
+    first = callee.block.statements[:1]
+    return any(isinstance(one, n.Require) and one.constraint == n.Bool(False) for one in first)
 
 
 def _handler_call(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.decimals import has_decimals
 from ..frontend.program import REQUEST, Program, sections
 from ..frontend.source import Span
 from ..frontend.spelling import nearest
@@ -44,6 +45,7 @@ class Declarations:
     def __init__(self, program: Program) -> None:
         self.program = program
         self._sums = {info.type_name for info in program.variants.values()}
+        self._has_decimals = has_decimals(program)
         self._fields = {
             name: {field.name: self.type(field.type) for field in record.fields}
             for name, record in program.records.items()
@@ -68,6 +70,8 @@ class Declarations:
             found = Type("Record", ref.name, declared=True)
         elif ref.name in self._sums:
             found = Type("Variant", ref.name, declared=True)
+        elif ref.name == "Decimal" and not self._has_decimals:
+            found = t.ANY
         else:
             found = _BUILT_IN.get(ref.name, t.ANY)
         return found.optional() if ref.optional and not found.dynamic else found
@@ -174,6 +178,8 @@ def conversion(value: Type, wanted: Type) -> str:
         return f"give a value of type {wanted}, or declare the type as `{wanted}?`"
     if (value.kind, wanted.kind) == ("Float", "Int"):
         return "use `round(…)`, or `idiv(a, b)` for a whole quotient"
+    if value.kind in ("Float", "String") and wanted.kind == "Decimal":
+        return "convert the value with `decimal(…)`"
     if value.kind == "String" and wanted.kind in ("Int", "Float"):
         return f"use a number, or convert the String with `to_{wanted.kind.lower()}(…)`"
     if value.kind in t.NUMBERS and wanted.kind == "String":

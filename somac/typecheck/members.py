@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from ..frontend import nodes as n
+from ..frontend.printer import type_text
 from ..frontend.slot_operations import OPERATIONS
 from ..frontend.spelling import nearest
 from ..resolve.call_syntax import literal_string
+from ..resolve.key_queries import tuple_key
 from . import model as t
 from .context import FIELD, BodyContext, quoted
 from .model import Absence, Type
@@ -62,7 +64,7 @@ def _lambda_argument(whole: Type, args: tuple[n.Expr, ...]) -> Type:
 
 def _map_field(context: BodyContext, node: n.Field | n.Method, owner: Type) -> Type:
     if node.name == "keys":
-        return t.list_of(t.STRING._replace(key_of=context.narrowing.path(node.target)))
+        return t.list_of(t.STRING._replace(key_of=context.narrowing.container(node.target)))
     if node.name == "values":
         return t.list_of(owner.element)
     if node.name in (*_LENGTHS, "size"):
@@ -134,7 +136,7 @@ def end_item(context: BodyContext, items: n.Node, owner: Type) -> Type:
 
 def _entry(context: BodyContext, target: n.Expr, key: n.Expr, item: Type) -> Type:
     known = context.type(key).key_of
-    if known is not None and known == context.narrowing.path(target):
+    if known is not None and known == context.narrowing.container(target):
         return item
     return looked_up(item)
 
@@ -158,26 +160,33 @@ def _slot_operation(
     if operation.name == "get":
         return _entry(context, node.target, args[0], item) if fits else t.ANY
     if operation.name == "delete":
-        context.narrowing.invalidate(slot.name)
+        context.narrowing.delete(node.target, args[0])
     if operation.name == "keys":
-        key = t.ANY if _has_compound_keys(slot) else t.STRING
-        return t.list_of(key._replace(key_of=context.narrowing.path(node.target)))
+        key = t.LIST if tuple_key(slot) else t.STRING
+        return t.list_of(key._replace(key_of=context.narrowing.container(node.target)))
     if operation.name in ("values", "list"):
         return t.list_of(item)._replace(declared=True)
     return _SLOT_RESULTS.get(operation.name, t.ANY)
 
 
-def _has_compound_keys(slot: n.Slot) -> bool:
-    return len(slot.type.args) > 1 and bool(slot.type.args[0].args)
+def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, place: str) -> bool:
+    if isinstance(key, n.ListLit) and len(key.items) == len(wanted.args):
+        parts = map(context.declarations.type, wanted.args)
+        return all(context.expect(*pair, place) for pair in zip(key.items, parts, strict=True))
+    found = context.type(key)
+    if not isinstance(key, n.ListLit) and (found.dynamic or found.kind in ("List", "Union")):
+        return True
+    message = f"{place}: expected {type_text(wanted)}, got `{quoted(key)}`"
+    context.reject(key, message, f"write a tuple of {len(wanted.args)} values")
+    return False
 
 
 def _check_key(context: BodyContext, slot: n.Slot, key: n.Expr, written: bool) -> bool:
     """Report a key that is a Map, or may be `()` in a write. Other keys are converted."""
     place = f"key of slot '{slot.name}'"
     found = context.present(key, place) if written else context.type(key)
-    if _has_compound_keys(slot) and isinstance(key, n.ListLit):
-        parts = map(context.declarations.type, slot.type.args[0].args)
-        return all(context.expect(*pair, place) for pair in zip(key.items, parts, strict=False))
+    if tuple_key(slot):
+        return _check_tuple_key(context, slot.type.args[0], key, place)
     if found.kind not in t.MAPS or not found.declared:
         return True
     context.reject(key, f"{place}: expected a String or a number, got {found}", "use its id")

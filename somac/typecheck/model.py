@@ -34,7 +34,7 @@ class Type(NamedTuple):
 
     `declared` says that the type follows from a declaration or a builtin's signature, and not from
     literals alone. `origin` is where a Shape or the value of a field was written. `key_of`
-    identifies the slot or Map in which a String is known to be a key, and a `filled` List is
+    identifies the slot or Map in which a value is known to be a key, and a `filled` List is
     known to have an item. `cause` identifies the expression that made the type optional, which is
     reported only once.
     """
@@ -201,14 +201,14 @@ def _merge(a: Type, b: Type) -> Type | None:
             return None
         fields = {name: _join_field(field, b.fields[name]) for name, field in a.fields.items()}
         return shape(fields, a.origin, a.name if a.name == b.name else "")
+    key_of = a.key_of if a.key_of == b.key_of else None
     if a.kind == "String":
-        key_of = a.key_of if a.key_of == b.key_of else None
         return a._replace(declared=declared, name=a.name or b.name, key_of=key_of)
     if a.name != b.name:
         return None
     if a.item is not None:
-        found = _collection(a.kind, join(a.item, b.element))
-        return found._replace(declared=declared, name=a.name, filled=a.filled and b.filled)
+        found, filled = _collection(a.kind, join(a.item, b.element)), a.filled and b.filled
+        return found._replace(declared=declared, name=a.name, filled=filled, key_of=key_of)
     return a._replace(declared=declared)
 
 

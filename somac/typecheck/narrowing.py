@@ -24,8 +24,8 @@ class Narrowing:
     """Records facts about the expressions of one body in its `Flow`.
 
     A fact is stored under the expression's path, which is equal for expressions that are written
-    alike. A path contains the version of each variable and slot, so an assignment or a deletion
-    ends the facts that depend on it.
+    alike. A path contains the version of each variable, so an assignment ends the facts that
+    depend on it.
     """
 
     def __init__(self, resolution: Resolution, body: Body, flow: Flow) -> None:
@@ -38,9 +38,18 @@ class Narrowing:
         """Return the variable that `node` is, if it is a plain name."""
         return self._scopes.var(node) if isinstance(node, n.Name) else None
 
-    def invalidate(self, changed: Var | str) -> None:
-        """Forget the facts about a variable, or about the slot with this name."""
-        self._versions[changed] += 1
+    def invalidate(self, var: Var) -> None:
+        """Forget the facts about a variable that has been assigned."""
+        self._versions[var] += 1
+
+    def delete(self, container: n.Node, key: n.Node) -> None:
+        """Forget that `container` has `key`."""
+        self._flow.set(self.entry(container, key), None)
+        self._set_key_of(key, None)
+
+    def container(self, node: n.Node) -> Hashable:
+        """Return what identifies a slot or Map in `Type.key_of`. Updates keep its keys."""
+        return self.variable(node) or self.path(node)
 
     def name_condition(self, var: Var, value: n.Expr) -> None:
         """Let a test of `var` narrow like a test of `value`, as after `let known = u != ()`."""
@@ -133,10 +142,13 @@ class Narrowing:
     def _contains(self, container: n.Node, key: n.Node, truth: bool) -> None:
         if truth:
             self.establish(self.entry(container, key))
-            var = self.variable(key)
-            known = self._flow.get(var)
-            if known is not None and known.kind == "String":
-                self._flow.set(var, known._replace(key_of=self.path(container)))
+            self._set_key_of(key, self.container(container))
+
+    def _set_key_of(self, key: n.Node, container: Hashable) -> None:
+        var = self.variable(key)
+        known = self._flow.get(var)
+        if known is not None and known.kind in ("String", "List"):
+            self._flow.set(var, known._replace(key_of=container))
 
     def _compared(self, value: n.Expr, op: str, other: n.Expr, truth: bool) -> None:
         holds = op if truth else _OPPOSITE.get(op)

@@ -8,7 +8,7 @@ from ..frontend import nodes as n
 from . import model as t
 from .context import BodyContext
 from .declarations import conversion
-from .model import Absence, Type
+from .model import Type
 
 ORDERINGS = ("<", "<=", ">", ">=")
 _ORDERED = (*t.NUMBERS, "String", "Bytes", "List")
@@ -111,6 +111,8 @@ def arithmetic(context: BodyContext, node: n.Node, op: str, left: Type, right: T
     fix = "use two numbers" + (", two Strings or two Lists" if op == "+" else "")
     if number.kind in t.NUMBERS and other.kind == "String":
         fix = conversion(number, t.STRING) if op == "+" else conversion(other, t.INT)
+    elif {left.kind, right.kind} == {"Decimal", "Float"}:
+        fix = conversion(t.FLOAT, t.DECIMAL)
     return context.reject(node, f"cannot apply `{op}` to {left} and {right}", fix)
 
 
@@ -130,4 +132,4 @@ def _result(op: str, a: Type, b: Type) -> Type | None:
         return t.DECIMAL
     if len(kinds) > 1:
         return None
-    return t.join(a, b)._replace(key_of=None, absence=Absence.NEVER)
+    return t.join(a, b)._replace(key_of=None)

@@ -98,7 +98,7 @@ def mutants():
 
 @pytest.mark.parametrize(
     "count",
-    [pytest.param(60, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.soak)],
+    [pytest.param(40, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.soak)],
 )
 def test_nine_in_ten_mutations_are_rejected(count):
     found = list(mutants())

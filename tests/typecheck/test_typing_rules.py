@@ -15,6 +15,9 @@ cell type Shape { variants { Dot, Circle(Float) } }
 cell A {
     memory { users: Map<String, User> counts: Map<String, Int> notes: Map<String, String> }
     on age(u: User) -> Int { u.age }
+    memory { stock: Map<(Int, String), User> }
+    on reject() { require false else 404 "no" }
+    on price(p: Decimal) -> Decimal { p * 2 }
     on untyped(x: Any) { x }
     on job(n: Int) -> String [outside] { "done" }
     on f(u: User, o: User?, s: String, n: Int, us: List<User>, m: Map, any: Any, sh: Shape) %s {
@@ -51,6 +54,8 @@ def messages(body, result=""):
         ("us |> reduce(0, (sum, x) => sum + x.age)", "Int"),
         ("match us { [x, ...rest] -> rest\n _ -> us }", "List<User>"),
         ("A.age(u)", "Int"),
+        ("price(n) / 3", "Decimal"),
+        ("from_csv(s, User)", "List<User>"),
     ],
 )
 def test_inferred_types(body, shown):
@@ -87,6 +92,10 @@ def test_inferred_types(body, shown):
         'let v = if n > 0 { s } else { n }\nif type_of(v) == "Int" { v + 1 }',
         "let pair = [s, n]\nnth(pair, 1) + 1",
         'let x = 1\nx = "a"\nx + "b"',
+        "if o == () { reject() }\no.age",
+        "let sum = 0\nfor k in users.keys { sum += users.get(k).age\nusers.delete(k) }",
+        "require users.has(s) else no\nif n > 0 { users.delete(s) } else { users.get(s).age }",
+        "for k in stock.keys { print(stock.get(k).age, k[0] + 1) }",
         '1 == "1"',
         'map("a", 1).b',
     ],
@@ -127,6 +136,10 @@ def test_correct_or_undeclared_code_gets_no_message(body):
         ("us[s]", "index: expected Int, got String"),
         ('u["aeg"]', "did you mean 'age'"),
         ("users.set(s, { ...u, nmae: s })", "did you mean 'name'"),
+        ("price(1.5)", "expected Decimal, got Float"),
+        ("price(1) * 1.5", "cannot apply `*` to Decimal and Float"),
+        ("stock.get((s, n))", "expected Int, got String"),
+        ("stock.has(s)", "expected (Int, String)"),
         ("later job(s)", "parameter 'n' of 'job'"),
         ('delegate("A", "age", n)', "expected User, got Int"),
         ("each 10 x in us { print(x.aeg) }", "did you mean 'age'"),
