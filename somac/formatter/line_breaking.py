@@ -203,6 +203,9 @@ class _LineBreaker:
             self.value(start, end, depth, 0)
             return
         self.value(start, route, depth, 0)
+        if self.fits(route, body, tail):  # after parameters that took a line each
+            self.value(route, end, depth, 0)
+            return
         self.out.start_line(depth + 1)
         self.value(route, body, depth + 1, tail)
         if body < end:

@@ -1,0 +1,79 @@
+"""The Conduit example: its size, its checks, and its API as a built package under ASGI."""
+
+import importlib
+import sys
+from pathlib import Path
+
+import httpx
+import pytest
+import trio
+
+from somac.cli import run_command
+
+FOLDER = Path(__file__).resolve().parents[2] / "examples" / "conduit"
+MAIN = str(FOLDER / "main.cell")
+
+
+@pytest.fixture(autouse=True)
+def _own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+    monkeypatch.delenv("CONDUIT_SECRET", raising=False)
+
+
+@pytest.mark.slow
+def test_conduit_is_short_formatted_and_passes_its_checks(capsys):
+    files = sorted(FOLDER.rglob("*.cell"))
+    text = "".join(path.read_text("utf-8") for path in files if path.name != "tests.cell")
+    assert len(text.splitlines()) <= 300
+    assert "on request" not in text
+    assert run_command(["fmt", "--check", *map(str, files)]) == 0
+    assert run_command(["check", MAIN]) == 0
+    assert capsys.readouterr().err == ""
+    assert run_command(["test", MAIN]) == 0
+
+
+@pytest.mark.slow
+def test_the_built_package_serves_the_api(tmp_path, monkeypatch):
+    assert run_command(["build", MAIN, "-o", "dist"]) == 0
+    assert "PyJWT" in (tmp_path / "dist" / "pyproject.toml").read_text("utf-8")
+    monkeypatch.syspath_prepend(tmp_path / "dist")
+    monkeypatch.setenv("CONDUIT_SECRET", "s" * 32)
+    monkeypatch.setenv("SOMA_DATA", str(tmp_path / "data"))
+    try:
+        trio.run(use_api, importlib.import_module("conduit").asgi)
+    finally:
+        for name in [name for name in sys.modules if name.partition(".")[0] == "conduit"]:
+            del sys.modules[name]
+
+
+async def use_api(application):
+    transport = httpx.ASGITransport(application)
+    async with (
+        application.lifespan(),
+        httpx.AsyncClient(transport=transport, base_url="http://here") as http,
+    ):
+        paths = (await http.get("/openapi.json")).json()["paths"]
+        assert sum(map(len, paths.values())) == 19
+
+        async def call(method, path, status, **body):
+            response = await http.request(method, f"/api{path}", json=body or None)
+            assert response.status_code == status, response.text
+            return response.json() if response.content else None
+
+        ann = {"username": "ann", "email": "ann@example.org", "password": "tea with milk"}
+        token = (await call("POST", "/users", 201, user=ann))["user"]["token"]
+        taken = await call("POST", "/users", 409, user=ann | {"username": "bob"})
+        assert taken == {"errors": {"email": ["has already been taken"]}}
+        assert await call("GET", "/user", 401) == {"errors": {"token": ["is missing"]}}
+        http.headers["Authorization"] = f"Token {token}"
+        for sent, bio in (({"bio": "Tea"}, "Tea"), ({}, "Tea"), ({"bio": None}, None)):
+            assert (await call("PUT", "/user", 200, user=sent))["user"]["bio"] == bio
+        blank = await call("POST", "/articles", 422, article={"title": "Tea", "body": "b"})
+        assert blank == {"errors": {"description": ["can't be blank"]}}
+        draft = {"title": "Tea", "description": "d", "body": "b"}
+        slug = (await call("POST", "/articles", 201, article=draft))["article"]["slug"]
+        await call("PUT", f"/articles/{slug}", 422, article={"tagList": None})
+        assert (await call("GET", "/articles?author=ann", 200))["articlesCount"] == 1
+        await call("DELETE", f"/articles/{slug}", 204)
+        await call("GET", f"/articles/{slug}", 404)
