@@ -12,7 +12,7 @@ from ..frontend import nodes as n
 from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, names_of
-from ..resolve.routes import route_of, routed_handlers
+from ..resolve.routes import route_of, routed_handlers, status_of
 from .name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .parameters import default_text
 from .response_types import ResponseAnalysis
@@ -38,6 +38,7 @@ _OWN_NAMES = (
     "Value",
 )
 _STREAM = "200 text/event-stream"
+_NO_CONTENT = 204
 _HOOKS = ("init", "start")
 
 
@@ -145,8 +146,11 @@ class _ClientBuilder:
         types, routine = self._types, self._routines.of(handler.body)
         value = self._answers.value(routine)
         other = any(made.startswith(("200", "default")) for made in self._answers.of(routine))
-        result = types.value() if value is None or other else types.of(value)
-        returns = "" if value is None or result == "Value" else type_text(value)
+        if status_of(handler) == _NO_CONTENT and not other:
+            result, returns = "None", ""
+        else:
+            result = types.value() if value is None or other else types.of(value)
+            returns = "" if value is None or result == "Value" else type_text(value)
         params, body = self._parameters(handler)
         title = f"{handler.name}({params_text(handler.params)})"
         route = route_of(handler)

@@ -41,9 +41,9 @@ def test_the_built_package_serves_the_api(tmp_path, monkeypatch):
     monkeypatch.setenv("CONDUIT_SECRET", "s" * 32)
     monkeypatch.setenv("SOMA_DATA", str(tmp_path / "data"))
     try:
-        trio.run(use_api, importlib.import_module("conduit").asgi)
+        trio.run(use_api, importlib.import_module("main").asgi)
     finally:
-        for name in [name for name in sys.modules if name.partition(".")[0] == "conduit"]:
+        for name in [name for name in sys.modules if name.partition(".")[0] == "main"]:
             del sys.modules[name]
 
 
