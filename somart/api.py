@@ -40,7 +40,7 @@ from .ops import fail, failed, succeeded
 from .std import native
 from .txn import preempt
 from .txn.async_slot import SharedSlot
-from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_property
+from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_block, test_property
 from .txn.entity_state_machine import Machine, MachineDecl
 from .txn.program import ProgramSpec
 from .txn.slot import Slot, SlotDecl
@@ -100,6 +100,7 @@ __all__ = [
     "std",
     "succeeded",
     "test_assert",
+    "test_block",
     "test_property",
     "type_error",
     "undefined_function",

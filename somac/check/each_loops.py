@@ -166,7 +166,7 @@ def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
     """
     graph = CallGraph(program)
     for body in graph.bodies:
-        asserts = body.kind in ("assert", "property")
+        asserts = body.kind in ("assert", "property", "test")
         for step in graph.steps(body):
             allowed = asserts and step.way == "call"
             if id(step.callee.root) in several and _is_certain(step) and not allowed:

@@ -30,6 +30,7 @@ from .native_handlers import NativeHandler, NativeLowering
 from .parameters import declared_text
 from .py_expr import RETURN
 from .routines import Routine
+from .scenario_lowering import ScenarioLowering
 from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 
@@ -120,7 +121,7 @@ class Assertion(NamedTuple):
     source: str
     operator: str | None  # of a comparison, whose method returns both operands
     method: Method
-    is_property: bool = False
+    decorator: str = "test_assert"
 
 
 class PropertyTest(NamedTuple):
@@ -132,7 +133,14 @@ class PropertyTest(NamedTuple):
     cases: int | None
     type: str | None  # None for Int
     method: Method
-    is_property: bool = True
+    decorator: str = "test_property"
+
+
+class BlockTest(NamedTuple):
+    span: Span
+    name: str
+    method: Method
+    decorator: str = "test_block"
 
 
 class CellClass(NamedTuple):
@@ -155,7 +163,7 @@ class CellClass(NamedTuple):
     timers: list[Timer]
     continuations: dict[str, Method]  # of the `each` loops in timers, by digest
     transition_hooks: list[TransitionHook]
-    tests: list[Assertion | PropertyTest]
+    tests: list[Assertion | PropertyTest | BlockTest]
 
     def runtime_names(self) -> set[str]:
         """Return the names that the template needs from the runtime, apart from method bodies."""
@@ -177,7 +185,7 @@ class CellClass(NamedTuple):
             *(name for name, used in needed.items() if used),
             *(entry.class_name for entry in self.runtime or ()),
             *(timer.keyword for timer in self.timers),
-            *("test_property" if test.is_property else "test_assert" for test in self.tests),
+            *(test.decorator for test in self.tests),
         }
 
 
@@ -409,15 +417,26 @@ class CellLowering:
 
     # --- test cells ---
 
-    def _tests(self) -> Iterator[Assertion | PropertyTest]:
+    def _tests(self) -> Iterator[Assertion | PropertyTest | BlockTest]:
         """Yield the tests in source order, in which they are reported."""
         assertions, properties = count(1), count(1)
-        for section in sections(self._cell, n.Rules):
-            for rule in section.rules:
+        for number, section in enumerate(self._cell.sections, 1):
+            if isinstance(section, n.Test):
+                yield self._block_test(f"_test_{number}", section)
+            for rule in section.rules if isinstance(section, n.Rules) else ():
                 if isinstance(rule, n.Assert):
                     yield self._assertion(f"_assert_{next(assertions)}", rule)
                 elif isinstance(rule, n.PropertyTest):
                     yield self._property_test(f"_property_{next(properties)}", rule)
+
+    def _block_test(self, name: str, test: n.Test) -> BlockTest:
+        out = CodeWriter(test.span)
+        lowering = ScenarioLowering(self._module, self._routines.of(test.body), out)
+        params = [f"{lowering.scenario}: Value"]
+        lowering.begin()
+        lowering.block(test.body.statements, RETURN)
+        mark_unused(out.lines, lowering.routine)
+        return BlockTest(test.span, test.name, Method(name, params, out.lines))
 
     def _assertion(self, name: str, rule: n.Assert) -> Assertion:
         value, routine = rule.value, self._routines.of(rule.value)

@@ -115,7 +115,7 @@ class EffectAnalysis:
 
     def single(self, routine: Routine, node: n.Node) -> Effect:
         """Return the effect of the node's own operation, excluding its operands."""
-        if type(node) not in _ACTING:
+        if type(node) not in _ACTING or routine.source.kind == "test":  # see `scenario_lowering`
             return NOTHING
         # a piped call lacks its first argument; the Pipe node covers it
         if isinstance(node, n.Call):
@@ -190,6 +190,8 @@ class EffectAnalysis:
         self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
     ) -> bool:
         """Return whether a higher-order builtin must await its lambda."""
+        if routine.source.kind == "test":
+            return False
         if any(isinstance(a, n.Lambda) and self.of(routine, a.body)[0] for a in args):
             return True
         return self._builtin(routine, target, name, args)[0]

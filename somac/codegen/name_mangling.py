@@ -57,6 +57,7 @@ RUNTIME_NAMES = frozenset(
         "std",
         "succeeded",
         "test_assert",
+        "test_block",
         "test_property",
         "type_error",
         "undefined_function",
@@ -128,7 +129,9 @@ def python_name(name: str) -> str:
     """Return the Python name of a Soma variable."""
     if name == "_":
         return "_"
-    name = name.replace(", ", "_").replace(" ", "_")  # only compiler-generated names contain a space
+    name = name.replace(", ", "_").replace(
+        " ", "_"
+    )  # only compiler-generated names contain a space
     if name.startswith("__"):  # Python would mangle it inside a class
         return f"d{name}_"
     taken = name in _PYTHON or name in RUNTIME_NAMES or name in _LOOK_ALIKES

@@ -62,6 +62,7 @@ class _RoleAssigner:
             n.Call: self.call,
             n.Method: self.method,
             n.Const: self.head,
+            n.Ensure: self.head,
             n.MapPattern: self.record,
             n.VariantPattern: self.record,
             n.VariantDecl: self.record,
@@ -90,7 +91,7 @@ class _RoleAssigner:
         }
 
     def module(self, module: n.Module) -> None:
-        items = (*module.consts, *module.cells, *module.protocols)
+        items = (*module.consts, *module.cells, *module.protocols, *module.tests)
         for item in (*module.uses, *items):
             self.marks.entries.add(self.at[item.span.start])
         for use in module.uses:

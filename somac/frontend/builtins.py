@@ -214,6 +214,18 @@ NATIVE: dict[str, Builtin] = {
 }
 """The builtins of `[native]` handlers. Other handlers have their own `regex_…` builtins."""
 
+TEST_REQUEST = "test request"  # no program can write this name
+
+IN_TESTS: dict[str, Builtin] = {
+    name: Builtin(name, least, "clock", result, "tests", max_args=most)
+    for name, least, most, result in (
+        ("as_user", 1, 2, "Unit"),
+        ("advance_clock", 1, 1, "Unit"),
+        (TEST_REQUEST, 0, 0, None),
+    )
+}
+"""The builtins that exist only in `test` blocks. A handler of the same name takes precedence."""
+
 _NATIVE_SHARED = """
     sqrt log exp pow abs min max random len nth range floor ceil round map filter reduce to_float
     to_int to_string band bor bxor bnot shl shr bit_test bit_set bit_clr bit_next bit_len gcd

@@ -167,6 +167,14 @@ _ALL = (
         "const DAY = 24 * 1h\ncell Main { }",
     ),
     CodeInfo(
+        "E027",
+        "invalid test block",
+        "A `test` block belongs at the top level of a file or in a `cell test`. It runs outside"
+        " any transaction, so `each`, `later`, `cancel` and `emit` must be in a handler.",
+        'cell Main {\n    test "adds" { assert 1 + 1 == 2 }\n}',
+        'cell Main { }\ntest "adds" { assert 1 + 1 == 2 }',
+    ),
+    CodeInfo(
         "E040",
         "syntax from another language",
         "The code uses Python, JavaScript or SQL syntax. The message explains Soma's rule and"

@@ -1,33 +1,51 @@
 """Rewrites the syntax whose meaning depends on the whole program, so later phases never see it.
 
 Constants become their values, `Users.find(id)` becomes a call, and `slot[key]` becomes a slot
-operation. The formatter works on single files before this step, and so keeps what was written.
+operation. Test blocks get a cell.
+The formatter works on single files before this step, and so keeps what was written.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 
 from . import nodes as n
 from .ast_walk import bound_names, rewrite, walk
+from .builtins import BUILTINS, TEST_REQUEST
 from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
-from .program import Program, slots_of
+from .program import Program, handlers_of, slots_of
 from .regex_literals import with_literal_pattern
+from .source import Span
 
-_SUGAR = re.compile(r"\bconst\b|\S\[|\bfrom_csv\b|\bregex_")
+_SUGAR = re.compile(r"\bconst\b|\btest\s*\"|\S\[|\bfrom_csv\b|\bregex_")
 
 
-def desugar(program: Program, top: tuple[n.Const, ...]) -> tuple[Program, list[Diagnostic]]:
-    """Return the program without sugar, and the errors. `top` are its top-level constants."""
+def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, list[Diagnostic]]:
+    """Return the program without sugar, and the errors."""
+    for module in modules:
+        if module.tests:
+            program = program.with_cells((*program.cells, _test_cell(program, module.tests)))
     cells = "|".join(re.escape(cell.name) for cell in program.all_cells)
     qualified = re.compile(rf"\b(?:{cells})\s*[./]")
     if not any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources):
         return program, []
-    constants = Constants(program, top)
+    constants = Constants(program, tuple(c for module in modules for c in module.consts))
     rewritten = tuple(_cell(program, constants, cell) for cell in program.cells)
     return program.with_cells(rewritten), constants.errors
+
+
+def _test_cell(program: Program, tests: tuple[n.Test, ...]) -> n.Cell:
+    """Return a test cell for the top-level tests of one file."""
+    name, taken = "Tests", {cell.name for cell in program.all_cells}
+    while name in taken:
+        name += "_"
+    first = tests[0].span
+    word = Span(first.source, first.start, first.start + len("test"))
+    whole = Span(first.source, first.start, tests[-1].span.end)
+    return n.Cell("test", name, tests, name_span=word, span=whole)
 
 
 def _cell(program: Program, constants: Constants, cell: n.Cell) -> n.Cell:
@@ -47,6 +65,7 @@ class _CellRewriter:
 
     def __init__(self, program: Program, cell: n.Cell, constants: ConstantScope) -> None:
         self.program = program
+        self.cell = cell
         self.constants = constants
         self.slots = slots_of(cell)
         self.variables: dict[str, int] = {}  # the offset from which a name may be a variable
@@ -61,7 +80,37 @@ class _CellRewriter:
                 self.variables[name] = min(start, self.variables.get(name, start))
         self.native = isinstance(section, n.Handler) and "native" in section.annotations
         self.constants.check_variables(nodes)
-        return rewrite(section, self._node, nodes)
+        section = rewrite(section, self._node, nodes)
+        return self._with_requests(section) if isinstance(section, n.Test) else section
+
+    def _with_requests(self, test: n.Test) -> n.Test:
+        """Supply the `Request` arguments of the handlers that a test calls, as a node does."""
+        piped = {node.right.span for node in walk(test) if isinstance(node, n.Pipe)}
+
+        def supply(node: n.Node) -> n.Node:
+            handler = self._handler(node.name) if isinstance(node, n.Call) else None
+            missing = set(self.program.requests(handler)) if handler else set()
+            if not (isinstance(node, n.Call) and handler and missing):
+                return node
+            args = list(node.args)
+            for index, param in enumerate(handler.params[node.span in piped :]):
+                if param.name in missing:
+                    missing.remove(param.name)
+                    args.insert(index, n.Call(TEST_REQUEST, (), span=node.span))
+                elif missing and index == len(args) and param.may_be_missing:
+                    args.append(replace(param.default or n.Unit(), span=node.span))
+            return replace(node, args=tuple(args))
+
+        return rewrite(test, supply)
+
+    def _handler(self, name: str) -> n.Handler | None:
+        qualifier, _, plain = name.rpartition(".")
+        builtin = BUILTINS.get(name)
+        if builtin is not None and not (builtin.late or builtin.lambda_only):
+            return None
+        own = handlers_of(self.program.cells_by_name.get(qualifier, self.cell)).get(plain)
+        others = self.program.handlers.get(name)
+        return own or (others[0][1] if others else None)
 
     def _node(self, node: n.Node) -> n.Node:
         if isinstance(node, n.Method):

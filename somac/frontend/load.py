@@ -114,7 +114,7 @@ class _Loader:
             tuple(p for m in self.modules for p in m.protocols),
             edition_of(main.path),
         )
-        program, invalid = desugar(program, tuple(c for m in self.modules for c in m.consts))
+        program, invalid = desugar(program, self.modules)
         return LoadResult(None if invalid else program, (*found, *invalid), tuple(self.files))
 
     def module(self, main: Source) -> None:

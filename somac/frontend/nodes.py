@@ -778,6 +778,15 @@ class DataRule(Node):
     value: Expr
 
 
+class Test(Node):
+    """A test block, `test "name" { … }`. Each `assert` in it is an `Ensure`."""
+
+    __test__ = False  # stop pytest from collecting this class
+
+    name: str
+    body: Block
+
+
 class Const(Node):
     """`const NAME = value`. Loading replaces its uses with the value and removes it."""
 
@@ -788,6 +797,7 @@ class Const(Node):
 Section = (
     Face
     | Const
+    | Test
     | Memory
     | Interior
     | Handler
@@ -844,3 +854,4 @@ class Module(Node):
     cells: tuple[Cell, ...]
     protocols: tuple[Protocol, ...] = ()
     consts: tuple[Const, ...] = ()
+    tests: tuple[Test, ...] = ()

@@ -18,8 +18,8 @@ INVARIANT_NAMES = ("_slot_len", "_slot_name", "_key")
 class Body(Frozen):
     """One unit of executable code.
 
-    `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule", "assert" or
-    "property". `name` is used in reports. `params` are the variables bound on entry.
+    `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule", "assert",
+    "property" or "test". `name` is used in reports. `params` are the variables bound on entry.
     """
 
     cell: n.Cell
@@ -78,6 +78,8 @@ def all_bodies(cell: n.Cell) -> Iterator[Body]:
             yield Body(cell, "invariant", f"invariant of {names}", rule, INVARIANT_NAMES)
     for demand in sections(cell, n.DataRule):
         yield Body(cell, "rule", f'rule "{demand.name}"', demand.value, RULE_NAMES)
+    for block in sections(cell, n.Test):
+        yield Body(cell, "test", f'test "{block.name}"', block.body)
     for section in sections(cell, n.Rules):
         for test in section.rules:
             if isinstance(test, n.Assert):

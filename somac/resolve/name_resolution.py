@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, HIGHER_ORDER, NATIVE, NATIVE_SHARED, Builtin
+from ..frontend.builtins import BUILTINS, HIGHER_ORDER, IN_TESTS, NATIVE, NATIVE_SHARED, Builtin
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, VariantInfo, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies
@@ -200,6 +200,9 @@ class Resolution:
         if builtin is not None and (builtin.pipe or not piped):
             return BuiltinCall(builtin)
         handler = self.handler(body.cell, name)
+        builtin = IN_TESTS.get(name) if handler is None and body.kind == "test" else None
+        if builtin is not None and len(args) >= builtin.min_args:
+            return BuiltinCall(builtin)
         return HandlerCall(handler) if handler is not None else UnresolvedCall(name)
 
     def calls_handler(self, body: Body, node: n.Node) -> bool:

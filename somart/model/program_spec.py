@@ -319,6 +319,16 @@ class TestAssert:
 
 
 @dataclass(frozen=True, slots=True)
+class TestBlock:
+    """A `test "name" { … }` block. The method takes its `Scenario`."""
+
+    __test__ = False
+
+    name: str
+    method: str
+
+
+@dataclass(frozen=True, slots=True)
 class TestProperty:
     """A test property: `property "name" forall variable: Int in low..high count n ensures e`."""
 

@@ -3,36 +3,30 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from hashlib import shake_256
 from itertools import cycle, islice
 from time import perf_counter
+from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, TextIO
 
 from .. import ops
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
 from ..context.call_context import UNDER_TEST
-from ..errors import SomaError, type_error
+from ..errors import FAILURES, SomaError, as_soma_error, type_error
 from ..executor.app import App
-from ..model.program_spec import TestAssert, TestProperty
+from ..model.program_spec import TestAssert, TestBlock, TestProperty
 from ..std.randomness import generator
 from ..txn.program import ProgramSpec
 from ..values import Value, text
+from .scenario import AssertionFailed, Scenario, compares
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
 
-_COMPARE: dict[str, Callable[[Value, Value], Value]] = {
-    "==": ops.eq,
-    "!=": ops.ne,
-    "<": ops.lt,
-    ">": ops.gt,
-    "<=": ops.le,
-    ">=": ops.ge,
-}
 FAILED = "FAILED"
 SEEDS = 1_000_000_000  # short enough to retype by hand
 DETAIL = " " * 9
@@ -74,7 +68,7 @@ class TestResult:
 def run_tests(
     program: ProgramSpec, out: TextIO, err: TextIO, seed: int | None = None, only: str = ""
 ) -> TestResult | None:
-    """Run the test cells whose names contain `only`, on fresh in-memory slots.
+    """Run the test cells and test blocks whose names contain `only`, on fresh in-memory slots.
 
     If there are none, write a message to `err` and return None.
 
@@ -85,7 +79,7 @@ def run_tests(
     if not program.tests:
         err.write(NO_TESTS + "\n")
         return None
-    wanted = [cell.soma_name for cell in program.tests if only.lower() in cell.soma_name.lower()]
+    wanted = [cell.soma_name for cell in program.tests if _selected(cell, only) is not None]
     if not wanted:
         names = ", ".join(cell.soma_name for cell in program.tests)
         err.write(f"no test cell has '{only}' in its name: there are {names}\n")
@@ -98,7 +92,7 @@ def run_tests(
         runner = _TestRunner(app, out, err, seed)
         for cell in app.tests:
             if cell.soma_name in wanted:
-                runner.run_cell(cell)
+                runner.run_cell(cell, _selected(type(cell), only) or ())
     outcomes = tuple(runner.outcomes)
     failed = sum(bool(outcome.failure) for outcome in outcomes)
     out.write(f"\n{len(outcomes)} tests: {len(outcomes) - failed} passed, {failed} failed\n")
@@ -106,6 +100,16 @@ def run_tests(
         if outcome.failure and outcome.line:
             err.write(f"{outcome.file}:{outcome.line}: {outcome.text}\n")
     return TestResult(len(outcomes), failed, outcomes)
+
+
+def _selected(
+    cell: type[Cell], only: str
+) -> Sequence[TestAssert | TestBlock | TestProperty] | None:
+    """Return the checks of a cell that `only` selects, or None to skip the cell."""
+    if only.lower() in cell.soma_name.lower():
+        return cell.soma_checks
+    blocks = (check for check in cell.soma_checks if isinstance(check, TestBlock))
+    return [block for block in blocks if only.lower() in block.name.lower()] or None
 
 
 class _TestRunner:
@@ -118,19 +122,22 @@ class _TestRunner:
         self._details: list[str] = []
         self.outcomes: list[CheckOutcome] = []
 
-    def run_cell(self, cell: Cell) -> None:
+    def run_cell(self, cell: Cell, checks: Sequence[TestAssert | TestBlock | TestProperty]) -> None:
         self._out.write(f"test {cell.soma_name} ...\n")
-        for check in cell.soma_checks:
+        for check in checks:
             self._failure, self._details = "", []
             started = perf_counter()
+            file, line = self._location(cell, check.method)
             if isinstance(check, TestAssert):
                 label = f"assert {check.source}"
                 self._check_assert(cell, check, label)
+            elif isinstance(check, TestBlock):
+                label = f'test "{check.name}"'
+                self._check_block(cell, check, label)
             else:
                 label = f'property "{check.name}"'
                 self._check_property(cell, check, label)
             seconds = perf_counter() - started
-            file, line = self._location(cell, check.method)
             source = self._app.spec.source_map.source_line(file, line).strip()
             found = (seconds, self._failure, tuple(self._details))
             self.outcomes.append(CheckOutcome(cell.soma_name, source or label, file, line, *found))
@@ -165,11 +172,41 @@ class _TestRunner:
             self._report(label, "" if ops.truthy(value) else FAILED)
             return
         left, right = value
-        passed = _compares(check.op, left, right)
+        passed = compares(check.op, left, right)
         self._report(label, "" if passed else FAILED)
         if not passed:
             self._detail(f"left:  {text(left)}")
             self._detail(f"right: {text(right)}")
+
+    # --- test blocks -----------------------------------------------------------------------------
+
+    def _check_block(self, cell: Cell, check: TestBlock, label: str) -> None:
+        from ..testing import TestApp  # loads trio
+
+        with TestApp(self._app.spec, None) as app:
+            own = getattr(app.portal.value, type(cell).__name__)
+            method = getattr(own, check.method)
+            try:
+                method(Scenario(app, own))
+            except AssertionFailed as failure:
+                self._report(label, FAILED)
+                self._detail_position(failure, method.__code__.co_filename)
+                for line in failure.args:
+                    self._detail(line)
+            except FAILURES as error:
+                self._report(label, f"ERROR: {as_soma_error(error)}")
+                self._detail_position(error, method.__code__.co_filename)
+            else:
+                self._report(label)
+
+    def _detail_position(self, error: BaseException, module: str) -> None:
+        """Show the innermost line of the test's own module that `error` passed through."""
+        lines = [
+            n for frame, n in walk_tb(error.__traceback__) if frame.f_code.co_filename == module
+        ]
+        source_map = self._app.spec.source_map
+        if lines and (found := source_map.find(module, lines[-1])) is not None:
+            self._detail(f"{found[0]}:{found[1]}: {source_map.source_line(*found[:2]).strip()}")
 
     # --- property --------------------------------------------------------------------------------
 
@@ -231,11 +268,3 @@ def _samples(check: TestProperty, seed: int) -> Iterator[int]:
         drawn = shake_256(f"{seed} {number} {check.name}".encode()).digest(width)
         yield check.low + int.from_bytes(drawn, "big") % size
         number += 1
-
-
-def _compares(op: str, left: Value, right: Value) -> bool:
-    """Evaluate a comparison, treating an error as false."""
-    try:
-        return _COMPARE[op](left, right) is True
-    except SomaError:
-        return False

@@ -24,6 +24,7 @@ from ..model.program_spec import (
     RuntimeEntry,
     ScaleSpec,
     TestAssert,
+    TestBlock,
     TestProperty,
     TimerInfo,
 )
@@ -140,6 +141,11 @@ def test_assert(source: str, op: str | None = None) -> Callable[[F], F]:  # noqa
     return _declare(TestAssert(source, op, ""))
 
 
+def test_block(name: str) -> Callable[[F], F]:
+    """Declare a `test "name" { … }` block."""
+    return _declare(TestBlock(name, ""))
+
+
 def test_property(
     name: str,
     variable: str,
@@ -153,6 +159,7 @@ def test_property(
 
 
 test_assert.__test__ = False  # type: ignore[attr-defined]  # not tests of this project
+test_block.__test__ = False  # type: ignore[attr-defined]
 test_property.__test__ = False  # type: ignore[attr-defined]
 
 
@@ -173,7 +180,7 @@ class Cell:
     soma_handlers: ClassVar[dict[str, HandlerInfo]] = {}
     soma_timers: ClassVar[tuple[TimerInfo, ...]] = ()
     soma_invariants: ClassVar[dict[str, InvariantInfo]] = {}
-    soma_checks: ClassVar[tuple[TestAssert | TestProperty, ...]] = ()
+    soma_checks: ClassVar[tuple[TestAssert | TestBlock | TestProperty, ...]] = ()
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
 
@@ -195,7 +202,9 @@ class Cell:
         cls.soma_handlers = {d.name: d for d in declared if isinstance(d, HandlerInfo)}
         cls.soma_timers = tuple(d for d in declared if isinstance(d, TimerInfo))
         cls.soma_invariants = {d.method: d for d in declared if isinstance(d, InvariantInfo)}
-        cls.soma_checks = tuple(d for d in declared if isinstance(d, TestAssert | TestProperty))
+        cls.soma_checks = tuple(
+            d for d in declared if isinstance(d, TestAssert | TestBlock | TestProperty)
+        )
         members = list(cls.__dict__.values())
         cls.soma_slots = {m.name: m for m in members if isinstance(m, SlotDecl)}
         cls.soma_machines = {m.name: m for m in members if isinstance(m, MachineDecl)}

@@ -29,7 +29,7 @@ from .parse_tree import RuleMismatch
 if TYPE_CHECKING:
     from ..foreign_syntax import RepairedSource
 
-_TOP_LEVEL = {"use": "use", "cell": "item", "protocol": "item", "const": "item"}
+_TOP_LEVEL = {"use": "use", **dict.fromkeys(("cell", "protocol", "const", "test"), "item")}
 
 
 class ParseResult(Frozen):
@@ -62,6 +62,7 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
         tuple(i for i in items if isinstance(i, n.Cell)),
         tuple(i for i in items if isinstance(i, n.Protocol)),
         tuple(i for i in items if isinstance(i, n.Const)),
+        tuple(i for i in items if isinstance(i, n.Test)),
         span=Span(source, 0, len(source.text)),
     )
     return ParseResult(module, ())
@@ -130,7 +131,7 @@ class _Parser:
     def __init__(self, source: Source, scanned: ScanResult | None = None) -> None:
         self.source = source
         self.uses: list[n.Use] = []
-        self.items: list[n.Cell | n.Protocol | n.Const] = []
+        self.items: list[n.Cell | n.Protocol | n.Const | n.Test] = []
         self.scan: ScanResult = scanned or scan(source.text)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean

@@ -9,6 +9,7 @@ from typing import Any
 
 from .. import limits
 from .. import nodes as n
+from ..ast_walk import walk
 from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..operators import PRECEDENCE
 from ..source import Source, Span
@@ -128,6 +129,10 @@ class AstBuilder:
         outer, self.cell_name = self.cell_name, word(name)
         sections = self.all(parts)
         self.cell_name = outer
+        for part in parts if kind != "test" else ():
+            if part.name == "test":
+                message = "a test belongs at the top level of a file, or in a `cell test`"
+                raise self.reject("E027", message, part.kids[0])
         span, name_span = self.span(tree), self.span(name)
         return n.Cell(kind, word(name), sections, params, options, name_span, span=span)
 
@@ -457,6 +462,29 @@ class AstBuilder:
 
     def visit_assertion(self, tree: ParseTree) -> n.Assert:
         return n.Assert(self.only(tree), span=self.span(tree))
+
+    in_test = False
+
+    def visit_test(self, tree: ParseTree) -> n.Test:
+        name, block = tree.kids
+        self.in_test = True
+        try:
+            body = self.visit_block(block)
+        finally:
+            self.in_test = False
+        for node in walk(body):
+            if isinstance(node, n.Each | n.Later | n.Emit):
+                message = "a test cannot use `each`, `later`, `cancel` or `emit`: call a handler"
+                raise InvalidSyntax(SyntaxProblem("E027", message, node.span.start, node.span.end))
+        return n.Test(self.plain_string(name), body, span=self.span(tree))
+
+    def visit_test_assertion(self, tree: ParseTree) -> n.Ensure:
+        if not self.in_test:
+            first = ParseTree("", tree.start, tree.start + len("assert"), [], self.text)
+            raise self.reject("E011", f"expected {STATEMENT}, found 'assert'", first)
+        return self.visit_ensure(tree)
+
+    visit_inner_assertion = visit_test_assertion
 
     def visit_property_test(self, tree: ParseTree) -> n.PropertyTest:
         text, variable, type_, low, high, *count, ensures = tree.kids

@@ -64,7 +64,15 @@ _EXPRESSION = dict.fromkeys(
     ("E012", "expression"),
 )
 _STATEMENT = dict.fromkeys(
-    ["stmt", "keyword_stmt", "plain_stmt", "STMT_WORD", "assign", "MINUS_ON_NEW_LINE"],
+    [
+        "stmt",
+        "keyword_stmt",
+        "plain_stmt",
+        "STMT_WORD",
+        "assign",
+        "MINUS_ON_NEW_LINE",
+        "test_assertion",
+    ],
     ("E011", STATEMENT),
 )
 _NAMES = {
@@ -108,6 +116,7 @@ _OTHERS = {
     "assign_op": ("E010", "'='"),
     "option_value": ("E010", "literal"),
     "else": ("E010", "'else'"),
+    "test_block": ("E010", "'{'"),
     "block": ("E010", "'{'"),
     "arguments": ("E010", "'('"),
     "annotations": ("E010", "'{'"),

@@ -19,6 +19,7 @@ def module_text(module: n.Module) -> str:
     parts = ["\n".join(_use(u) for u in module.uses)] if module.uses else []
     parts += [_section(const, 0) for const in module.consts]
     parts += [cell_text(cell) for cell in module.cells]
+    parts += [_section(test, 0) for test in module.tests]
     parts += [_protocol(p) for p in module.protocols]
     return "\n\n".join(parts) + "\n" if parts else ""
 
@@ -84,6 +85,8 @@ def _plain_section(section: n.Section, indent: int) -> str:
             return _braces("scale", [_scale_entry(e) for e in entries], indent)
         case n.Cost(entries):
             return _braces("cost", [f"{k}: {_amount(v)}" for k, v in entries], indent)
+        case n.Test(name, body):
+            return f"test {quoted(name)} {ExpressionPrinter(indent).block(body)}"
         case n.Const(name, value):
             return f"const {name} = {_expr(value, indent)}"
         case n.DataRule(name, value):

@@ -262,7 +262,9 @@ class ExpressionPrinter:
             case n.Return(expr):
                 return f"return {value(expr)}"
             case n.Ensure(expr):
-                return f"ensure {value(expr)}"
+                text = value(expr)
+                typed = stmt.span.source.text.startswith("assert", stmt.span.start)
+                return f"{'assert' if typed and text[0].isalnum() else 'ensure'} {text}"
             case n.Require(constraint, otherwise, refusal):
                 reason = otherwise if is_name(otherwise) else quoted(otherwise)
                 if refusal is not None:

@@ -1,0 +1,64 @@
+"""Lowers the body of a `test "name" { … }` block.
+
+The body runs outside any transaction and never waits. Whatever needs the running program goes
+through its `Scenario` (`somart/node/scenario.py`), which runs it as a transaction of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+
+from ..frontend import nodes as n
+from ..frontend.builtins import IN_TESTS
+from ..frontend.operators import COMPARISONS
+from ..resolve.name_resolution import BuiltinCall, HandlerCall
+from . import type_inference as k
+from .literals import string
+from .lowering import RoutineLowering, std_name
+from .py_expr import Dest, PyExpr
+
+
+class ScenarioLowering(RoutineLowering):
+    """Lowers one test block."""
+
+    @cached_property
+    def scenario(self) -> str:
+        """The name of the method's parameter."""
+        return self.temp("test")
+
+    def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr:
+        return PyExpr(text, kind)
+
+    def cell_path(self, cell: n.Cell) -> str:
+        return f"{self.scenario}.remote({super().cell_path(cell)})"
+
+    def cell_object(self) -> str:
+        owner = self.routines.resolution.machine_cell(self.routine.cell)
+        return self.cell_path(owner or self.routine.cell)
+
+    def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
+        if not target.body.takes(len(args)):
+            return super().handler_call(target, name, args)
+        cell, listed = super().cell_path(target.body.cell), self.argument_list(self.operands(args))
+        return PyExpr(f"{self.scenario}.call({cell}, {string(target.body.name)}, [{listed}])")
+
+    def builtin_call(
+        self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
+    ) -> PyExpr:
+        if name in IN_TESTS:
+            function = f"{self.scenario}.{name.replace(' ', '_')}"
+        elif target.builtin.effect in ("pure", "context"):
+            return super().builtin_call(target, name, args, piped)
+        else:
+            function = f"{self.scenario}.remote({self.use('std')}.{std_name(name)})"
+        return PyExpr(f"{function}({self.argument_list(self.operands(args))})")
+
+    def _ensure(self, node: n.Ensure, dest: Dest) -> bool:
+        value = node.condition
+        if isinstance(value, n.Binary) and value.op in COMPARISONS:
+            left, right = self.operands((value.left, value.right))
+            self.out.add(f"{self.scenario}.compare({left.text}, {string(value.op)}, {right.text})")
+        else:
+            self.out.add(f"{self.scenario}.check({self.expr(value).text})")
+        return False

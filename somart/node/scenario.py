@@ -1,0 +1,121 @@
+"""The context of one `test "name" { … }` block: its own app, caller and clock."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from inspect import iscoroutinefunction
+from typing import TYPE_CHECKING, Any
+
+from .. import ops
+from ..context.call_context import PYTHON, call_scope
+from ..errors import SomaError, type_error
+from ..txn.cell import Cell
+from ..validation.request_type import COMMAND_LINE, request_value
+from ..values import Value, text
+
+if TYPE_CHECKING:
+    from ..testing import TestApp
+
+COMPARE: dict[str, Callable[[Value, Value], Value]] = {
+    "==": ops.eq,
+    "!=": ops.ne,
+    "<": ops.lt,
+    ">": ops.gt,
+    "<=": ops.le,
+    ">=": ops.ge,
+}
+
+
+def compares(op: str, left: Value, right: Value) -> bool:
+    """Evaluate a comparison, treating an error as false."""
+    try:
+        return COMPARE[op](left, right) is True
+    except SomaError:
+        return False
+
+
+class AssertionFailed(BaseException):
+    """A failed `assert`, which no `try` in the test can catch. `args` are its details."""
+
+
+class Scenario:
+    """What the generated code of a test block calls. It runs outside the app's event loop."""
+
+    def __init__(self, app: TestApp, cell: Cell) -> None:
+        self._app = app
+        self._cell = cell
+        self._user: str | None = None
+        self._roles: list[Value] = []
+
+    def check(self, value: Value) -> None:
+        if not ops.truthy(value):
+            raise AssertionFailed
+
+    def compare(self, left: Value, op: str, right: Value) -> None:
+        if not compares(op, left, right):
+            raise AssertionFailed(f"left:  {text(left)}", f"right: {text(right)}")
+
+    # --- the builtins of tests --------------------------------------------------------------------
+
+    def as_user(self, user: Value, roles: Value = None, *_: Value) -> None:
+        """Make the following calls as `user`, or anonymously if that is unit."""
+        if user is not None and (type(user) is not str or not user):
+            raise type_error("as_user(user, roles) takes the name of a user as a String, or ()")
+        roles = [] if roles is None else roles
+        if type(roles) is not list or any(type(role) is not str for role in roles):
+            raise type_error("as_user(user, roles) takes the roles as a List of Strings")
+        self._user, self._roles = user, [] if user is None else roles
+
+    def advance_clock(self, milliseconds: Value, *_: Value) -> None:
+        """Move the clock, and run the timers and jobs that fall due."""
+        if type(milliseconds) is not int or milliseconds < 0:
+            raise type_error("advance_clock(duration) takes a duration that is not negative")
+        self._app.clock.move(seconds=milliseconds / 1000)
+
+    def test_request(self) -> Value:
+        """Return the value of a `Request` parameter."""
+        return request_value(COMMAND_LINE, {"user": self._user, "roles": self._roles})
+
+    # --- calls into the app -----------------------------------------------------------------------
+
+    def call(self, cell: Cell, name: str, args: Sequence[Value]) -> Value:
+        """Call a handler as the current caller, in a transaction of its own."""
+        info = cell.soma_handlers[name]
+        access = info.access
+        if access is not None and (access.user or access.roles) and self._user is None:
+            raise SomaError(f"401: '{name}' needs a user, which `as_user` sets")
+        if access is not None and access.roles and not any(r in self._roles for r in access.roles):
+            raise SomaError(f"403: '{name}' needs the role {' or '.join(access.roles)}")
+        return self._run(cell, name, getattr(cell, info.method), args)
+
+    def remote(self, target: Any) -> Any:
+        """Return a proxy for a cell, slot or builtin, each of whose calls is a transaction."""
+        return _Remote(self, target)
+
+    def run(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
+        """Call any function of the runtime in a transaction."""
+
+        async def body() -> Any:
+            result = function(*args, **named)
+            return await result if hasattr(result, "__await__") else result
+
+        return self._run(self._cell, "test", body, ())
+
+    def _run(self, cell: Cell, name: str, body: Callable[..., Any], args: Sequence[Value]) -> Any:
+        async def in_loop() -> Value:
+            with call_scope(cell.soma_path, name, PYTHON):
+                return await self._app.portal.value.run(cell, iscoroutinefunction(body), body, args)
+
+        return self._app.portal.call(in_loop)
+
+
+class _Remote:
+    def __init__(self, scenario: Scenario, target: Any) -> None:
+        self.__scenario = scenario  # mangled, so that they hide no slot of the target
+        self.__target = target
+
+    def __getattr__(self, name: str) -> _Remote:
+        return _Remote(self.__scenario, getattr(self.__target, name))
+
+    def __call__(self, *args: Any, **named: Any) -> Any:
+        return self.__scenario.run(self.__target, *args, **named)
