@@ -40,7 +40,7 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
             )
         if not body.native:
             yield from _late_conditions(context, body)
-            yield from _divisions(nodes)
+            yield from _divisions(context, nodes)
             yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
 
@@ -88,9 +88,11 @@ def _never_false(root: n.Node) -> bool:
     return isinstance(root, n.Int | n.Float | n.Str | n.Duration | n.Percent | n.ListLit | n.Unit)
 
 
-def _divisions(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
+def _divisions(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
     for node in nodes:
-        if isinstance(node, n.Assign) and _is_dividing_assignment(node):
+        if not (isinstance(node, n.Assign) and context.program.truncates(node)):
+            continue
+        if not isinstance(node.divisor, n.Float):
             yield advice(
                 "A303",
                 f"'{_format_assignment(node)}' truncates when both sides are Int,"
@@ -113,20 +115,6 @@ def _late_conditions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 
 def _format_assignment(node: n.Assign) -> str:
     return f"{node.name} /= …" if node.op == "/=" else f"{node.name} = {node.name} / …"
-
-
-def _is_dividing_assignment(node: n.Assign) -> bool:
-    if node.op == "/=":
-        return not isinstance(node.value, n.Float)
-    value = node.value
-    return (
-        node.op == "="
-        and isinstance(value, n.Binary)
-        and value.op == "/"
-        and isinstance(value.left, n.Name)
-        and value.left.name == node.name
-        and not isinstance(value.right, n.Float)
-    )
 
 
 def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:

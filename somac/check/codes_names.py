@@ -354,11 +354,27 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "A340",
-        "Indexing is not supported",
-        "Soma has no index operator. Because statements need no separator, `xs[0]` is parsed as"
-        " `xs` followed by the unused list `[0]`. Use `nth(xs, 0)`.",
-        "cell A { on f(xs: List) { xs[0] } }",
-        "cell A { on f(xs: List) { nth(xs, 0) } }",
+        "Brackets that are not an index",
+        "An index is one value in brackets. Because statements need no separator, `grid[1, 2]` is"
+        " parsed as `grid` followed by the unused List `[1, 2]`.",
+        "cell A { on f(grid: List) { grid[1, 2] } }",
+        "cell A { on f(grid: List) { grid[1][2] } }",
+    ),
+    CodeInfo(
+        "A349",
+        "Ambiguous name",
+        "Several other cells define this handler or slot, and the first in the order of cells and"
+        " imports is used. Qualify the call with its cell. With an edition, this is an error.",
+        "cell A { on f() { 1 } }\ncell B { on f() { 2 } }\ncell C { on g() { f() } }",
+        "cell A { on f() { 1 } }\ncell B { on f() { 2 } }\ncell C { on g() { B.f() } }",
+    ),
+    CodeInfo(
+        "A352",
+        "Invariant fails for a missing key",
+        "An invariant also runs after a delete, and after a write to another slot of its block. If"
+        " it then fails with an error, it passes, or with an edition rejects the write.",
+        "cell A { memory { n: Map<String, Int> invariant n.get(_key) >= 0 } }",
+        "cell A { memory { n: Map<String, Int> invariant (n.get(_key) ?? 0) >= 0 } }",
     ),
     CodeInfo(
         "A341",

@@ -36,6 +36,16 @@ def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
                     )
 
 
+def literal_interpolations(context: CheckContext) -> Iterator[n.Hole]:
+    """Yield the interpolations that parse but stay literal text, except in `render` templates."""
+    for body in context.bodies:
+        nodes, scopes = context.nodes(body.root), context.resolution.scopes(body)
+        left = _templates(nodes)
+        for node in () if body.native else nodes:
+            if isinstance(node, n.Hole) and not scopes.runs(node) and id(node) not in left:
+                yield node
+
+
 def _check_interpolation(
     names: NameChecker, hole: n.Hole, fills: bool, caught: bool
 ) -> Iterator[Diagnostic]:
@@ -52,7 +62,8 @@ def _check_interpolation(
                 "write an expression between the braces, or leave it as text",
             )
         return
-    late = _late_call(names, hole.expr)
+    strict = names.program.edition is not None
+    late = None if strict else _late_call(names, hole.expr)
     if late is not None:
         yield advice(
             "A301",
@@ -67,6 +78,13 @@ def _check_interpolation(
         yield from () if caught else certain
         return
     first = names.unresolved[0]
+    if strict:
+        message = f"cannot interpolate '{{{hole.text}}}': {first.finding.message}"
+        fix = 'define the name, or write a literal brace as `{\\"{\\"}`'
+        yield Diagnostic(
+            "E208", Severity.ERROR, message, hole.span, hint=first.finding.hint, fix=fix
+        )
+        return
     if not fills and _misspelt(first, hole):
         yield Diagnostic(
             "E208",

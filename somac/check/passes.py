@@ -10,6 +10,7 @@ from ..frontend.editions import under_edition
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from .advice import advise
+from .ambiguous_names import check_ambiguous_names
 from .context import CheckContext
 from .decimal_types import check_decimals
 from .declared_types import check_types
@@ -17,6 +18,7 @@ from .determinism import check_determinism
 from .duplicate_declarations import check_structure
 from .each_loops import check_steps
 from .face_contracts import check_faces
+from .failing_invariants import check_invariants
 from .foreign_operators import check_confusable_syntax
 from .html_escaping import check_markup
 from .interior import check_interior
@@ -119,6 +121,8 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_confusable_syntax,
     check_state_comparisons,
     check_optional_chaining,
+    check_ambiguous_names,
+    check_invariants,
 )
 
 
@@ -138,3 +142,10 @@ def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
         found.extend(find(context))
     found = with_type_errors(found, context)
     return tuple(under_edition(diagnostic, program.edition) for diagnostic in found)
+
+
+def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
+    """Return the errors that keep a program with an edition from running: names with no meaning."""
+    context = CheckContext(program, manifest)
+    found = (*check_interpolations(context), *check_ambiguous_names(context))
+    return tuple(under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))

@@ -1,4 +1,4 @@
-"""Advice on foreign syntax that parses as Soma: `xs[0]` is two statements, `"%d" % n` fails."""
+"""Advice on foreign syntax that parses as Soma: `xs[0, 1]` is two statements, `"%d" % n` fails."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from itertools import pairwise
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.foreign_syntax_loader import foreign_syntax_at
-from .context import CheckContext
+from .context import CheckContext, advice
 
 
 def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
@@ -63,20 +63,9 @@ def _default(node: n.Binary) -> Iterator[Diagnostic]:
         )
 
 
-def _indexing(statement: n.Node) -> Iterator[Diagnostic]:
-    span = statement.span
-    suggestion = foreign_syntax_at(span.source.text, span.start)
-    if suggestion is not None and suggestion.edits:
-        yield Diagnostic(
-            "A340",
-            Severity.WARNING,
-            "brackets behind a value are a list of their own, which nobody uses",
-            span,
-            hint=suggestion.hint or suggestion.message,
-            fix=suggestion.fix,
-            counted=False,
-            edits=suggestion.edits,
-        )
+def _indexing(node: n.Node) -> Iterator[Diagnostic]:
+    message = "these brackets are a separate List, because an index is exactly one value"
+    yield advice("A340", message, node, "write one index in each pair of brackets: `grid[1][2]`")
 
 
 def _single_argument_calls(node: n.Call) -> Iterator[Diagnostic]:

@@ -150,7 +150,7 @@ def check(file: File = None, json: Json = False) -> None:
 
 @app.command()
 def fix(file: File = None, json: Json = False) -> None:
-    """Apply automatic fixes in place, then check again."""
+    """Apply automatic fixes in place, upgrade to the latest edition, then check again."""
     from .fix import fix_program
 
     _done(fix_program(program_path(file), json))

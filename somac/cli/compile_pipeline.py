@@ -66,6 +66,10 @@ def read_runnable(path: str) -> CompilationUnit | None:
     program = unit.program
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
     errors += (*time_errors(program), *access_errors(program), *route_errors(program))
+    if program.edition is not None:
+        from ..check.passes import trap_errors
+
+        errors += trap_errors(program, unit.manifest)
     if report_diagnostics(errors):
         return None
     warnings = (*duplicate_handlers(program), *misspelt_on_slots(program))

@@ -12,6 +12,7 @@ from .atomic_write import write_in_place
 from .check import check_program
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stdout, report_diagnostics
+from .upgrade import upgrade
 
 
 def fix_program(path: str, as_json: bool) -> int:
@@ -41,6 +42,11 @@ def _fix(path: str, as_json: bool) -> int:
         except OSError as error:
             print_error(f"cannot write '{path}': {os_message(error)}")
             return 1
+    try:
+        fixes = (*fixes, *upgrade(path))
+    except OSError as error:
+        print_error(f"cannot upgrade '{error.filename or path}': {os_message(error)}")
+        return 1
     if as_json:
         print_stdout(json_report(fixes, path))
     else:

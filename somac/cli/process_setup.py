@@ -90,6 +90,12 @@ def _failed(error: BaseException) -> int:
         return broken_pipe_exit_code()
     if isinstance(error, KeyboardInterrupt):
         return INTERRUPTED
+    from ..frontend.diagnostics import CompileError
+    from .terminal import report_diagnostics
+
+    if isinstance(error, CompileError):
+        report_diagnostics([error.diagnostic])
+        return 1
     raise error
 
 

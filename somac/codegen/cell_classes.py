@@ -388,7 +388,19 @@ class CellLowering:
             for expr in memory.invariants if slots else ():  # else no write can violate it
                 routine = self._routines.of(expr)
                 method = self._method(f"_invariant_{next(numbers)}", params, routine, expr.span)
+                if self._routines.program.edition is not None:
+                    method = self._false_on_error(method, expr.span)
                 yield Invariant(expr.span, slots, expr_text(expr), method)
+
+    def _false_on_error(self, method: Method, span: Span) -> Method:
+        """Make an error violate an invariant. The runtime would let the write pass."""
+        out = CodeWriter(span)
+        with out.suite("try:"):
+            out.replay(list(method.body))
+        with out.suite("except FAILURES:"):
+            out.add("return False")
+        self._module.imports.add("FAILURES")
+        return method._replace(body=out.lines)
 
     def _timers(self) -> Iterator[Timer]:
         """Yield timers in source order, which is also the order of those due at the same time."""

@@ -16,6 +16,7 @@ from ..frontend.source import Source
 from .cell_classes import CellLowering
 from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
+from .nesting_limits import check_nesting
 from .parameters import ParameterWriter
 from .response_types import ResponseAnalysis
 from .routines import Routines
@@ -54,7 +55,10 @@ class GeneratedProgram(Frozen):
 def generate(
     program: Program, manifest: Manifest, *, runtime: str = "._somart"
 ) -> GeneratedProgram:
-    """Generate the Python modules of a program that was loaded without errors."""
+    """Generate the Python modules of a program that was loaded without errors.
+
+    Raises `CompileError` if the program is nested too deeply for Python.
+    """
     routines = Routines(program)
     effects = EffectAnalysis(routines)
     kinds = TypeInference(routines, effects)
@@ -94,6 +98,7 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
     if "preempt" in imports and "preempt." not in text:
         imports.remove("preempt")
         text, table = rendered()
+    check_nesting(text, table, cell.span)
     return GeneratedModule(f"{context.routines.names.of(cell).module}.py", text, table)
 
 

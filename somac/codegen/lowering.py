@@ -355,7 +355,7 @@ class RoutineLowering:
         if var is not None and form is not None:
             self._update(node, var, *form)
             return False
-        if node.op == "=" and not _divides_itself(node):
+        if node.op == "=" and not self.routines.program.truncates(node):
             return self._store(var, node.value)
         op = node.op[0]
         value = node.value
@@ -1887,16 +1887,6 @@ def _unknown(node: n.Later) -> str:
 
 _WHEN = {"in": "after", "at": "at", "by": "by", "fair": "fair", "unique": "unique"}
 """The runtime keyword for each `later` option whose value is computed at run time."""
-
-
-def _divides_itself(node: n.Assign) -> bool:
-    value = node.value
-    return (
-        isinstance(value, n.Binary)
-        and value.op == "/"
-        and isinstance(value.left, n.Name)
-        and value.left.name == node.name
-    )
 
 
 def _error_span(node: n.Stmt) -> Span:

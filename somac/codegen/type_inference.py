@@ -231,8 +231,7 @@ class TypeInference:
         """Return the type of `x` after `x = e` or `x += e`."""
         if node.op == "=":
             value = node.value
-            own = isinstance(value, n.Binary) and value.op == "/" and _names(value.left, node.name)
-            if own and isinstance(value, n.Binary):
+            if self.routines.program.truncates(node) and isinstance(value, n.Binary):
                 left, right = self.expr(routine, value.left), self.expr(routine, value.right)
                 return self._truncated(left, right)
             form = self.routines.resolution.update(routine.source, node)
@@ -499,10 +498,6 @@ def _is_hot(routine: Routine) -> bool:
 
 def _catches_all(pattern: n.Pattern) -> bool:
     return isinstance(pattern, n.Wildcard | n.Binding)
-
-
-def _names(node: n.Node, name: str) -> bool:
-    return isinstance(node, n.Name) and node.name == name
 
 
 def _own_returns(routine: Routine) -> list[n.Return]:

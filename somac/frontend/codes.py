@@ -112,7 +112,9 @@ _ALL = (
         "nested too deeply",
         f"The maximum nesting depth is {limits.BRACKET_DEPTH} for brackets, {limits.BLOCK_DEPTH}"
         f" for braces, {limits.COMMENT_DEPTH} for comments, and {limits.NESTING} for expressions"
-        f" and types. At most {limits.PREFIX_OPERATORS} prefix operators can appear in a row. Move"
+        f" and types. At most {limits.PREFIX_OPERATORS} prefix operators can appear in a row."
+        f" Generated code can nest {limits.LOOP_DEPTH} loops, about {limits.CHAINED_OPERATIONS}"
+        f" operations and about {limits.NESTED_BRANCHES} dependent branches. Move"
         " inner values into variables.",
         _handler(f"let a = {'(' * 121}1{')' * 121}"),
         _handler("let a = 1"),

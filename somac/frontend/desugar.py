@@ -16,6 +16,7 @@ from .ast_walk import bound_names, rewrite, walk
 from .builtins import BUILTINS, TEST_REQUEST
 from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
+from .editions import bind_tightly
 from .program import Program, handlers_of, slots_of
 from .regex_literals import with_literal_pattern
 from .source import Span
@@ -30,7 +31,8 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
             program = program.with_cells((*program.cells, _test_cell(program, module.tests)))
     cells = "|".join(re.escape(cell.name) for cell in program.all_cells)
     qualified = re.compile(rf"\b(?:{cells})\s*[./]")
-    if not any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources):
+    sugared = any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources)
+    if not sugared and program.edition is None:
         return program, []
     constants = Constants(program, tuple(c for module in modules for c in module.consts))
     rewritten = tuple(_cell(program, constants, cell) for cell in program.cells)
@@ -125,6 +127,12 @@ class _CellRewriter:
             return replace(node, right=self._qualified(node.right, ()))
         if isinstance(node, n.Field) and self._is_cell(node.target):
             return self.constants.qualified(node)
+        if self.program.edition is not None and isinstance(node, n.Not):
+            return bind_tightly(node)
+        exact = self.program.edition is not None and not self.native
+        if exact and isinstance(node, n.Assign) and node.op == "/=":
+            quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
+            return n.Assign(node.name, "=", quotient, span=node.span)
         return self.constants.substitute(node)
 
     def _may_be_builtin(self, call: n.Call) -> bool:

@@ -37,3 +37,11 @@ class Diagnostic(Frozen):
     notes: tuple[str, ...] = ()
     counted: bool = True
     edits: tuple[Edit, ...] = ()  # machine-applicable source edits that fix it
+
+
+class CompileError(Exception):
+    """An error in a program that only code generation can find."""
+
+    def __init__(self, diagnostic: Diagnostic) -> None:
+        super().__init__(diagnostic.message)
+        self.diagnostic = diagnostic

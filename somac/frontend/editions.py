@@ -1,4 +1,4 @@
-"""Editions: which ones exist, how a program selects one, and which warnings they make errors."""
+"""Editions: which ones exist, how a program selects one, and what they change in the front end."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from . import nodes as n
 from .diagnostics import Diagnostic, Severity
 
 LATEST = "2027"
@@ -18,6 +19,7 @@ MANIFEST_BYTES = 1024 * 1024  # a manifest is written by hand
 ERRORS: frozenset[str] = frozenset(
     [
         # one line for each group of codes
+        "A349",  # ambiguous names
         *("W108", "W109"),  # `unique` without effect
         *("A341", "A370", "A371", "A372"),  # types
     ]
@@ -57,3 +59,25 @@ def under_edition(found: Diagnostic, edition: str | None) -> Diagnostic:
     if edition is None or found.code not in ERRORS:
         return found
     return replace(found, severity=Severity.ERROR, counted=True)
+
+
+def negates_all(negation: n.Not) -> bool:
+    """Return whether the `!` of `require !a && b` covers several operands without parentheses."""
+    operand = negation.operand
+    return isinstance(operand, n.Binary | n.Pipe) and operand.span.end == negation.span.end
+
+
+def bind_tightly(negation: n.Not) -> n.Constraint:
+    """Return `!a && b` as it is parsed outside `require`, which is what an edition does."""
+    if not negates_all(negation):
+        return negation
+    chain: list[n.Binary | n.Pipe] = []
+    first = negation.operand
+    while isinstance(first, n.Binary | n.Pipe) and first.span.start == negation.operand.span.start:
+        chain.append(first)
+        first = first.left
+    assert not isinstance(first, n.Not | n.AllOf | n.AnyOf)
+    result: n.Expr = n.Unary("!", first, span=negation.span)
+    for outer in reversed(chain):
+        result = replace(outer, left=result)
+    return result

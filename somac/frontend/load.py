@@ -50,13 +50,17 @@ def load(path: str | Path) -> LoadResult:
 
 
 def load_text(
-    text: str, path: str = "app.cell", unsaved: Mapping[Path, str] = _SAVED
+    text: str,
+    path: str = "app.cell",
+    unsaved: Mapping[Path, str] = _SAVED,
+    edition: str | None = None,
 ) -> LoadResult:
     """Load a program whose main file contains `text`, resolving imports relative to `path`.
 
-    `unsaved` maps absolute paths to contents that override those on disk.
+    `unsaved` maps absolute paths to contents that override those on disk, and `edition` overrides
+    the one in the manifest.
     """
-    return _Loader(unsaved).run(Source(path, text))
+    return _Loader(unsaved).run(Source(path, text), edition or edition_of(path))
 
 
 def read_source(path: Path) -> str:
@@ -98,7 +102,7 @@ class _Loader:
         self.seen: set[Path] = set()
         self.files: list[str] = []
 
-    def run(self, main: Source) -> LoadResult:
+    def run(self, main: Source, edition: str | None) -> LoadResult:
         """Load the main file and its imports, depth first in source order."""
         self.seen.add(Path(main.path).resolve())
         self.files.append(main.path)
@@ -112,7 +116,7 @@ class _Loader:
             tuple(self.sources),
             tuple(c for m in self.modules for c in m.cells),
             tuple(p for m in self.modules for p in m.protocols),
-            edition_of(main.path),
+            edition,
         )
         program, invalid = desugar(program, self.modules)
         return LoadResult(None if invalid else program, (*found, *invalid), tuple(self.files))

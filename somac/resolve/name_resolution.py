@@ -335,7 +335,8 @@ class _BodyEnvironment(Frozen):
 
     def resolves_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
         target = self.resolution.function(self.body, node, name, args)
-        return not (isinstance(target, UnresolvedCall) or _is_late(target))
+        literal = _is_late(target) and self.resolution.program.edition is None
+        return not (isinstance(target, UnresolvedCall) or literal)
 
     def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
         target = self.resolution.function(self.body, node, name, args)

@@ -7,7 +7,7 @@ from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any
 
 from .. import ops
-from ..context.call_context import PYTHON, call_scope
+from ..context.call_context import PYTHON, UNDER_TEST, call_scope
 from ..errors import SomaError, type_error
 from ..txn.cell import Cell
 from ..validation.request_type import COMMAND_LINE, request_value
@@ -103,6 +103,7 @@ class Scenario:
 
     def _run(self, cell: Cell, name: str, body: Callable[..., Any], args: Sequence[Value]) -> Any:
         async def in_loop() -> Value:
+            UNDER_TEST.set(True)  # each call has a context of its own
             with call_scope(cell.soma_path, name, PYTHON):
                 return await self._app.portal.value.run(cell, iscoroutinefunction(body), body, args)
 

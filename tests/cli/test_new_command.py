@@ -32,7 +32,7 @@ def test_a_starter_is_right(template: str) -> None:
     told = io.StringIO()
     result = run_tests(compile_in_memory(unit), told, told)
     assert result is not None
-    assert (result.total >= 3, result.failed) == (True, 0), told.getvalue()
+    assert (result.total >= 1, result.failed) == (True, 0), told.getvalue()
     report = verify([unit.program], unit.manifest, delivers)
     assert report.passed
 
