@@ -44,8 +44,8 @@ def upgrade(path: str) -> tuple[Fix, ...]:
         report_diagnostics(errors)
         print_stderr(f"the edition was not set: fix what edition {LATEST} rejects, and try again")
         return ()
-    for file, text in texts.items():
-        write_in_place(file, text)
+    for changed, text in texts.items():
+        write_in_place(changed, text)
     write_in_place(manifest, with_edition(read_source(manifest)))
     done = Fix("edition", f'set edition = "{LATEST}" in {MANIFEST}', 1, ())
     return (*(fix for fixes in found.values() for fix in fixes), done)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from hashlib import shake_256
 from itertools import cycle, islice
@@ -181,13 +181,11 @@ class _TestRunner:
     # --- test blocks -----------------------------------------------------------------------------
 
     def _check_block(self, cell: Cell, check: TestBlock, label: str) -> None:
-        from ..testing import TestApp  # loads trio
-
-        with TestApp(self._app.spec, None) as app:
-            own = getattr(app.portal.value, type(cell).__name__)
-            method = getattr(own, check.method)
+        scenario = Scenario(self._app.spec, type(cell))
+        with closing(scenario.portal):
+            method = getattr(scenario.cell, check.method)
             try:
-                method(Scenario(app, own))
+                method(scenario)
             except AssertionFailed as failure:
                 self._report(label, FAILED)
                 self._detail_position(failure, method.__code__.co_filename)

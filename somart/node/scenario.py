@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import ops
 from ..context.call_context import PYTHON, UNDER_TEST, call_scope
 from ..errors import SomaError, type_error
+from ..executor.app import App
 from ..txn.cell import Cell
+from ..txn.program import ProgramSpec
 from ..validation.request_type import COMMAND_LINE, request_value
 from ..values import Value, text
-
-if TYPE_CHECKING:
-    from ..testing import TestApp
 
 COMPARE: dict[str, Callable[[Value, Value], Value]] = {
     "==": ops.eq,
@@ -41,9 +40,14 @@ class AssertionFailed(BaseException):
 class Scenario:
     """What the generated code of a test block calls. It runs outside the app's event loop."""
 
-    def __init__(self, app: TestApp, cell: Cell) -> None:
-        self._app = app
-        self._cell = cell
+    def __init__(self, spec: ProgramSpec, cell: type[Cell]) -> None:
+        """Start the program with empty memory. The caller must close `portal`."""
+        from .event_loop_thread import LoopPortal  # these load trio
+        from .manual_clock import TestClock
+
+        self._clock = TestClock(self)
+        self.portal: LoopPortal[App] = LoopPortal(self._clock.running(spec, None), spec.name, 0)
+        self.cell: Cell = getattr(self.portal.value, cell.__name__)
         self._user: str | None = None
         self._roles: list[Value] = []
 
@@ -70,7 +74,7 @@ class Scenario:
         """Move the clock, and run the timers and jobs that fall due."""
         if type(milliseconds) is not int or milliseconds < 0:
             raise type_error("advance_clock(duration) takes a duration that is not negative")
-        self._app.clock.move(seconds=milliseconds / 1000)
+        self._clock.move(seconds=milliseconds / 1000)
 
     def test_request(self) -> Value:
         """Return the value of a `Request` parameter."""
@@ -99,15 +103,15 @@ class Scenario:
             result = function(*args, **named)
             return await result if hasattr(result, "__await__") else result
 
-        return self._run(self._cell, "test", body, ())
+        return self._run(self.cell, "test", body, ())
 
     def _run(self, cell: Cell, name: str, body: Callable[..., Any], args: Sequence[Value]) -> Any:
         async def in_loop() -> Value:
             UNDER_TEST.set(True)  # each call has a context of its own
             with call_scope(cell.soma_path, name, PYTHON):
-                return await self._app.portal.value.run(cell, iscoroutinefunction(body), body, args)
+                return await self.portal.value.run(cell, iscoroutinefunction(body), body, args)
 
-        return self._app.portal.call(in_loop)
+        return self.portal.call(in_loop)
 
 
 class _Remote:

@@ -51,6 +51,9 @@ COLOURS = {
     "5min": "number",
     "\\n": "string.escape",
     "every 1d": "keyword",
+    "const LIMITS": "keyword",
+    "...{": "operator",
+    'test "limits"': "keyword",
     "true }": "boolean",
 }
 """Maps text in the fixture to the expected highlight of its first word."""

@@ -5,7 +5,8 @@
 ((identifier) @keyword
   (#any-of? @keyword
     "memory" "face" "scale" "rules" "runtime" "cost" "invariant" "initial" "guard" "effect"
-    "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "protocol" "rule"))
+    "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "protocol" "rule"
+    "const" "test"))
 
 (keyword) @keyword
 (use "use" @keyword)

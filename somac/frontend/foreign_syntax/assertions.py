@@ -16,7 +16,7 @@ _BEGINS = re.compile(
 
 
 def suggest_test(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Rewrite `def test_add(): assert …` or `test("adds", () => { … })` as a test cell."""
+    """Rewrite `def test_add(): assert …` or `test("adds", () => { … })` as a test block."""
     found = _BEGINS.match(lines.text, lines.start(head))
     if found is None or lines.opener(head) >= 0:
         return None
@@ -26,13 +26,13 @@ def suggest_test(lines: BlockScanner, head: int) -> Suggestion | None:
         reader = ForeignParser(lines.text, place + (lines.word(place) == "assert"))
         made = ForeignTranslator(lines.text).free(reader.expression()).removeprefix("assert ")
         if reader.word == "=" or made in ("let", "const"):
-            return None  # test cells have no variables
-        rows.append(f"        assert {made}")
+            return None
+        rows.append(f"    assert {made}")
         place = lines.line_stop(reader.place - 1)
-    name = "".join(word.title() for word in re.findall("[A-Za-z]+", found[1] or found[2]))
-    text = "\n".join([f"cell test {name} {{", "    rules {", *rows, "    }", "}"])
+    name = " ".join(re.findall("[A-Za-z0-9]+", found[2] or found[1].removeprefix("test")))
+    text = "\n".join([f'test "{name}" {{', *rows, "}"])
     end = lines.tokens[lines.line_stop(block.place - 1) - 1].end
-    reason = "tests are assertions in a `cell test`, which `soma test` runs"
+    reason = 'a test is written `test "name" { assert … }`'
     return make_suggestion(lines, head, reason, Edit(found.start(), end, text))
 
 

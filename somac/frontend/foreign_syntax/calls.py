@@ -1,4 +1,4 @@
-"""Suggestions for foreign call syntax and lambdas with several parameters."""
+"""Suggestions for foreign call syntax."""
 
 from __future__ import annotations
 
@@ -6,24 +6,6 @@ from ..builtins import BUILTINS
 from ..lexer import SECTION_WORDS
 from .keywords import CALLS
 from .tokens import ForeignTokens, Suggestion
-
-
-def suggest_multi_param_lambda(t: ForeignTokens, i: int) -> Suggestion | None:
-    """Rewrite `let f = (x, y) => x + y` as a separate handler."""
-    if t.word(i) != "let" or t.word(i + 2) != "=" or t.word(i + 3) != "(":
-        return None
-    close = t.partner.get(i + 3, -9)
-    names = [word for word in t.words[i + 4 : close] if word != ","]
-    outer = next((k for k in range(i, -1, -1) if t.word(k) == "on" and t.line_start(k) == k), None)
-    if t.word(close + 1) != "=>" or len(names) == 1 or outer is None:
-        return None
-    stop = t.clause_stop(close + 2, frozenset())
-    body = t.source(close + 2, stop)
-    body = body if body.startswith("{") else f"{{ {body} }}"
-    listed = ", ".join(f"{name}: Any" for name in names)
-    made = f"on {t.word(i + 1)}({listed}) {body}\n{t.indentation(outer)}"
-    reason = "a function of several parameters is a handler of its own"
-    return t.suggestion(i + 3, close + 1, reason, t.insert(outer, made), t.drop(i, stop))
 
 
 def suggest_call_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -57,8 +39,4 @@ def suggest_range(t: ForeignTokens, i: int) -> Suggestion | None:
     return t.suggestion(i, i + 1, reason, t.insert(i + 2, "0, "))
 
 
-CALLING = (
-    suggest_multi_param_lambda,
-    suggest_range,
-    suggest_call_parentheses,
-)
+CALLING = (suggest_range, suggest_call_parentheses)

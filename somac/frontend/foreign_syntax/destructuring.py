@@ -24,7 +24,7 @@ def suggest_destructuring(t: ForeignTokens, i: int) -> Suggestion | None:
     if t.word(assign) != "=" or assign == first + 1:
         return None
     inner = t.words[first + 1 : assign - 1] if opener else t.words[first:assign]
-    names = [word for word in inner if word not in (",", "..", ".", "*")]
+    names = [word for word in inner if word not in (",", "..", "...", "*")]
     sources = names
     if opener == "{":  # `{k: v, n = 1} = m`
         items = t.items(first)
@@ -46,8 +46,8 @@ def suggest_destructuring(t: ForeignTokens, i: int) -> Suggestion | None:
         held = whole if simple else "both" if len(names) == 2 else "all_of_them"
         lines = [] if simple else [f"let {held} = {f'[{whole}]' if len(parts) > 1 else whole}"]
         fields = opener == "{"
-        values = [f"{held}.{n}" if fields else f"nth({held}, {k})" for k, n in enumerate(sources)]
-        if inner[-2:-1] in (["."], ["*"]) and not fields:  # `[first, ...rest]`
+        values = [f"{held}.{n}" if fields else f"{held}[{k}]" for k, n in enumerate(sources)]
+        if inner[-2:-1] in (["..."], ["*"]) and not fields:  # `[first, ...rest]`
             values[-1] = f"drop({held}, {len(names) - 1})"
     for name, value in zip(names, values, strict=True):
         known = not declares and _bound(t, name, i)

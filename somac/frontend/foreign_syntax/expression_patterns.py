@@ -21,7 +21,7 @@ _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
 
 
 def suggest_indexing(t: ForeignTokens, i: int) -> Suggestion | None:
-    """Rewrite subscripts such as `xs[0]`, `stock[id] = n` and `del m[k]` as calls."""
+    """Rewrite `stock[id] = n` and `del m[k]` as calls."""
     if t.word(i) != "[" or not t.glued(i) or i not in t.partner:
         return None
     if not (t.is_name(i - 1) or t.word(i - 1) in CLOSERS):
@@ -42,20 +42,11 @@ def suggest_indexing(t: ForeignTokens, i: int) -> Suggestion | None:
         )
         reason = "a slot is written with `set`" if slot else "a map with another value is a new map"
         return t.suggestion(left, close + 1, reason, t.replace(left, stop, text))
-    if ":" in t.words[i + 1 : close]:
+    if t.word(left - 1) != "del" or ":" in t.words[i + 1 : close]:
         return None
-    mapped = slot or t.kind(i + 1) == "string"
-    if t.word(left - 1) == "del":
-        text = f"{whole}.delete({key})" if slot else f"{whole} = {whole} |> without({key})"
-        return t.suggestion(
-            left - 1,
-            left,
-            "what is in a slot goes with `delete`",
-            t.replace(left - 1, close + 1, text),
-        )
-    text = f"{whole}.get({key})" if mapped else f"nth({whole}, {key})"
-    reason = "there are no brackets behind a value: a list has `nth(xs, i)`, a map `m.get(key)`"
-    return t.suggestion(i, close + 1, reason, t.replace(left, close + 1, text))
+    text = f"{whole}.delete({key})" if slot else f"{whole} = {whole} |> without({key})"
+    reason = "what is in a slot goes with `delete`"
+    return t.suggestion(left - 1, left, reason, t.replace(left - 1, close + 1, text))
 
 
 def suggest_return(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -72,21 +63,6 @@ def suggest_return(t: ForeignTokens, i: int) -> Suggestion | None:
         return None
     reason = "`return` needs a value: `return ()`"
     return t.suggestion(i, i + 1, reason, t.replace(i, i + 1, "return ()"))._replace(keeps=True)
-
-
-def suggest_condition_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
-    """Fix a capitalized name before a block, as in `if colour == Red {` or `while True {`."""
-    if not (t.is_name(i) and t.word(i)[0].isupper() and t.word(i + 1) == "{"):
-        return None
-    asks = {"if", "while", "match", "for"} & set(t.words[t.line_start(i) : i])
-    if not asks or t.word(i + 3) == ":":
-        return None
-    if word := WORDS.get(t.word(i)):
-        return t.suggestion(i, i + 1, word.reason, t.replace(i, i + 1, word.instead))
-    reason = "a `{` behind a capitalised name opens a record: put the name in parentheses"
-    return t.suggestion(i, i + 1, reason, t.replace(i, i + 1, f"({t.word(i)})"))._replace(
-        keeps=True
-    )
 
 
 def suggest_else_if(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -132,7 +108,6 @@ VALUES = (
     suggest_duration,
     suggest_leading_zero,
     suggest_integer_division,
-    suggest_condition_parentheses,
     suggest_indexing,
     suggest_return,
 )

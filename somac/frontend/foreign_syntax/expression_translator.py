@@ -359,32 +359,40 @@ class ForeignTranslator:
         if node.parts and all(p.kind not in ("pair", "spread", "name") for p in node.parts):
             self.note(node, "list")  # a set
             return self._list(node)
-        self.note(node, "map")
-        parts, loose = list[str](), list[str]()
-        for part in node.parts:
-            if part.kind == "spread":
-                parts += [f"map({', '.join(loose)})"] * bool(loose) + [self.free(part.parts[0])]
-                loose = []
-                continue
-            key, value = part.parts if part.kind == "pair" else (part, part)
-            named = f'"{key.word}"' if key.kind == "name" else self.free(key)
-            loose += [named, self.free(value)]
-        parts += [f"map({', '.join(loose)})"] * bool(loose or not parts)
-        text = parts[0]
-        for part_text in parts[1:]:
-            text = f"merge({text}, {part_text})"
+        entries = ", ".join(map(self.entry, node.parts))
+        text = f"{{ {entries} }}" if entries else "{}"
+        if any(p.kind == "pair" and not self.is_field(p) for p in node.parts):
+            self.note(node, "map")
         return text, ATOM
+
+    def is_field(self, pair: ForeignNode) -> bool:
+        """Return whether an entry in braces has the form of a Soma field."""
+        key, value = pair.parts
+        return key.kind in ("name", "text") and ":" in self.text[key.end : value.start]
+
+    def entry(self, part: ForeignNode) -> str:
+        if part.kind == "spread":
+            if not self.source(part).startswith("..."):
+                self.note(part, "map")
+            return f"...{self.free(part.parts[0])}"
+        if part.kind != "pair":
+            return self.free(part)
+        key, value = part.parts
+        name = key.word if key.kind == "name" else self.free(key)
+        if key.kind not in ("name", "text", "symbol"):
+            name = f'"{name}"' if key.kind == "number" else f'"{{{name}}}"'
+        return f"{name}: {self.free(value)}"
 
     def _record(self, node: ForeignNode) -> Made:
         fields = [
             f"{f.word}: {self.free(f.parts[0] if f.kind == 'named' else f)}" for f in node.parts
         ]
-        if any(f.kind == "name" for f in node.parts):
+        if [f.kind for f in node.parts] == ["name"]:
             self.note(node, "record")
         return f"{node.word} {{ {', '.join(fields)} }}", ATOM
 
     def _at(self, node: ForeignNode) -> Made:
-        value, key = self.opened(node.parts[0]), node.parts[1]
+        value, key = node.parts
         path = path_of(value)
         if (
             path
@@ -393,26 +401,7 @@ class ForeignTranslator:
         ):
             self.note(node, "a variable of the environment is `env(name)`")
             return f"env({self.free(key)})", ATOM
-        self.note(node, "at", (value.end, node.end))
-        whole = self.at(value, ATOM)
-        if key.kind == "prefix" and key.word == "-" and self.kind(value) == "text":
-            back = self.free(key.parts[0])
-            end = (
-                f"len({whole})"
-                if back == "1"
-                else f"len({whole}) - {int(back) - 1}" if back.isdigit() else ""
-            )
-            if not end:
-                raise Untranslatable("an index")
-            return f"substring({whole}, len({whole}) - {back}, {end})", ATOM
-        if key.kind == "prefix" and key.word == "-":
-            back = self.free(key.parts[0])
-            return f"last({whole})" if back == "1" else f"nth({whole}, len({whole}) - {back})", ATOM
-        if self.kind(value) == "text":
-            index = self.free(key)
-            after = str(int(index) + 1) if index.isdigit() else f"{self.at(key, SUM)} + 1"
-            return f"substring({whole}, {index}, {after})", ATOM
-        return f"{whole}.get({self.free(key)})", ATOM
+        return f"{self.at(value, ATOM)}[{self.free(key)}]", ATOM
 
     def _part(self, node: ForeignNode) -> Made:
         value, first, last, step = self.opened(node.parts[0], "values"), *node.parts[1:]
@@ -490,13 +479,15 @@ class ForeignTranslator:
         return f"{target}.keys", names[0]
 
     def _function(self, node: ForeignNode) -> Made:
-        if len(node.names) > 1 or any(name[0] == "." for name in node.names):
+        if any(name[0] == "." for name in node.names):
             if all(name[0] == "." for name in node.names):
                 return self.lambda_of(node, "it", {n[1:]: f"it.{n[1:]}" for n in node.names}), OPEN
-            raise Untranslatable("a function of several parameters")
+            raise Untranslatable("a function that destructures one of several parameters")
         source = self.text[node.start : node.parts[0].start]
-        if not re.fullmatch(r"[a-z_]\w*\s*=>\s*\{?\s*(?:return\s+)?", source):
+        if not re.fullmatch(r"(?:\w+|\(\w[\w\s,]*\))\s*=>\s*\{?\s*(?:return\s+)?", source):
             self.note(node, "function", (node.start, node.parts[0].start))
+        if len(node.names) > 1:
+            return self.lambda_of(node, f"({', '.join(node.names)})", {}), OPEN
         name = node.names[0].replace("&1", "it") if node.names else "_x"
         if name == "_":  # Scala: `items.map(_.price)`
             return self.lambda_of(node, "it", {"_": "it"}), OPEN
@@ -917,7 +908,7 @@ class ForeignTranslator:
             return node.word, ATOM
         if node.word.isdigit():
             self.note(node, "at")
-            return f"{self.at(target, ATOM)}.get({node.word})", ATOM
+            return f"{self.at(target, ATOM)}[{node.word}]", ATOM
         if normalize_name(node.word) in ("data", "body", "text") and self.free(target).startswith(
             "http_"
         ):
@@ -947,7 +938,8 @@ class ForeignTranslator:
 
     def _method(self, node: ForeignNode) -> Made:
         target, *arguments = node.parts
-        if path_of(target) != ["re"] and (made := self.of_module(node, arguments)):
+        own = path_of(target) == ["re"] or target.word in self.names.cells
+        if not own and (made := self.of_module(node, arguments)):
             return made
         if target.kind == "text" and node.word in ("format", "formatted"):
             return self.filled(target, arguments, node)
@@ -991,13 +983,8 @@ class ForeignTranslator:
             and len(arguments) == 2
         ):
             return self.regex_test(arguments[0], arguments[1], node)
-        if (
-            target.kind == "name"
-            and target.word in self.names.cells
-            and node.word in self.names.functions
-        ):
-            self.note(node, "a handler is called by its name alone", (target.start, target.end + 1))
-            return f"{node.word}({', '.join(map(self.free, arguments))})", ATOM
+        if target.word in self.names.cells and node.word in self.names.functions:
+            return f"{target.word}.{node.word}({', '.join(map(self.free, arguments))})", ATOM
         if name == "collect" and arguments and path_of(arguments[0])[:1] == ["Collectors"]:
             collector = arguments[0]
             return self.method(
@@ -1119,12 +1106,12 @@ class ForeignTranslator:
         rest = [a for a in arguments if a is not function]
         if name in ("reduce", "fold", "inject", "foldl", "aggregate", "foldleft", "reduceright"):
             self.note(
-                node, "a fold is `xs |> reduce(start, s => s.acc + s.val)`", (target.end, node.end)
+                node, "a fold is `xs |> reduce(start, (a, x) => a + x)`", (target.end, node.end)
             )
             if name == "foldl" and "fn" in self.source(node):
                 one, two = two, one
             start = self.free(rest[0]) if rest else "0"
-            step = self.lambda_of(function, "s", {one: "s.acc", two: "s.val"})
+            step = self.lambda_of(function, f"({one}, {two})", {})
             return f"{self.at(target, PIPE)} |> reduce({start}, {step})", PIPE
         if name in ("sort", "sorted", "tosorted", "sortwith", "sortby"):
             return self.sorted_by(node, target, function)
@@ -1152,7 +1139,7 @@ class ForeignTranslator:
                 "select": "filter",
             }.get(name, name)
             self.note(
-                node, "a function has one parameter here", (function.start, function.parts[0].start)
+                node, "the function gets only the item", (function.start, function.parts[0].start)
             )
             if (
                 self.kind(target) == "map"
@@ -1411,8 +1398,8 @@ class ForeignTranslator:
                 self.note(node, "map")
             if any(a.kind != "named" for a in arguments):
                 raise Untranslatable(word)
-            listed = (f'"{a.word}", {self.free(a.parts[0])}' for a in arguments)
-            return f"map({', '.join(listed)})", ATOM
+            listed = ", ".join(f"{a.word}: {self.free(a.parts[0])}" for a in arguments)
+            return f"{{ {listed} }}" if listed else "map()", ATOM
         if word in self.names.records:
             return self.constructor_call(node)
         if len(arguments) == 1 and word in ("list", "tuple"):
@@ -1665,7 +1652,8 @@ class ForeignTranslator:
             if made := self.of_module(call, (left,)):
                 return made
         several = any(len(a.names) > 1 for a in arguments if a.kind == "function")
-        if right.kind == "call" and several and (made := self.with_pair(right, left, arguments)):
+        sorts = right.kind == "call" and several and right.word not in HIGHER_ORDER
+        if sorts and (made := self.with_pair(right, left, arguments)):
             return made
         if right.kind == "call":
             if right.word in HIGHER_ORDER and len(arguments) == 1:

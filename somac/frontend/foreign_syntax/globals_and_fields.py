@@ -152,7 +152,7 @@ def suggest_cell_instance(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def suggest_constant(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Move a top-level `const MAX = 5` or `todos = {}` into the first cell."""
+    """Move a top-level `MAX = 5` or `todos = {}` into the first cell."""
     cell = _CELL.search(lines.text)
     _, row = lines.row(head)
     made = parse_declaration(row)
@@ -167,7 +167,7 @@ def suggest_constant(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_field(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Rewrite fields declared directly in a cell as slots or constant handlers."""
+    """Rewrite fields declared directly in a cell as slots or constants."""
     if lines.around(head) not in CELLS | {"cell"} or lines.word(head + 1) == "{":
         return None  # a name before `{` is a misspelled section
     rows, last = list[Declared](), head
@@ -215,10 +215,9 @@ def _replacement_sections(
             continue
         empty = re.fullmatch(r"(?:new )?[\w<>, ]*(?:\(\)|\[\]|\{\});?", value)
         if value and not empty and not _is_assigned(lines, name, place):
-            called = name.lower() if name.isupper() else name
-            sections.append(f"on {called}() {{ {value.rstrip(';')} }}")
-            edits += rename_uses(lines, name, place, f"{called}()")
-            reason = f"a constant is a handler of a cell, and called: `{called}()`"
+            sections.append(f"const {name} = {value.rstrip(';')}")
+            edits += _without_self(lines, name, place)
+            reason = f"a constant is declared with `const {name} = …`"
         else:
             text, uses = _slot_of(lines, (name, kind, value), place)
             slots.append(text)
