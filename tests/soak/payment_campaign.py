@@ -1,127 +1,281 @@
-"""A thousand payments while nodes are killed: `payment_campaign.py [ORDERS] [SEED]`.
+"""Payments under faults and a rolling upgrade: `payment_campaign.py [ORDERS] [SEED] [SETUP …]`.
 
-The provider is slow, loses three responses in ten, and counts charges by idempotency key. Every
-order must end as paid or declined, and none may be charged twice, on one node and on three with
-strong or eventual consistency. Exits with 1 otherwise.
+The provider is slow, loses three responses in ten, and counts charges by idempotency key. Nodes are
+killed and suspended throughout, and halfway they are upgraded one by one to a version that adds a
+callback and an optional parameter. Exits with 1 unless, in each of the SETUPS:
+
+* every order ends as paid or declined, no job is left, and each accepted order is charged once;
+* each job reports its outcome once (under `eventual`: at least once), also to the added callback;
+* no node sends more than 60 % of the requests of a cluster;
+* the provider never has two requests of one customer at a time (except under `eventual`).
 """
 
 from __future__ import annotations
 
+import json
 import random
+import shutil
+import signal
 import sys
 import tempfile
 import threading
 import time
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import redirect_stdout
+from contextlib import ExitStack, redirect_stdout
 from io import StringIO
+from itertools import pairwise
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "cluster"))
-sys.path.insert(0, str(Path(__file__).parents[1] / "cli"))
+sys.path += [str(Path(__file__).parents[1] / name) for name in ("cluster", "cli", "postgres")]
 
-from processes import Cluster, Node, build
+from postgres_server import PostgresServer
+from processes import Cluster, build
 from provider import Provider, provider
-from test_payments import SHOP
 
-CLIENTS = 8
-BETWEEN_KILLS = (0.3, 1.5)  # seconds
-PACE = 0.1  # seconds between the orders of a client
-SECONDS = 600  # for the last orders to end
-LOST = 0.3
+from somac.cli import run_command
+
+CLIENTS, CUSTOMERS = 8, 200
+BETWEEN_FAULTS = (0.5, 3.0)  # seconds
+SUSPENSIONS = (0.5, 2.0, 8.0)  # seconds; the last outlasts the lease of a node's attempts
+PACE = 0.5  # seconds between the orders of a client
+SECONDS = 300  # for the last orders to end
+LOST, SLOW = 0.3, 0.3
+MAX_SHARE = 0.6
 _PAUSE = threading.Event()  # never set
-RUNS = (("strong", 1), ("strong", 3), ("eventual", 3))
+
+SETUPS = {
+    "single": ("strong", 1),
+    "raft": ("strong", 3),
+    "postgres": ("strong", 3),
+    "eventual": ("eventual", 3),
+}
+
+OLD = """
+cell Shop {
+    memory {
+        told: Map<String, Int> [persistent]
+        notes: Map<String, String> [persistent]
+        receipts: Map<String, Int> [persistent]
+    }
+    state order { initial: new  new -> paying -> paid  paying -> refused }
+    scale { replicas: 3, consistency: CONSISTENCY, tolerance: 1 }
+    on pay(id: String, customer: String) {
+        transition(id, "paying")
+        later charge(id, customer) [by customer, tries forever, pause 100ms..500ms]
+        later receipt(id) [tries forever, pause 100ms..500ms]
+        map("version", 1)
+    }
+    on charge(id: String, customer: String) [outside] {
+        let sender = map("key", call_key(), "node", env("NODE"))
+        http_post("URL", with(sender, "id", id, "customer", customer))
+    }
+    on charge_done(id: String, customer: String, answer: Map) {
+        told.set(id, (told.get(id) ?? 0) + 1)
+        if get_status(id) == "paying" {
+            if answer.refused { transition(id, "refused") } else { transition(id, "paid") }
+        }
+    }
+    on receipt(id: String) [outside] { sleep(100) }
+    on order(id: String) {
+        map("is", get_status(id), "told", told.get(id) ?? 0, "note", notes.get(id),
+            "receipts", receipts.get(id) ?? 0)
+    }
+}
+"""
+UPGRADE = (
+    ("later charge(id, customer)", 'later charge(id, customer, "new")'),
+    ('"version", 1', '"version", 2'),
+    ("customer: String) [outside]", "customer: String, note: String?) [outside]"),
+    ("answer: Map) {", "note: String?, answer: Map) {\n if note != () { notes.set(id, note) }"),
+    (
+        "    on order(",
+        "on receipt_done(id: String, answer: Any) { receipts.set(id, (receipts.get(id) ?? 0) + 1) }"
+        "\n on order(",
+    ),
+)
 
 
 class Forgetful(Provider):
-    """A provider that loses three responses in ten, half of them after charging."""
+    """A slow provider that loses three responses in ten, half of them after charging."""
 
-    rng = random.Random(0)
+    def __init__(self):
+        super().__init__()
+        self.rng = random.Random(0)
+        self.spans = defaultdict(list)
+        """When each customer's requests began and ended, and from which node they came."""
 
-    def charge(self, order: dict[str, str]) -> dict[str, object] | None:
-        """Return the response, or None if it is lost."""
+    def charge(self, order):
+        began = time.monotonic()
+        _PAUSE.wait(SLOW)
         fate = self.rng.random()
         answer = None if fate < LOST / 2 else super().charge(order)
+        self.spans[order["customer"]].append((began, time.monotonic(), order["node"]))
         return None if fate < LOST else answer
 
 
-def pay(node: Node, orders: Sequence[str]) -> None:
-    """Submit each order to a node, retrying until it responds. 409 means that it already has it."""
+def pay(nodes, orders, rng, versions):
+    """Submit each order until a node has it, and note which version has accepted it."""
     for order in orders:
-        while status_of(node, order) not in (200, 409):
+        while True:
+            try:
+                response = rng.choice(nodes).request(
+                    "POST", f"/pay/{order}/c{rng.randrange(CUSTOMERS)}"
+                )
+            except OSError:
+                response = None
             _PAUSE.wait(PACE)
-        _PAUSE.wait(PACE)
+            if response is not None and response.status in (200, 409):  # 409: it was a repetition
+                versions[order] = response.body["version"] if response.status == 200 else None
+                break
 
 
-def status_of(node: Node, order: str) -> int:
-    """Return the status of one attempt, or 0 while the node is down."""
-    try:
-        return node.request("POST", f"/pay/{order}").status
-    except OSError:
-        return 0
+class Faults:
+    """Kills, suspends and upgrades one node at a time."""
 
+    def __init__(self, nodes, upgraded, rng):
+        self.nodes, self.upgraded, self.rng = nodes, upgraded, rng
+        self.counts = Counter()
+        self.outages = defaultdict(list)
+        """The times at which each node was killed or suspended, until it was ready again."""
 
-def kill(nodes: Sequence[Node], rng: random.Random, over: threading.Event) -> int:
-    """Kills one node after the other, and starts it again; gives how many."""
-    kills = 0
-    while not over.wait(rng.uniform(*BETWEEN_KILLS)):
-        node = rng.choice(nodes)
+    def run(self, is_halfway, over):
+        old = list(self.nodes)
+        while not over.wait(self.rng.uniform(*BETWEEN_FAULTS)):
+            fault = self.rng.choice((self.kill, self.suspend))
+            if old and is_halfway() and self.rng.random() < 0.5:
+                self.upgrade(old.pop())
+            else:
+                node, began = self.rng.choice(self.nodes), time.monotonic()
+                fault(node)
+                self.outages[node.name].append((began, time.monotonic()))
+        for node in old:
+            self.upgrade(node)
+
+    def kill(self, node):
+        self.counts["kills"] += 1
         node.kill()
-        kills += 1
         node.start()
         node.wait_ready()
-    return kills
+
+    def suspend(self, node):
+        self.counts["suspensions"] += 1
+        node.signal(signal.SIGSTOP)
+        _PAUSE.wait(self.rng.choice(SUSPENSIONS))
+        node.signal(signal.SIGCONT)
+        node.wait_ready()
+
+    def upgrade(self, node):
+        self.counts["upgrades"] += 1
+        assert node.stop() == 0, node.log
+        node.package = self.upgraded
+        node.start()
+        node.wait_ready()
 
 
-def ended(node: Node, orders: Sequence[str]) -> Counter[str]:
-    """How many orders are in each state, as a node has it."""
-    return Counter(node.get(f"/order/{order}")["is"] for order in orders)
+def start_nodes(stack, setup, package, folder):
+    cluster, shared = stack.enter_context(Cluster(package, folder)), {}
+    if setup == "postgres":
+        shared["SOMA_DATABASE_URL"] = stack.enter_context(PostgresServer()).create_database()
+    for number in range(SETUPS[setup][1]):
+        node = cluster.add(patience=2)
+        node.environment = shared | {"NODE": node.name}
+        node.start(*(["--join", cluster.nodes[0].bus] if number and not shared else []))
+        node.wait_ready()
+    cluster.settle()
+    if setup == "raft":
+        cluster.all_vote()
+    return cluster.nodes
 
 
-def run(consistency: str, count: int, orders: Sequence[str], seed: int) -> bool:
-    """One campaign; prints its figures."""
-    rng, over, kills = random.Random(seed), threading.Event(), 0
-    silence = redirect_stdout(StringIO())  # the cluster prints its logs
-    with provider(Forgetful) as bank, tempfile.TemporaryDirectory() as folder, silence:
-        bank.seconds = 0.3
-        source = SHOP.replace("CONSISTENCY", consistency).replace("URL", bank.url)
-        with Cluster(build(source, Path(folder) / "program"), Path(folder)) as cluster:
-            nodes = cluster.of(count)
-            if consistency == "strong":
-                cluster.all_vote()
-            shares = [orders[number::CLIENTS] for number in range(CLIENTS)]
-            with ThreadPoolExecutor(CLIENTS + 1) as threads:
-                killing = threads.submit(kill, nodes, rng, over)
-                given = [nodes[number % count] for number in range(CLIENTS)]
-                list(threads.map(pay, given, shares))
-                over.set()
-                kills = killing.result()
-            deadline, found = time.monotonic() + SECONDS, Counter[str]()
-            while time.monotonic() < deadline:
-                found = ended(nodes[0], orders)
-                if found["paid"] + found["refused"] == len(orders):
-                    break
-                _PAUSE.wait(1)
-    good = [order for order in orders if not order.startswith("broke")]
-    once = Counter(bank.charged.values()) == Counter(good)
-    right = once and (found["paid"], found["refused"]) == (len(good), len(orders) - len(good))
-    verdict = "each once" if right else "WRONG"
-    sys.stdout.write(
-        f"{count} {consistency}: {dict(found)}, {len(bank.charged)} charged in {len(bank.asked)}"
-        f" requests, {kills} kills: {verdict}\n"
+def jobs_of(node):
+    with redirect_stdout(StringIO()) as printed:
+        code = run_command(["calls", "list", f"{node.address}:{node.port}", "--json"])
+    return ["unreachable"] if code else json.loads(printed.getvalue())["calls"]
+
+
+def violations(setup, bank, found, versions):
+    """Yield what is wrong with the outcome of the orders."""
+    is_exact, charged = setup != "eventual", Counter(bank.charged.values())
+    for order, outcome in found.items():
+        is_good, is_new = not order.startswith("broke"), versions[order] == 2
+        counts = [outcome["told"], *([outcome["receipts"]] if is_new else [])]
+        counts += [charged[order]] if is_good else []
+        if (
+            outcome["is"] != ("paid" if is_good else "refused")
+            or min(counts) < 1
+            or (is_exact and max(*counts, outcome["receipts"]) > 1)
+            or charged[order] > 1
+            or (is_new and outcome["note"] != "new")
+        ):
+            yield f"{order} of version {versions[order]}: {outcome}, {charged[order]} charges"
+
+
+def overlaps(bank, faults):
+    """Yield the concurrent requests of one customer. A failing node cannot take back its own."""
+
+    def was_failing(began, ended, node):
+        return any(first < ended and began < last + SLOW for first, last in faults.outages[node])
+
+    for customer, spans in bank.spans.items():
+        for one, other in pairwise(sorted(spans)):
+            if other[0] < one[1] and not (was_failing(*one) or was_failing(*other)):
+                yield f"{customer} had concurrent requests from {one[2]} and {other[2]}"
+
+
+def run(setup, orders, seed, folder):
+    """Run one campaign, print its figures, and return whether it passed."""
+    versions, over = {}, threading.Event()
+    with provider(Forgetful) as bank, ExitStack() as stack:
+        stack.enter_context(redirect_stdout(StringIO()))  # the cluster prints its logs
+        source = OLD.replace("CONSISTENCY", SETUPS[setup][0]).replace("URL", bank.url)
+        nodes = start_nodes(stack, setup, build(source, folder / "old"), folder)
+        for before, after in UPGRADE:
+            source = source.replace(before, after)
+        faults = Faults(nodes, build(source, folder / "new"), random.Random(seed))
+        with ThreadPoolExecutor(CLIENTS + 1) as threads:
+            injecting = threads.submit(faults.run, lambda: len(versions) > len(orders) / 3, over)
+
+            def client(number):
+                # Under `eventual`, two nodes would each accept an order that is sent to both.
+                usable = [nodes[number % len(nodes)]] if setup == "eventual" else nodes
+                pay(usable, orders[number::CLIENTS], random.Random(f"{seed} {number}"), versions)
+
+            list(threads.map(client, range(CLIENTS)))
+            over.set()
+            injecting.result()
+        deadline = time.monotonic() + SECONDS
+        while (left := [job for n in nodes for job in jobs_of(n)]) and time.monotonic() < deadline:
+            _PAUSE.wait(1)
+        found = {order: nodes[0].get(f"/order/{order}") for order in orders}
+    wrong = [*(f"left: {job}" for job in left), *violations(setup, bank, found, versions)]
+    wrong += overlaps(bank, faults) if setup != "eventual" else ()
+    shares = Counter(request["node"] for request in bank.asked)
+    if len(nodes) > 1 and max(shares.values()) > MAX_SHARE * len(bank.asked):
+        wrong.append(f"one node has sent more than {MAX_SHARE:.0%} of the requests")
+    by_node = ", ".join(f"{name} {shares[name] / len(bank.asked):.0%}" for name in sorted(shares))
+    print(
+        f"{setup}: {dict(Counter(outcome['is'] for outcome in found.values()))},"
+        f" {len(bank.charged)} charged in {len(bank.asked)} requests ({by_node}),"
+        f" {dict(faults.counts)}: {f'{len(wrong)} WRONG, see {folder}' if wrong else 'each once'}",
+        *wrong[:10],
+        sep="\n  ",
+        flush=True,
     )
-    sys.stdout.flush()
-    return right
+    return not wrong
 
 
-def main(count: int = 1000, seed: int = 1) -> int:
-    """All campaigns."""
-    orders = [f"{'broke' if number % 10 == 9 else 'o'}{number}" for number in range(count)]
-    right = [run(consistency, nodes, orders, seed) for consistency, nodes in RUNS]
-    return 0 if all(right) else 1
+def main(count="1000", seed="1", *setups):
+    orders = [f"{'broke' if number % 10 == 9 else 'o'}{number}" for number in range(int(count))]
+    code = 0
+    for setup in setups or SETUPS:
+        folder = Path(tempfile.mkdtemp(prefix="soma-payments-"))
+        if run(setup, orders, int(seed), folder):
+            shutil.rmtree(folder)
+        else:
+            code = 1
+    return code
 
 
 if __name__ == "__main__":
-    sys.exit(main(*map(int, sys.argv[1:3])))
+    sys.exit(main(*sys.argv[1:]))
