@@ -69,6 +69,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/simulate_campaign.py ticks 1000
 	$(BIN)/python tests/soak/simulate_campaign.py payments 1000
 	$(BIN)/python tests/soak/payment_campaign.py 1000
+	$(BIN)/python tests/soak/many_jobs.py single $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py mutants
 	$(BIN)/python tests/soak/model_campaign.py all 300
 	$(BIN)/python tests/soak/model_campaign.py raft-3 100 1000 --crowd 5

@@ -7,14 +7,24 @@ as old and new nodes never run together. "adds" allows a rolling upgrade and rol
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal
+from itertools import repeat, zip_longest
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
+from somart.errors import SomaError
+from somart.jobs.job_binding import bind_arguments
+from somart.model.retry_policy import DONE, FAILED
 from somart.model.slot_properties import rules_of
+from somart.txn.job_outbox import Job
+
+from .frontend import nodes as n
+from .frontend.program import Program, sections
+from .resolve.jobs import job_calls
 
 if TYPE_CHECKING:
+    from somart.model.program_spec import HandlerInfo
     from somart.txn.cell import Cell
     from somart.txn.program import ProgramSpec
 
@@ -23,6 +33,7 @@ Weight = Literal["breaks", "stop", "adds"]
 _STRONG = "strong"
 _FRESH = "back up the old cluster, restore into a fresh one that runs the new version"
 _BOTH = "keep both for one version, and copy in `on init()`"
+_DRAIN = "stop enqueuing it in one version, and change it once `soma calls list` shows none"
 _STOP = "stop all nodes, then start them with the new version"
 
 
@@ -33,6 +44,15 @@ class MigrationFinding:
     weight: Weight
     text: str
     hint: str = ""
+
+
+class EnqueuedJob(NamedTuple):
+    """A `later` in the cell `owner`. Cells are given by their paths."""
+
+    owner: str
+    cell: str
+    handler: str
+    argument_count: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +70,16 @@ class _ProgramPair:
         return any(rules_of(slot.props).persistent for slot in slots)
 
 
-def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
-    """Return the differences that affect data, sorted by severity and then by cell order."""
+def compare(
+    old: ProgramSpec, new: ProgramSpec, jobs: Iterable[EnqueuedJob] = ()
+) -> tuple[MigrationFinding, ...]:
+    """Return the differences that affect data, sorted by severity and then by cell order.
+
+    `jobs` are those that the old version enqueues.
+    """
     programs = _ProgramPair(old, new)
     found = [*_compare_cells(programs), *_compare_variants(programs), *_first_log(programs)]
+    found += dict.fromkeys(one for job in jobs for one in _compare_job(programs, job))
     refused = difference(digests_of(old), digests_of(new))
     if refused is not None and all(one.weight == "adds" for one in found):
         found.append(
@@ -270,6 +296,84 @@ def _changed_machine(where: str, old: Any, new: Any) -> Iterator[MigrationFindin
     for source, target in after:
         if (source, target) not in before:
             yield MigrationFinding("adds", f"{where}: {source} -> {target} is new")
+
+
+# --- jobs ----------------------------------------------------------------------------------------
+
+
+def enqueued_jobs(program: Program) -> Iterator[EnqueuedJob]:
+    """Yield the jobs that a program may enqueue."""
+    paths = {id(cell): cell.name for cell in program.all_cells}
+    for cell in program.all_cells:  # a cell precedes its interior
+        for interior in sections(cell, n.Interior):
+            paths |= {id(child): f"{paths[id(cell)]}.{child.name}" for child in interior.cells}
+    for call in job_calls(program):
+        if call.callee is not None and not call.cancels and call.caller.cell.kind != "test":
+            owner, cell_path = paths[id(call.caller.cell)], paths[id(call.callee.cell)]
+            yield EnqueuedJob(owner, cell_path, call.callee.name, len(call.node.args))
+
+
+def _compare_job(programs: _ProgramPair, job: EnqueuedJob) -> Iterator[MigrationFinding]:
+    old, new = _cells(programs.old), _cells(programs.new)
+    if not (programs.has_disk() or old[job.owner].soma_scale):
+        return  # its jobs end with the process anyway
+    if job.owner not in new or not new[job.owner].soma_stores:
+        yield MigrationFinding(
+            "breaks",
+            f"cell '{job.owner}' no longer enqueues jobs: its pending jobs would never run",
+            "keep a `later` in it, even in an unused handler, until `soma calls list` shows none",
+        )
+    before = old[job.cell].soma_handlers
+    after = new[job.cell].soma_handlers if job.cell in new else {}
+    where = f"job '{job.handler}' of '{job.cell}'"
+    if job.handler not in after:
+        text = f"{where}: its handler is gone, so pending jobs would never run"
+        yield MigrationFinding("breaks", text, _DRAIN)
+        return
+    for name in (job.handler + DONE, job.handler + FAILED):
+        if name in before and name not in after:
+            text = f"{where}: its callback '{name}' is gone, so pending jobs would never run"
+            yield MigrationFinding("breaks", text, _DRAIN)
+        elif name in after and name not in before:
+            yield MigrationFinding("adds", f"{where}: its callback '{name}' is new")
+    was, now = before[job.handler], after[job.handler]
+    if was.outside and not now.outside and job.handler + DONE in before.keys() & after.keys():
+        text = f"{where} is no longer [outside], so '{job.handler}{DONE}' would not be called"
+        yield MigrationFinding("breaks", text, _DRAIN)
+    yield from _compare_parameters(where, was, now, job.argument_count)
+
+
+def _compare_parameters(
+    where: str, old: HandlerInfo, new: HandlerInfo, count: int
+) -> Iterator[MigrationFinding]:
+    """Bind a pending job's arguments as the runtime would. Each is its old name and type."""
+    args = [*zip(old.params, old.types or repeat(""), strict=False)][:count]
+    try:
+        bound = bind_arguments(new, Job("", old.name, args, 0, 0, params=old.params[:count]))
+    except SomaError as error:
+        text = f"{where}: pending jobs would never run, because {error.message}"
+        hint = "keep the old parameters and make new ones optional (`T?`), or add a new handler"
+        yield MigrationFinding("breaks", text, hint)
+        return
+    for name, declared, arg in zip_longest(new.params, new.types, bound):
+        if arg not in args:
+            if name not in old.params:
+                yield MigrationFinding("adds", f"{where}: its optional parameter '{name}' is new")
+        elif not _accepts(declared or "", arg[1]):
+            text = f"{where}: pending jobs would pass '{arg[0]}: {arg[1]}' to '{name}: {declared}'"
+            yield MigrationFinding("breaks", text, _DRAIN)
+        elif arg[0] != name:
+            text = f"{where}: pending jobs pass '{arg[0]}' to '{name}', which is in its position"
+            yield MigrationFinding("adds", text)
+
+
+def _accepts(new: str, old: str) -> bool:
+    """Return whether a parameter of type `new` takes every value of type `old`, if it is known."""
+    new, old = _normalize_type(new), _normalize_type(old)
+    if new.endswith("?"):
+        new, old = new[:-1], old.removesuffix("?")
+    is_wider = new == old.partition("<")[0] or (new, old) == ("Float", "Int")
+    return new in ("", "Any", old) or not old or is_wider or _holds_any(old, new)
 
 
 # --- variants ------------------------------------------------------------------------------------

@@ -13,8 +13,6 @@ from .terminal import print_error, print_stdout
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from somart.txn.program import ProgramSpec
-
     from ..migration_check import MigrationFinding
 
 _WORDS = {"breaks": "breaks", "stop": "not node by node", "adds": "adds"}
@@ -29,12 +27,14 @@ def check_migration(old: str, new: str, check: bool, as_json: bool) -> int:
 
 
 def _check(old: str, new: str, as_json: bool) -> int:
-    from ..migration_check import compare
+    from ..migration_check import compare, enqueued_jobs
+    from .compile_pipeline import compile_in_memory, read_runnable
 
-    before, after = _compiled(old), _compiled(new)
+    before, after = read_runnable(old), read_runnable(new)
     if before is None or after is None:
         return 1
-    found = compare(before, after)
+    jobs = enqueued_jobs(before.program)
+    found = compare(compile_in_memory(before), compile_in_memory(after), jobs)
     broken = any(one.weight == "breaks" for one in found)
     if as_json:
         rolling = all(one.weight == "adds" for one in found)
@@ -44,13 +44,6 @@ def _check(old: str, new: str, as_json: bool) -> int:
     else:
         _print(found)
     return 1 if broken else 0
-
-
-def _compiled(path: str) -> ProgramSpec | None:
-    from .compile_pipeline import compile_in_memory, read_runnable
-
-    unit = read_runnable(path)
-    return None if unit is None else compile_in_memory(unit)
 
 
 def _print(found: Sequence[MigrationFinding]) -> None:

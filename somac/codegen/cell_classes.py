@@ -17,7 +17,7 @@ from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
 from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
-from ..resolve.jobs import is_outside
+from ..resolve.jobs import is_outside, is_unique
 from ..resolve.progress_streams import stream_calls
 from ..resolve.scale_settings import scale_of
 from .code_writer import CodeLine, CodeWriter, Method
@@ -139,6 +139,7 @@ class CellClass(NamedTuple):
     children: list[str]
     awaits: list[str]
     enqueues_jobs: bool
+    has_unique_jobs: bool
     has_streams: bool
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
@@ -202,6 +203,7 @@ class CellLowering:
                 d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
             ],
             enqueues_jobs=any(isinstance(node, n.Later) for node in walk(cell, _in_cell)),
+            has_unique_jobs=any(map(is_unique, walk(cell, _in_cell))),
             has_streams=any(stream_calls(self._routines.resolution, cell)),
             loops=self._loops,
             scale=self._scale(),

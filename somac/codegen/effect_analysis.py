@@ -17,6 +17,7 @@ from ..frontend.program import Program, sections
 from ..frontend.slot_operations import WRITES
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import is_irrevocable, pipe_parts
+from ..resolve.jobs import is_unique
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, may_hold_lambda
 from .routines import Routine, Routines
 
@@ -138,8 +139,11 @@ class EffectAnalysis:
         return NOTHING
 
     def _uses_replicated_jobs(self, routine: Routine, node: n.Later) -> bool:
-        """Return whether `node` touches a replicated job queue. `cancel` searches every cell's."""
-        if isinstance(node, n.Cancel):
+        """Return whether `node` touches a replicated job queue.
+
+        `cancel` and `unique` search every cell's.
+        """
+        if isinstance(node, n.Cancel) or is_unique(node):
             return self.has_scale()
         return bool(sections(routine.cell, n.Scale))
 
@@ -206,6 +210,8 @@ class EffectAnalysis:
             return Effect(shared or reached.waits, moves, reached.outside, changes=moves)
         if name in PROGRESS:
             return Effect(True, True, changes=True) if name == "progress" else NOTHING
+        if name == "job_status":
+            return Effect(self.has_scale(), False)
         if name == "next_id":  # a database server may have to reserve ids
             return Effect(self.has_scale(), True, changes=True)
         return reached._replace(writes=True, changes=reached.changes or name != "delegate")

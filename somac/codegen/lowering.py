@@ -30,7 +30,7 @@ from ..resolve.index_queries import (
     TopNQuery,
     analyze_queries,
 )
-from ..resolve.jobs import policy_of
+from ..resolve.jobs import is_unique, policy_of
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
@@ -103,6 +103,7 @@ _COUNTS = {
     "get_status": (1, "get_status(id) requires 1 arg"),
     "valid_transitions": (1, "valid_transitions(id) requires 1 arg"),
     "next_id": (0, ""),
+    "job_status": (1, "job_status(key) requires 1 arg"),
     "publish": (2, "publish(stream_name, data) requires 2 args"),
     "progress": (2, ""),
     "sse_progress": (1, ""),
@@ -676,7 +677,7 @@ class RoutineLowering:
         for word, value in zip(moments, values[len(node.args) :], strict=True):
             args.append(f"{_WHEN[word]}={value.text}")
         cancels = isinstance(node, n.Cancel)
-        waits = cancels and self.effects.has_scale()
+        waits = (cancels or is_unique(node)) and self.effects.has_scale()
         method = ("soma_cancel" if cancels else "soma_later") + ("_async" if waits else "")
         self.out.add(self.awaited(f"self.{method}({', '.join(args)})", waits).text)
         return False
@@ -1414,6 +1415,8 @@ class RoutineLowering:
         method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
         if name in PROGRESS:  # the prefix leaves these names to the program's handlers
             method = f"self.soma_{name}"
+        elif name == "job_status":
+            method = f"self.soma_{name}{'_async' if waits else ''}"
         ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
         if name in ("publish", "progress"):
             ex = PyExpr(ex.text, k.UNIT)

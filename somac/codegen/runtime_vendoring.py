@@ -119,6 +119,7 @@ FEATURES = (
         boundary={
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
+            "txn.job_status": ("is_key_taken", "status_of", "take_key", "unique_key"),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job"),

@@ -366,5 +366,5 @@ def _id_in(table: StateTable, key: Key) -> tuple[str, bool]:
 def _is_internal(table: str) -> bool:
     """Return whether a table holds bookkeeping (counters, jobs, timestamps), not entities."""
     return table.endswith(
-        (".#next_id", ".#outbox", ".#since", "#clock", "#taken", "#names", "#lines")
+        (".#next_id", ".#outbox", ".#job_status", ".#since", "#clock", "#taken", "#names", "#lines")
     )

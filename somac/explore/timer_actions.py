@@ -12,7 +12,8 @@ from somart.model.program_spec import TimerInfo
 from somart.model.retry_policy import FAILED
 from somart.storage.interface import TableHandle
 from somart.storage.rows import Key, TableEntry
-from somart.txn.job_outbox import ANSWER, CALL, Job, decode_job, error_of
+from somart.txn.job_outbox import CALL, Job, decode_job, error_of
+from somart.txn.job_status import record_end
 from somart.txn.transaction import CURRENT
 
 from ..frontend import nodes as n
@@ -218,11 +219,13 @@ class TimeActions:
 
         def run() -> Any:
             found = cell.soma_find(call.runs)
-            if found is None or (call.cancelled and call.stage == CALL):
-                return put(None)
-            args = [*call.args] if call.stage == CALL else [*call.args, call.told]
             put(None)
-            return found[1](*args)
+            record_end(world.app, (table, key), call)
+            if found is None or call.is_cancelled:
+                return None
+            if call.stage != CALL:
+                return found[1](*call.args, call.told)
+            return _then(found[1](*call.args), partial(record_end, world.app, (table, key), call))
 
         def ask() -> Any:
             found = cell.soma_find(call.runs)
@@ -237,12 +240,11 @@ class TimeActions:
             info = (cell.soma_find(call.runs) or (None,))[0]
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
                 answers: list[Any] = []
-                asked = world.run(lambda: _record_result(ask(), answers), (), bad)
+                asked = world.run(lambda: _then(ask(), answers.append), (), bad)
                 why = asked.error or (answers and error_of(answers[0]))
                 after: Callable[[], None] = failed(str(why or "no answer"))
                 if not bad and not why:
-                    answered = replace(call, stage=ANSWER, tried=0, error="", told=answers[0])
-                    after = partial(put, answered)
+                    after = partial(put, call.answered(answers[0]))
                 outcome = world.run(after, (), bad, look)
                 world.luck.asked = True  # The other outcome is equally possible.
                 return outcome
@@ -255,17 +257,14 @@ class TimeActions:
         return Action(TraceEvent(f"the stored call of {call.runs}({told}) runs"), do)
 
 
-def _record_result(result: Any, answers: list[Any]) -> Any:
-    """Append the result of an `[outside]` handler to `answers`, awaiting it if necessary."""
+def _then(result: Any, take: Callable[[Any], None]) -> Any:
+    """Pass the result of a handler to `take`, awaiting it if necessary."""
     from inspect import isawaitable
 
     async def wait() -> None:
-        answers.append(await result)
+        take(await result)
 
-    if isawaitable(result):
-        return wait()
-    answers.append(result)
-    return None
+    return wait() if isawaitable(result) else take(result)
 
 
 def _noop(*_: object) -> None:

@@ -96,6 +96,7 @@ _EFFECTS: dict[tuple[str, str], str] = {
     ("HTTP client", "async"): "http_get 0, http_post 0, http_request 2 Map",
     ("authentication", "session"): "sign_in 1 Unit, sign_out 0 Unit",
     ("background jobs", "clock"): "call_key 0",
+    ("background jobs", "context"): "job_status 1",
     ("authentication", "async"): "hash_password 1 String, check_password 2 Bool",
     ("events", "async"): "link 0 Map, subscribe 0 Map, ws_connect 0 Map, ws_send 0 Unit",
 }
@@ -103,7 +104,7 @@ _EFFECTS: dict[tuple[str, str], str] = {
 _LATE = """
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
-    drop slice first last progress sse_progress"""
+    drop slice first last progress sse_progress job_status"""
 _LATE_NAMES = frozenset(_LATE.split())
 
 _LAMBDA_ONLY = "filter 0 List, find 0, any 0 Bool, all 0 Bool, count 0 Int, reduce 0"
@@ -134,7 +135,7 @@ _MOST: dict[int, str] = {
         exp bnot bit_len sqrt_int len lowercase uppercase trim escape_html str_len reverse flatten
         enumerate format_date sleep word_count par_word_count redirect get_status
         valid_transitions link subscribe ws_connect ws_send hash_password markup base64_decode
-        env first last sign_out sse_progress""",
+        env first last sign_out sse_progress job_status""",
     2: """
         is_type is_a pow min max idiv band bor bxor shl shr bit_test bit_set bit_clr bit_next
         gcd concat split contains starts_with ends_with index_of str_at str_eq nth range sort

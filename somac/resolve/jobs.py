@@ -47,6 +47,11 @@ def is_outside(body: Body) -> bool:
     return body.handler is not None and OUTSIDE in body.handler.annotations
 
 
+def is_unique(node: n.Node) -> bool:
+    """Return whether `node` is a `later` with the option `unique`."""
+    return isinstance(node, n.Later) and any(option.word == "unique" for option in node.options)
+
+
 def job_calls(program: Program) -> tuple[JobCall, ...]:
     """Return every `later` and `cancel` in the program, body by body."""
     resolution = resolve(program)

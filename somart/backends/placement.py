@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.job_outbox import ATTEMPTS, OUTBOX
+from ..txn.job_status import STATUSES
 from ..txn.progress_log import PROGRESS
 from ..txn.sessions import REVOCATIONS, revokes_sessions
 from .history.history_rows import HISTORY
@@ -104,6 +105,8 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
     if cell.soma_stores:
         name = f"{cell.soma_path}.{OUTBOX}"
         found[name] = Placement(cell.soma_path, scale.consistency)
+        if cell.soma_unique_jobs:
+            found[f"{cell.soma_path}.{STATUSES}"] = found[name]
     if cell.soma_streams:
         found[cell.soma_path + PROGRESS] = Placement(cell.soma_path, scale.consistency)
     return found

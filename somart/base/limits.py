@@ -349,8 +349,8 @@ PYTHON_WORKER_BYTES = 1 << 30
 PYTHON_YIELDS = 100_000
 """Values that are collected as the result of a Python generator without a return value."""
 
-STORED_CALLS = 1_000_000
-"""Maximum jobs in a cell's outbox: about a gigabyte. A program that enqueues jobs faster than they
+STORED_CALLS = 2_000_000
+"""Maximum jobs in a cell's outbox: about 2 GB. A program that enqueues jobs faster than they
 run must get an error.
 """
 
@@ -446,6 +446,12 @@ CLOCK_BACK_MS = 1_000
 
 GRACE_SECONDS = 30.0
 """How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
+
+JOB_STATUS_MS = 24 * 3_600_000
+"""How long `job_status` knows a unique job that has ended."""
+
+JOB_RESULT_CHARS = 1024 * 1024
+"""The largest result that `job_status` keeps. Larger ones belong in a slot."""
 
 JOB_SWITCH_SECONDS = 0.1
 """How soon a worker notices that an operator has paused or resumed jobs through another."""

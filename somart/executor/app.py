@@ -11,6 +11,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
+from dataclasses import replace
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 from weakref import WeakKeyDictionary
@@ -28,6 +29,7 @@ from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OUTBOX_INDEXES, OWN_ATTEMPTS
+from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
@@ -99,6 +101,8 @@ class App:
         """The job table of each cell that enqueues jobs."""
         self.attempt_tables: dict[TableHandle, TableHandle] = {}
         """The table that records the running attempts of each outbox."""
+        self.status_tables: dict[TableHandle, TableHandle] = {}
+        """The status table of each outbox whose cell enqueues unique jobs."""
         self.calls_running: Container[tuple[TableHandle, Key]] = ()
         """The jobs that are running on this node, by table and key."""
         self.runs_jobs = True
@@ -132,6 +136,9 @@ class App:
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
                 self.engine.index(outbox, OUTBOX_INDEXES)
+                if cell.soma_unique_jobs:
+                    name, ttl = f"{cell.soma_path}.{STATUSES}", limits.JOB_STATUS_MS
+                    self.status_tables[outbox] = self.engine.table(name, replace(rules, ttl=ttl))
         self._declare_attempt_tables()
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:

@@ -20,7 +20,7 @@ from ..base import limits
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
-from ..txn.job_outbox import Job, decode_job
+from ..txn.job_outbox import ATTEMPT, RETRY, Job, decode_job, ledger_key
 from ..txn.transaction import CURRENT
 from .hints import hinted, read_changed
 from .outbox_feed import JobRef
@@ -29,7 +29,7 @@ from .rate_window import RateWindow
 if TYPE_CHECKING:
     from ..executor.app import App
 
-ATTEMPT, SLOT, RATE, RUNNER, RETRY = "a", "s", "l", "r", "p"
+SLOT, RATE, RUNNER = "s", "l", "r"
 ACCEPTING, PAUSED, STOPPED = "accepting", "paused", "stopped"
 
 
@@ -180,7 +180,7 @@ class AttemptLedger:
     @staticmethod
     def key_of(kind: str, ref: JobRef) -> str:
         """Return the key of a job's attempt or retry state."""
-        return f"{kind} {ref.table.name} {ref.key}"
+        return ledger_key(kind, *ref)
 
     def rows_of_claim(self, ref: JobRef, slot: str = "") -> list[tuple[TableHandle, Key]]:
         """Return the rows of a job, its attempt and a slot."""

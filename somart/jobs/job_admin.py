@@ -13,10 +13,12 @@ from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
-from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs, job_entry, job_id_of
+from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_entry, job_id_of
+from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT
 from ..values import text
 from .hints import first_rows, hinted, pages
+from .job_binding import missing_for
 from .outbox_feed import JobRef
 from .transactions import transact
 
@@ -77,7 +79,7 @@ async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
     """
 
     def requeued(job: Job) -> Job:
-        return replace(job, stopped=False, tried=0, due=app.engine.clock())
+        return replace(job, stopped=False, tried=0, crashes=0, due=app.engine.clock())
 
     return await _update_jobs(app, mark, requeued, AGAIN, by)
 
@@ -132,9 +134,11 @@ def _update(
     transaction = CURRENT.get()
     entry = transaction.get(*ref)
     job = None if entry is None else decode_job(entry.value)
-    if job is None or (only_dead and not job.stopped):
+    if job is None or (only_dead and not job.is_dead):
         return False
     changed = change(job)
+    if changed is None:
+        record_end(app, ref, replace(job, stage=CALL, cancelled=CANCELLED))
     transaction.write(*ref, None if changed is None else job_entry(ref.key, changed))
     app.operator_actions.note(owner, QUEUE, f"{job.cell}.{job.handler}", action, by)
     return True
@@ -145,11 +149,11 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     return {
         "key": job_id_of(ref.key),
         "call": f"{job.cell}.{job.runs}({', '.join(_arguments(app, job))})",
-        "state": "stopped" if job.stopped else "running" if running else "waiting",
+        "state": "stopped" if job.is_dead else "running" if running else "waiting",
         "stored": job.made,
         "due": job.due,
         "tried": job.tried,
-        "error": job.error,
+        "error": missing_for(app, job) or job.error,
         "answered": job.stage != CALL,
     }
 
@@ -158,7 +162,7 @@ def _arguments(app: App, job: Job) -> Iterator[str]:
     """Yield a job's arguments for display, masking those that are named like secrets."""
     cell = app.cells.get(job.cell)
     found = None if cell is None else cell.soma_find(job.handler)
-    names = found[0].params if found is not None else ()
+    names = job.params or (found[0].params if found is not None else ())
     for at, value in enumerate(job.args):
         secret = at < len(names) and SECRET_NAME.search(names[at])
         yield HIDDEN if secret else text(value)[: limits.ARGUMENT_SHOWN]

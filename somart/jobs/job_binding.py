@@ -32,7 +32,7 @@ def missing_for(app: App, job: Job) -> str:
         if find_handler(app, job, job.handler + suffix) is None:
             return str(no_handler(job.handler + suffix, job.cell))
     try:
-        _bind(_own_info(app, job), job)
+        bind_arguments(_own_info(app, job), job)
     except SomaError as error:
         return str(error)
     return ""
@@ -41,7 +41,7 @@ def missing_for(app: App, job: Job) -> str:
 def arguments_for(app: App, job: Job, info: HandlerInfo) -> list[Value]:
     """Return the arguments for `info`, the handler of a job's current stage. Raises SomaError."""
     own = _own_info(app, job)
-    args = _bind(own, job)
+    args = bind_arguments(own, job)
     if job.stage != CALL:  # the result comes last, however many of the others a callback takes
         args += [own.defaults.get(name) for name in own.params[len(args) : len(info.params) - 1]]
         args.append(job.told)
@@ -56,7 +56,7 @@ def _own_info(app: App, job: Job) -> HandlerInfo:
     return found[0]
 
 
-def _bind(info: HandlerInfo, job: Job) -> list[Value]:
+def bind_arguments(info: HandlerInfo, job: Job) -> list[Value]:
     """Return the arguments in the order of the parameters, less omitted trailing ones.
 
     Arguments without names, and those whose parameters were only renamed, go by position.

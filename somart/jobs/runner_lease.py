@@ -15,7 +15,8 @@ from zlib import crc32
 
 from ..base import limits
 from ..executor.transaction_loop import lock_free
-from .attempt_ledger import ACCEPTING, ATTEMPT, PAUSED, STOPPED, AttemptLedger, RunnerRecord
+from ..txn.job_outbox import ATTEMPT
+from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, RunnerRecord
 from .transactions import commit, prefetch
 
 if TYPE_CHECKING:

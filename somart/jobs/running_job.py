@@ -18,6 +18,7 @@ from ..context.job_context import Attempt
 from ..errors import SomaError
 from ..model.retry_policy import DEFAULT, FAILED
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, error_of, job_id_of
+from ..txn.job_status import is_latest, record_end
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from .job_binding import arguments_for, find_handler
@@ -94,12 +95,12 @@ class RunningJob:
         found = find_handler(self._app, job, job.runs)
         if job.is_cancelled:
             if not (self.record.outside and job.has_begun and _is_heard(self._app, job)):
-                return await self._store(None)
+                return await self._remove(job)
             job = self._after_failure(job, {"error": job.error} if job.error else _CANCELLED)
         elif self.record.outside and found is not None:
             job = await self._call_outside(job, found)
             if job.stage == CALL:
-                return await self._store(None if job.cancelled and job.stopped else job)
+                return await (self._remove if job.cancelled and job.stopped else self._store)(job)
         try:
             await self._run_stage_handler(job)
         except SomaError as error:
@@ -140,7 +141,7 @@ class RunningJob:
         """
         found = find_handler(self._app, job, job.runs)
         if found is None:  # no handler wants the outcome
-            return await self._store(None)
+            return await self._remove(job)
         info, method = found
 
         def remove() -> bool:
@@ -148,11 +149,16 @@ class RunningJob:
             if not self.record.outside and self._is_withdrawn(job):
                 self._is_released = False
                 return False
-            return self._settle(None)
+            return self._end(job)
 
         async def run() -> Value:
             args = arguments_for(self._app, job, info)
-            return await resolved(method(*args)) if await fetched(remove) else None
+            if not await fetched(remove):
+                return None
+            result = await resolved(method(*args))
+            if job.unique and job.stage == CALL:
+                await fetched(record_end, self._app, self.ref, job, result)
+            return result
 
         owner = _owner(method)
         with self._transaction.running(), call_scope(owner.soma_path, info.name, LATER):
@@ -181,13 +187,22 @@ class RunningJob:
             rows.ledger.release(self.ref, self.record)
         return rows.replace(self.ref, self._entry, job)
 
-    async def _store(self, job: Job | None) -> None:
-        """Commit the job's next state, or its removal."""
+    def _end(self, job: Job) -> bool:
+        """Remove the job like `_settle`, and store its outcome for `job_status`."""
+        has_status = is_latest(self._app, self.ref, job)  # a read, so before any write
+        is_removed = self._settle(None)
+        if is_removed and has_status:
+            record_end(self._app, self.ref, job)
+        return is_removed
+
+    async def _remove(self, job: Job) -> None:
+        await commit(self._app, self.outbox.owner, partial(self._end, job))
+
+    async def _store(self, job: Job) -> None:
+        """Commit the job's next state."""
         try:
             await commit(self._app, self.outbox.owner, partial(self._settle, job))
         except SomaError as error:  # for example, the result cannot be stored
-            if job is None:
-                raise
             stuck = job.stuck(str(error))
             _report(self.outbox, job, stuck)
             await commit(self._app, self.outbox.owner, partial(self._settle, stuck))

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
+from functools import partial
 from inspect import isawaitable, iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, TypeVar
 
@@ -35,6 +36,7 @@ from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
 from .job_due_time import due_at
 from .job_outbox import Job, cancel, enqueue_job
+from .job_status import is_key_taken, status_of, take_key, unique_key
 from .slot import SlotDecl
 from .transaction import CURRENT, Mark, fetched
 
@@ -45,6 +47,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 Handler = tuple[HandlerInfo, Callable[..., Any]]
 
 _DECLARATION = "_soma_declaration"
+_NOT_UNIQUE: Any = object()
 
 
 def _declare(declaration: Any) -> Callable[[F], F]:
@@ -159,6 +162,7 @@ class Cell:
     soma_streams: ClassVar[bool] = False
     soma_loops: ClassVar[tuple[str, ...]] = ()
     """The methods of the handlers and timers that may reach a poll (see `preempt.py`)."""
+    soma_unique_jobs: ClassVar[bool] = False
     soma_children: ClassVar[tuple[type[Cell], ...]] = ()
     soma_runtime: ClassVar[tuple[RuntimeEntry, ...] | None] = None
     soma_handlers: ClassVar[dict[str, HandlerInfo]] = {}
@@ -291,7 +295,7 @@ class Cell:
         at: Value = None,
         by: Value = None,
         fair: Value = None,
-        unique: Value = None,
+        unique: Value = _NOT_UNIQUE,
         **policy: int,
     ) -> None:
         """Enqueue a job that calls a handler after the commit (decision 023).
@@ -310,12 +314,28 @@ class Cell:
             by=f"{cell}.{handler}" if by is None else text(by),
             node="" if how.counted or outbox.remote else self.app.node,
             trace=trace_context.outgoing_traceparent() or "",
-            unique="" if unique is None else text(unique),
+            unique="" if unique is _NOT_UNIQUE else unique_key(unique, "later: `unique`"),
             fair="" if fair is None else text(fair),
             params=handlers[handler].params[: len(args)],
             callbacks=[suffix for suffix in (DONE, FAILED) if handler + suffix in handlers],
         )
-        enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
+        if call.unique and is_key_taken(self.app, call.unique):
+            return
+        key = enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
+        if call.unique:
+            take_key(self.app, call.unique, outbox, key)
+
+    async def soma_later_async(self, *args: Value, **options: Value) -> None:
+        await fetched(partial(self.soma_later, **options), *args)
+
+    def soma_job_status(self, key: Value) -> Value:
+        """Return the status of the latest job with this `unique` key, or None."""
+        if not self.app.status_tables:
+            return None
+        return status_of(self.app, unique_key(key, "job_status()"))
+
+    async def soma_job_status_async(self, key: Value) -> Value:
+        return await fetched(self.soma_job_status, key)
 
     def soma_cancel(self, cell: str, handler: str, *args: Value) -> None:
         """Cancel the jobs with this handler and these arguments, whichever cell enqueued them."""

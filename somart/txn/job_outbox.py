@@ -30,6 +30,9 @@ OUTBOX = "#outbox"
 ATTEMPTS, OWN_ATTEMPTS = "#attempts", "#own_attempts"
 """The tables of running attempts: one that all nodes share, and one that stays on the node."""
 
+ATTEMPT, RETRY = "a", "p"
+"""The kinds of row in those tables that belong to one job (`jobs/attempt_ledger.py`)."""
+
 CALL, ANSWER, FAILURE = "call", "answer", "failure"
 """The stages of a job: run its handler, then report the result or the permanent failure."""
 
@@ -41,7 +44,7 @@ _LATER = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
 
 _FORMAT = 1
-_OPTIONAL = frozenset({"unique", "fair", "params", "callbacks", "crashes", "delay"})
+_OPTIONAL = frozenset({"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts"})
 """The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks"})
 _CRASHED = "the node stopped while the job was running"
@@ -72,6 +75,7 @@ class Job:
       wait for its outcome. Jobs of version 0.1 have neither.
     * `crashes`: how many attempts in a row have ended with their node.
     * `delay`: the backoff in ms that the handler or a server has demanded.
+    * `attempts`: how many attempts it took to get its result.
     """
 
     cell: str
@@ -95,6 +99,7 @@ class Job:
     callbacks: Sequence[str] = ()
     crashes: int = 0
     delay: int = 0
+    attempts: int = 0
 
     @property
     def runs(self) -> str:
@@ -152,7 +157,8 @@ class Job:
 
     def answered(self, answer: Value) -> Job:
         """Return the job advanced to the ANSWER stage, with its `[outside]` handler's result."""
-        return replace(self, stage=ANSWER, tried=0, crashes=0, error="", told=storable(answer))
+        job = replace(self, stage=ANSWER, attempts=self.tried + 1, told=storable(answer))
+        return replace(job, tried=0, crashes=0, error="")
 
     def failed(
         self, why: Mapping[str, Value], now: int, draw: float, heard: bool, retry_after: int = 0
@@ -286,10 +292,10 @@ def decode_job(row: Mapping[str, Any]) -> Job:
     return Job(**{**fields, "policy": RetryPolicy(*row["policy"])})
 
 
-def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: Job) -> None:
-    """Enqueue a job that runs if the transaction commits. `mark` must be unique to the job.
+def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: Job) -> Key:
+    """Enqueue a job that runs if the transaction commits, and return the key of its row.
 
-    Raises SomaError if the outbox is full.
+    `mark` must be unique to the job. Raises SomaError if the outbox is full.
     """
     size = transaction.estimate(table)
     if size >= limits.STORED_CALLS:
@@ -304,6 +310,12 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
         pending = transaction.writes.get(table)
         position = size + (len(pending.data) if pending else 0)
         transaction.write(table, key, job_entry(key, call, position))
+    return key
+
+
+def ledger_key(kind: str, outbox: TableHandle, key: Key) -> str:
+    """Return the key of a job's row of the given kind in its table of attempts."""
+    return f"{kind} {outbox.name} {key}"
 
 
 def job_id_of(key: Key) -> str:

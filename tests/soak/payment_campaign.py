@@ -105,6 +105,9 @@ class Forgetful(Provider):
         self.spans = defaultdict(list)
         """When each customer's requests began and ended, and from which node they came."""
 
+    def handle_error(self, request, client_address):
+        """Ignore the truncated requests of killed nodes."""
+
     def charge(self, order):
         began = time.monotonic()
         _PAUSE.wait(SLOW)

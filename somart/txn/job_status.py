@@ -1,0 +1,152 @@
+"""Unique jobs and their status. No I/O.
+
+Each cell that uses the option `unique` has a table beside its outbox, with one row per key. The row
+names the key's latest job. While that job exists, its own row and its attempt say what it is doing;
+the transaction that removes it adds the outcome, which expires after `limits.JOB_STATUS_MS`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from hashlib import blake2b
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ..base import limits
+from ..errors import SomaError, type_error
+from ..storage.interface import TableHandle
+from ..storage.rows import Key, TableEntry
+from ..storage.value_codec import encode, storable
+from ..values import Value, text
+from .job_outbox import (
+    ANSWER,
+    ATTEMPT,
+    CALL,
+    FAILURE,
+    RETRY,
+    Job,
+    decode_job,
+    job_id_of,
+    ledger_key,
+)
+from .transaction import CURRENT
+
+if TYPE_CHECKING:
+    from .host import Host
+
+STATUSES = "#job_status"
+
+WAITING, RUNNING, DEAD_LETTERED = "waiting", "running", "dead-lettered"
+DONE, FAILED, CANCELLED = "done", "failed", "cancelled"
+
+
+class _Latest(NamedTuple):
+    """A key's row in the status table of `outbox`. `job` is None once the job has been removed."""
+
+    outbox: TableHandle
+    row: dict[str, Any]
+    job: Job | None
+
+    @property
+    def is_pending(self) -> bool:
+        return self.job is not None and not (self.job.is_dead or self.job.is_cancelled)
+
+
+def unique_key(value: Value, user: str) -> str:
+    """Return a key as a string. Raises SomaError for a missing one, which all jobs would share."""
+    if value is None or value == "":
+        raise type_error(f'{user} takes a key, such as "report {{id}}", and not () or ""')
+    return text(value)
+
+
+def _row_key(key: str) -> str:
+    """Return a digest, since a key may be long or confidential."""
+    return blake2b(key.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
+
+
+def _latest(app: Host, key: str) -> Iterator[_Latest]:
+    transaction = CURRENT.get()
+    for outbox, statuses in app.status_tables.items():
+        if (entry := transaction.get(statuses, _row_key(key))) is not None:
+            stored = (
+                None if "status" in entry.value else transaction.get(outbox, entry.value["job"])
+            )
+            yield _Latest(outbox, entry.value, None if stored is None else decode_job(stored.value))
+
+
+def is_key_taken(app: Host, key: str) -> bool:
+    """Return whether a job of any cell with this key is waiting or running."""
+    return any(latest.is_pending for latest in _latest(app, key))
+
+
+def take_key(app: Host, key: str, outbox: TableHandle, job_key: Key) -> None:
+    """Make a new job the latest of its key. `is_key_taken` has read the rows already."""
+    transaction = CURRENT.get()
+    for latest in [*_latest(app, key)]:
+        transaction.write(app.status_tables[latest.outbox], _row_key(key), None)
+    transaction.write(app.status_tables[outbox], _row_key(key), TableEntry({"job": job_key}))
+
+
+def status_of(app: Host, key: str) -> Value:
+    """Return the status of a key's latest job, or None if there is none."""
+    latest = max(_latest(app, key), key=lambda one: one.is_pending, default=None)
+    if latest is None or latest.job is None:
+        return latest and latest.row.get("status")
+    job, ref = latest.job, (latest.outbox, latest.row["job"])
+    transaction, ledger = CURRENT.get(), app.attempt_tables[latest.outbox]
+    if job.is_dead:
+        return _status(ref[1], job, DEAD_LETTERED)
+    is_merged = not (latest.outbox.strong or latest.outbox.remote)
+    retry = transaction.get(ledger, ledger_key(RETRY, *ref)) if is_merged else None
+    shown = job if retry is None else decode_job(retry.value)
+    if transaction.get(ledger, ledger_key(ATTEMPT, *ref)) is not None:
+        return _status(ref[1], shown, RUNNING)
+    return _status(ref[1], shown, CANCELLED if job.is_cancelled else WAITING)
+
+
+def is_latest(app: Host, ref: tuple[TableHandle, Key], job: Job) -> bool:
+    """Return whether a job is unique, and no later one has taken its key."""
+    statuses = app.status_tables.get(ref[0]) if job.unique else None
+    entry = None if statuses is None else CURRENT.get().get(statuses, _row_key(job.unique))
+    return entry is not None and entry.value["job"] == ref[1]
+
+
+def record_end(app: Host, ref: tuple[TableHandle, Key], job: Job, result: Value = None) -> None:
+    """Store the outcome of a job that this transaction removes, if it `is_latest`.
+
+    A job that is still at its first stage, and not cancelled, has run here and returned `result`.
+    """
+    if not is_latest(app, ref, job):
+        return
+    if job.stage == ANSWER or (job.stage == CALL and not job.cancelled):
+        result = job.told if job.stage == ANSWER else result
+        status = _status(ref[1], job, DONE) | _kept(result)
+    else:
+        status = _status(ref[1], job, CANCELLED if job.cancelled else FAILED)
+    transaction, entry = CURRENT.get(), TableEntry({"job": ref[1], "status": status})
+    if not transaction.trial:  # times would set the states of the model checker apart
+        entry.written = app.engine.clock()
+        entry.expires = entry.written + limits.JOB_STATUS_MS
+    transaction.write(app.status_tables[ref[0]], _row_key(job.unique), entry)
+
+
+def _status(job_key: Key, job: Job, state: str) -> dict[str, Value]:
+    attempts, error = job.tried + (state in (RUNNING, DONE)), job.error
+    if job.stage == ANSWER:
+        attempts = job.attempts
+    elif job.stage == FAILURE:
+        attempts = job.told["tries"]
+        error = error if state == DEAD_LETTERED else text(job.told["error"])[: limits.STORED_ERROR]
+    found = {"id": job_id_of(job_key), "state": state, "attempts": attempts}
+    return {**found, "result": None, "error": error or None}
+
+
+def _kept(result: Value) -> dict[str, Value]:
+    """Return the fields for a result. One that cannot be kept must not fail its job."""
+    try:
+        kept = storable(result)
+        if len(encode([kept])[1]) <= limits.JOB_RESULT_CHARS:
+            return {"result": kept, "error": None}
+        reason = f"it has more than {limits.JOB_RESULT_CHARS} characters"
+    except (SomaError, RecursionError) as error:
+        reason = str(error)
+    return {"error": f"the result was not kept: {reason}"}
