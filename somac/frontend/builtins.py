@@ -91,12 +91,11 @@ _EFFECTS: dict[tuple[str, str], str] = {
         transition 0 Map, get_status 0 String, valid_transitions 0 List""",
     ("core", "context"): "next_id 0 Int",
     ("events", "context"): "publish 0 Unit, delegate 0",
-    ("background jobs", "context"): "progress 2 Unit, sse_progress 1 Map",
+    ("background jobs", "context"): "job_status 1, progress 2 Unit, sse_progress 1 Map",
     ("time", "async"): "sleep 0 Unit",
     ("HTTP client", "async"): "http_get 0, http_post 0, http_request 2 Map",
     ("authentication", "session"): "sign_in 1 Unit, sign_out 0 Unit",
     ("background jobs", "clock"): "call_key 0",
-    ("background jobs", "context"): "job_status 1",
     ("authentication", "async"): "hash_password 1 String, check_password 2 Bool",
     ("events", "async"): "link 0 Map, subscribe 0 Map, ws_connect 0 Map, ws_send 0 Unit",
 }
