@@ -138,6 +138,14 @@ FEATURES = (
         error="this package has no progress streams because its program uses none",
     ),
     Feature(
+        markers=("every", "after"),
+        boundary={
+            "jobs.resumable_runs": ("Block", "ResumableRuns"),
+            "jobs.served_ticks": ("ServedTicks",),
+        },
+        error="this package cannot run timers because its program declares none",
+    ),
+    Feature(
         markers=("webhooks",),
         boundary={"http.auth.webhook_signatures": ("WebhookVerifier",)},
         error="this package cannot verify webhooks because its soma.toml configures none",

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from ..base import limits
 from ..errors import SomaError
 from ..executor.operator_actions import NODE
-from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
+from .attempt_ledger import ACCEPTING, ATTEMPT, PAUSED, STOPPED, AttemptLedger, AttemptRecord
 from .due_queue import JobQueue
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
@@ -132,7 +132,7 @@ class JobDispatcher:
             self._search_again()
 
     def _on_claimed_job(self, ref: JobRef, job: Job | None) -> None:
-        if ref in self._queue.running and (job is None or job.cancelled):
+        if ref in self._queue.running and (job is None or job.is_cancelled):
             self._cancelled.add(ref)
             if ref in self._running:
                 self._running[ref].cancel()
@@ -350,7 +350,9 @@ class JobDispatcher:
             if isinstance(verdict, Claim):
                 self._feeds[outbox.table].withdraw(request.ref.key)
                 nursery.start_soon(self._run_job, outbox, verdict)
-            else:
+            else:  # another node may have been first
+                ledger = outbox.keeper.ledger
+                ledger.changed(ledger.key_of(ATTEMPT, request.ref))
                 self._end(request.ref, verdict)
 
     async def _run_job(self, outbox: OutboxSelection, claim: Claim) -> None:

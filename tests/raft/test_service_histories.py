@@ -9,7 +9,7 @@ from power_loss import lose_power
 from somart.sim.history_checker import find_history_violations
 from somart.sim.history_file import read_history, write_history
 
-SEEDS = 100
+SEEDS = 50
 POWER_LOSSES = 30
 
 

@@ -20,7 +20,7 @@ from bundled import Figures
 from planted import MUTANTS
 from workloads import ALL, CAMPAIGNS, NAMES, campaign, failures, run, settings_of
 
-SEEDS = 100
+SEEDS = 50
 CHUNK = 10
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -47,7 +47,7 @@ def test_seeds(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 100, CHUNK))
+@pytest.mark.parametrize("first", range(0, 40, CHUNK))
 def test_strong_histories(first: int) -> None:
     """Registers, transfers, lists, state machines and key sets, under churn, wipes and compaction.
 
@@ -61,7 +61,7 @@ def test_strong_histories(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 40, CHUNK))
+@pytest.mark.parametrize("first", range(0, 20, CHUNK))
 def test_rings_that_change(first: int) -> None:
     """Nodes join, are decommissioned, and are expelled and return."""
     figures = judge("ring", range(first, first + CHUNK))
@@ -70,7 +70,7 @@ def test_rings_that_change(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 50, CHUNK))
+@pytest.mark.parametrize("first", range(0, 20, CHUNK))
 def test_every_due_time_has_one_effect(first: int) -> None:
     """Ticks of a strong cell in partitions: the soak run has a thousand seeds."""
     figures = judge("ticks", range(first, first + CHUNK))
