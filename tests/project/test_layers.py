@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -16,8 +17,13 @@ ROOT = Path(__file__).resolve().parents[2]
 LAYERS = ["frontend", "resolve", "check", "verify", "codegen", "cli"]
 
 
-def imports(path: Path, package: str) -> Iterator[str]:
+@cache
+def imports(path: Path, package: str) -> list[str]:
     """The absolute names that a file imports, those inside `if TYPE_CHECKING:` included."""
+    return list(_imports(path, package))
+
+
+def _imports(path: Path, package: str) -> Iterator[str]:
     here = [package, *path.relative_to(ROOT / package).with_suffix("").parts]
     for node in ast.walk(ast.parse(path.read_text("utf-8"))):
         if isinstance(node, ast.Import):
