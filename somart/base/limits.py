@@ -277,6 +277,9 @@ KEYS_AT_ONCE = 32
 READ_WAIT_SECONDS = 0.05
 """How long a read waits for a database write before it yields to other work."""
 
+TRANSIENT_CACHE_SHARE = 8
+"""The jobs of a cell get this fraction of the cache, so that a backlog does not displace slots."""
+
 CACHE_BYTES = 256 * 1024 * 1024
 """Memory for stored tables, unless `[storage] cache` overrides it."""
 

@@ -132,7 +132,7 @@ class App:
             if cell.soma_stores:
                 slots = [rules_of(slot.props) for slot in cell.soma_slots.values()]
                 sealed = any(rules.encrypted for rules in slots)
-                rules = SlotRules(persistent=self.persistent, encrypted=sealed)
+                rules = SlotRules(persistent=self.persistent, encrypted=sealed, transient=True)
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
                 self.engine.index(outbox, OUTBOX_INDEXES)
@@ -152,7 +152,9 @@ class App:
         """An attempt commits together with its job, so it is stored where that is."""
         sealed = any(outbox.rules.encrypted for outbox in self.outboxes.values())
         # Only the rows of rate limits expire, each at its own time.
-        rules = SlotRules(persistent=self.persistent, encrypted=sealed, ttl=limits.RATE_KEPT_MS)
+        rules = SlotRules(
+            self.persistent, encrypted=sealed, ttl=limits.RATE_KEPT_MS, transient=True
+        )
         for outbox in self.outboxes.values():
             name = ATTEMPTS if outbox.strong or outbox.remote else OWN_ATTEMPTS
             self.attempt_tables[outbox] = self.engine.table(name, rules)

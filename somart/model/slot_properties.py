@@ -33,6 +33,8 @@ class SlotRules:
     max_element_bytes: int | None = None
     keep_newest: int | None = None
     """For a log: the store deletes the oldest records beyond this number."""
+    transient: bool = False
+    """Whether rows are seldom read twice, so that they get only a small part of the cache."""
 
     @property
     def timed(self) -> bool:

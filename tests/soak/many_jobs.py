@@ -98,6 +98,7 @@ class Prober(threading.Thread):
 
 
 def fill(node, count, kinds, key):
+    """Enqueue the jobs, and return whether the node stayed within its memory."""
     action = {"do": "pause", "cell": "Backlog", "kind": "calls", "what": "Backlog.paused_keys"}
     assert node.request("POST", "/__soma/act", action, X_API_Key=key).status == 200
     began = time.monotonic()
@@ -105,8 +106,9 @@ def fill(node, count, kinds, key):
         batch = {"kind": kinds[number % len(kinds)], "first": first}
         response = node.request("POST", "/fill", batch | {"last": min(count, first + BATCH)})
         assert response.status == 200, response
-    seconds = time.monotonic() - began
-    say(f"{count} jobs enqueued in {seconds:.0f} s, with at most {peak_mebibytes(node):.0f} MiB")
+    seconds, memory = time.monotonic() - began, peak_mebibytes(node)
+    say(f"{count} jobs enqueued in {seconds:.0f} s, with at most {memory:.0f} MiB")
+    return memory < MEBIBYTES
 
 
 def restart(node, how):
@@ -160,8 +162,8 @@ def main(backend="single", count="1000000", *kinds):
             node.wait_ready()
         if backend == "raft":
             cluster.all_vote()
-        fill(cluster.nodes[0], int(count), kinds or KINDS, key)
-        verdicts = [restart(cluster.nodes[0], how) for how in ("stop", "kill")]
+        verdicts = [fill(cluster.nodes[0], int(count), kinds or KINDS, key)]
+        verdicts += [restart(cluster.nodes[0], how) for how in ("stop", "kill")]
     return int(not all(verdicts))
 
 

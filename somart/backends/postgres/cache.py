@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import NamedTuple
 
+from ...base import limits
 from ...storage.rows import Key, TableEntry
 from ..tables.row_cache import size_of
 from .table import PostgresTable
@@ -44,6 +45,9 @@ class Cache:
         self._size = 0
         self._tick = 0
         self.rows: OrderedDict[RowId, Cached] = OrderedDict()
+        self._transient: OrderedDict[RowId, None] = OrderedDict()
+        """The rows of transient tables, oldest first."""
+        self._transient_size = 0
 
     def tick(self) -> int:
         """Return a tick that is later than all earlier ones."""
@@ -63,9 +67,17 @@ class Cache:
             return
         self.rows[row] = Cached(entry, tick, size)
         self._size += size
+        if row[0].rules.transient:
+            self._transient[row] = None
+            self._transient_size += size
+            while self._transient_size > self._bound // limits.TRANSIENT_CACHE_SHARE:
+                self.forget(next(iter(self._transient)))
         while self._size > self._bound:
-            self._size -= self.rows.popitem(last=False)[1].size
+            self.forget(next(iter(self.rows)))
 
     def forget(self, row: RowId) -> None:
         if (known := self.rows.pop(row, None)) is not None:
             self._size -= known.size
+            if row[0].rules.transient:
+                del self._transient[row]
+                self._transient_size -= known.size

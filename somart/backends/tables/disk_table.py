@@ -127,8 +127,10 @@ class DiskTable:
         numbers: tuple[int, int] | None = None,
         revision: int = 1,
         name: str = "",
+        share: int | None = None,
     ) -> None:
         stored = rows.count()
+        self.share = cache.bound if share is None else share
         self._name = name
         self._rows = rows
         self._cache = cache
@@ -166,7 +168,7 @@ class DiskTable:
         self._closed = False
         self.cached = len(entries) * size
         cache.large[name] = self
-        cache.add_size(self.cached)
+        cache.add_size(self, self.cached)
 
     def close(self) -> None:
         """Release the cached rows. The stored rows may no longer belong to any table."""
@@ -390,7 +392,7 @@ class DiskTable:
         if entry.size <= self._cache.largest:
             clean[key] = entry
             self.cached += entry.size
-            self._cache.add_size(entry.size)
+            self._cache.add_size(self, entry.size)
 
     def _bypasses_cache(self, read: Items, buckets: dict[Key, int]) -> bool:
         """Return whether a batch of rows read from disk bypasses the cache.
@@ -419,7 +421,7 @@ class DiskTable:
                 clean[bucket][key] = kept
                 size += kept.size
         self.cached += size
-        self._cache.add_size(size)
+        self._cache.add_size(self, size)
 
     def evict_cached(self, size: int) -> None:
         """Evict about `size` bytes of the least recently used rows."""

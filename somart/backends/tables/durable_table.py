@@ -177,8 +177,9 @@ class StoredTable(Table):
 
         # Otherwise its rows would count twice, and half of the cache would be evicted at once.
         self._cache.update_resident_size()
+        share = self._cache.share_of(self)
         return DiskTable(
-            rows, self._cache, entries, self._usual, unstored, numbers, revision, self.name
+            rows, self._cache, entries, self._usual, unstored, numbers, revision, self.name, share
         )
 
     def _move(self, rows: RowStore, disk: DiskTable, same: bool = False) -> None:

@@ -60,7 +60,11 @@ class RowCache:
     def spare(self, table: StoredTable) -> int:
         """Return the maximum size at which `table` may be fully resident."""
         others = sum(one.size for one in self._tables if one is not table)
-        return max(0, self.bound * 3 // 4 - others)
+        return min(max(0, self.bound * 3 // 4 - others), self.share_of(table))
+
+    def share_of(self, table: StoredTable) -> int:
+        """Return the most that one table may take, whatever the others need."""
+        return self.bound // limits.TRANSIENT_CACHE_SHARE if table.rules.transient else self.bound
 
     def look(self, move: Callable[[StoredTable], None]) -> None:
         """Check the table sizes after enough rows were `written`.
@@ -78,9 +82,11 @@ class RowCache:
         most = self.bound * 3 // 4
         self.update_resident_size()
         for table in sorted(self._tables, key=lambda one: one.size, reverse=True):
-            if self._whole <= most:
-                break
-            if table.movable and table.size:
+            if (
+                table.movable
+                and table.size
+                and (self._whole > most or table.size > self.share_of(table))
+            ):
                 move(table)
         self.evict_rows()
 
@@ -90,9 +96,11 @@ class RowCache:
 
     # --- rows of disk-backed tables ---------------------------------------------------------------
 
-    def add_size(self, size: int) -> None:
-        """Account for newly cached rows, evicting others if necessary."""
+    def add_size(self, table: DiskTable, size: int) -> None:
+        """Account for a table's newly cached rows, evicting others if necessary."""
         self._used += size
+        if table.cached > table.share:
+            table.evict_cached(table.cached - table.share + self._spared)
         if self._used > self.bound - self._whole:
             self.evict_rows()
 
