@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
-from somart.jobs.job_binding import bind_arguments
+from somart.executor.job_binding import bind_arguments
 from somart.model.retry_policy import DONE, FAILED
 from somart.model.slot_properties import rules_of
 from somart.txn.job_outbox import Job

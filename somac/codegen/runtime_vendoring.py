@@ -43,7 +43,8 @@ REQUIREMENTS = {
 class Feature:
     """An optional part of the runtime.
 
-    A program uses the feature if its generated code contains one of the identifiers in `markers`.
+    A program uses the feature if its generated code has one of the `markers` as an identifier or
+    a slot property.
     `boundary` lists the modules through which the rest of the runtime enters the feature, each with
     the functions and classes that only programs with the feature call. If a vendored module imports
     anything else from them, other than a literal constant, the module is vendored after all.
@@ -117,13 +118,14 @@ FEATURES = (
     Feature(
         markers=("soma_stores",),
         boundary={
+            "executor.job_binding": ("missing_for",),
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
             "txn.job_status": ("is_key_taken", "status_of", "take_key", "unique_key"),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job"),
-                *("enqueue_job", "failed_jobs", "job_entry", "job_id_of"),
+                *("enqueue_job", "failed_jobs", "job_entry", "job_id_of", "overdue_jobs"),
             ),
         },
         error="this package cannot run jobs because its program enqueues none",
@@ -142,8 +144,14 @@ FEATURES = (
         boundary={
             "jobs.resumable_runs": ("Block", "ResumableRuns"),
             "jobs.served_ticks": ("ServedTicks",),
+            "jobs.timer_state": ("TimerDueTimes",),
         },
         error="this package cannot run timers because its program declares none",
+    ),
+    Feature(
+        markers=("evict",),
+        boundary={"backends.tables.eviction": ("EvictionOrder", "Victims")},
+        error="this package cannot evict entries because no slot of its program does",
     ),
     Feature(
         markers=("webhooks",),
@@ -220,6 +228,8 @@ def _identifiers(source: str) -> Iterator[str]:
     for node in ast.walk(ast.parse(source)):
         match node:
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
+                yield name
+            case ast.Call(func=ast.Name(id="Prop"), args=[ast.Constant(value=str(name)), *_]):
                 yield name
 
 

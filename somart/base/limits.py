@@ -394,6 +394,9 @@ JOBS_PER_KEY = 192
 IDLE_JOBS = 512
 """Jobs that may wait for a connection to a busy host without counting towards those limits."""
 
+STRANDED_MS = 60_000
+"""How long a job that a node cannot run is overdue before the dashboard reports it."""
+
 JOB_CRASHES = 5
 """Crashes of its node in a row after which a job is given up, however many attempts it has left."""
 

@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING
 from ..base import limits
 from ..errors import SomaError
 from ..executor.operator_actions import NODE
-from .attempt_ledger import ACCEPTING, ATTEMPT, PAUSED, STOPPED, AttemptLedger, AttemptRecord
+from ..txn.job_outbox import ATTEMPT
+from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
 from .due_queue import JobQueue
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of

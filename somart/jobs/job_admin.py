@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
+from ..executor.job_binding import missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
 from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_entry, job_id_of
@@ -18,7 +19,6 @@ from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT
 from ..values import text
 from .hints import first_rows, hinted, pages
-from .job_binding import missing_for
 from .outbox_feed import JobRef
 from .transactions import transact
 

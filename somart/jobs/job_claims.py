@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
+from ..executor.job_binding import is_outside
 from ..txn.transaction import CURRENT
 from .attempt_ledger import AttemptRecord
-from .job_binding import is_outside
 from .transactions import commit, prefetch
 
 if TYPE_CHECKING:

@@ -16,12 +16,12 @@ from ..context import trace_context
 from ..context.call_context import LATER, call_scope
 from ..context.job_context import Attempt
 from ..errors import SomaError
+from ..executor.job_binding import arguments_for, find_handler
 from ..model.retry_policy import DEFAULT, FAILED
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, error_of, job_id_of
 from ..txn.job_status import is_latest, record_end
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
-from .job_binding import arguments_for, find_handler
 from .transactions import commit, prefetch, resolved
 
 if TYPE_CHECKING:

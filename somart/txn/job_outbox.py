@@ -263,6 +263,16 @@ def failed_jobs(reader: Reader, table: TableHandle, stopped: bool) -> FailedRows
     return FailedRows([row for row in rows if accept(*row)], len(rows) < limit)
 
 
+def overdue_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
+    """Return the first few jobs that have waited since `before` without an attempt."""
+    limit = limits.HINTS_PER_TURN
+    conditions = [QueryCondition("stopped", EQUAL, False), QueryCondition("due", "<", before)]
+    found = reader.query(table, Query(conditions, "due", limit=limit))
+    rows = reader.scan(table, KeyRange(limit=limit)) if found is None else found.rows
+    waiting = (row for row in rows if not (row[1].value["stopped"] or row[1].value["tried"]))
+    return [row for row in waiting if max(row[1].value["due"], row[1].value["made"]) < before]
+
+
 def _reports_error(outcome: Mapping[str, Value]) -> bool:
     return outcome.get("error") is not None
 

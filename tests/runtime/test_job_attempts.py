@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from contextvars import ContextVar
-from functools import cache
+from functools import cache, partial
 from random import Random
 from typing import NamedTuple
 
@@ -20,7 +20,9 @@ import somart.std
 from somart import App
 from somart.base import limits
 from somart.context.job_context import ATTEMPT
+from somart.executor.admin.node_overview import state_of
 from somart.jobs.dispatcher import JobDispatcher
+from somart.jobs.hints import hinted
 from somart.jobs.job_admin import list_jobs
 from somart.sim.remote_database import RemoteDatabase
 from somart.sim.remote_store import Network, RemoteStore
@@ -565,7 +567,11 @@ def test_a_node_that_cannot_run_a_job_leaves_it_to_one_that_can(run, other, miss
         cluster.start("b", text=other)
         await cluster.submit(1)
         cluster.nodes["a"].dispatcher.stop()
-        await trio.sleep(60)
+        await trio.sleep(70)
+        app = cluster.nodes["b"].app
+        state = await hinted(app.engine, partial(state_of, app, {}, None, None, ""))
+        (alert,) = (one for one in state["attention"] if one["kind"] == "call")
+        assert missing in alert["message"]
         (job,) = cluster.rows("A.#outbox").values()
         assert (job["tried"], job["stage"]) == (0, "call")
         (line,) = cluster.log

@@ -13,10 +13,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ...base import limits
 from ...errors import SomaError
 from ...storage.entities import HistoryRecord, StateSummary
-from ...storage.interface import Reader
+from ...storage.interface import Reader, TableHandle
+from ...storage.rows import Item, TableEntry
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
-from ...txn.job_outbox import failed_jobs, job_id_of
+from ...txn.job_outbox import decode_job, failed_jobs, job_id_of, overdue_jobs
 from ...txn.transaction import fetched
+from ..job_binding import missing_for
 from ..operator_actions import PAUSED, OperatorAction
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
 
@@ -250,11 +252,12 @@ def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) 
 
 
 def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
-    """Yield alerts for the jobs in the dead-letter queue, or else for those being retried."""
+    """Yield alerts for dead-lettered jobs, or else for those that are retried or cannot run."""
     for owner, table in app.outboxes.items():
         found = failed_jobs(hints, table, stopped)
+        stranded = [] if stopped else _stranded_jobs(app, hints, table)
         groups: dict[tuple[str, str], list[tuple[Any, Mapping[str, Any]]]] = {}
-        for key, entry in sorted(found.rows, key=lambda row: row[1].value["made"]):
+        for key, entry in sorted(found.rows + stranded, key=lambda row: row[1].value["made"]):
             row = entry.value
             groups.setdefault((row["cell"], row["handler"]), []).append((key, row))
         for (cell, handler), rows in groups.items():
@@ -274,6 +277,15 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
                     for key, row in rows[: limits.LATE_SHOWN]
                 ],
             }
+
+
+def _stranded_jobs(app: App, hints: Reader, table: TableHandle) -> list[Item]:
+    """Return overdue jobs that this version of the program cannot run, with that as their error."""
+    found: list[Item] = []
+    for key, entry in overdue_jobs(hints, table, app.engine.clock() - limits.STRANDED_MS):
+        if missing := missing_for(app, decode_job(entry.value)):
+            found.append((key, TableEntry({**entry.value, "error": missing})))
+    return found
 
 
 def count_jobs(app: App, hints: Reader) -> int:

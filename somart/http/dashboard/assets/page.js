@@ -130,7 +130,8 @@ function problem(one) {
       brake(one.cell, one.of, one.what)), dim(since)];
   }
   if (one.kind === "call") {
-    const name = `${one.cell}.${one.handler}`, what = one.stopped ? " is in the dead-letter queue: " : " failed and will be retried: ";
+    const name = `${one.cell}.${one.handler}`, what = one.stopped ? " is in the dead-letter queue: "
+      : one.calls.some(call => call.tried) ? " failed and will be retried: " : " cannot run: ";
     const steps = one.stopped ? one.calls.map(call => h("span", { class: "row" }, dim(`enqueued ${clock(call.made)}`),
       button("Retry", { do: "retry", key: call.key }, `Retry the job ${name}?`),
       button("Delete", { do: "drop", key: call.key }, `Delete the job ${name} permanently?`)))

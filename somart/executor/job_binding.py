@@ -8,10 +8,10 @@ from ..errors import SomaError, no_handler
 from ..txn.job_outbox import CALL, Job
 
 if TYPE_CHECKING:
-    from ..executor.app import App
     from ..model.program_spec import HandlerInfo
     from ..txn.cell import Handler
     from ..values import Value
+    from .app import App
 
 
 def find_handler(app: App, job: Job, name: str) -> Handler | None:
