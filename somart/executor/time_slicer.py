@@ -66,7 +66,7 @@ class TimeSlicer:
         self._idle: list[HandlerThread] = []
         self._turn = trio.Lock()
         self._busy_since: float | None = None
-        """The time of the first poll since the event loop last ran its other tasks."""
+        """The start of the first computation since the event loop last ran its other tasks."""
         self._watched: tuple[Transaction, float] | None = None
         preempt.due = True
 
@@ -87,10 +87,7 @@ class TimeSlicer:
     def poll(self, transaction: Transaction) -> None:
         """Pause a `SlicedRun` whose slice is over, or raise Preempted in a run that is too long."""
         now, run = monotonic(), self.runs.get(transaction)
-        if self._busy_since is None:
-            self._busy_since = now
-            trio.lowlevel.current_trio_token().run_sync_soon(self._note_loop_ran)
-        if run and run.thread and now - self._busy_since >= limits.TIME_SLICE_SECONDS:
+        if self.is_overdue() and run and run.thread:
             if now - run.resumed_at >= _LEAST_SECONDS:
                 run.thread.pause()
             return
@@ -109,6 +106,13 @@ class TimeSlicer:
             raise Preempted
         transaction.preemptible = False
 
+    def is_overdue(self) -> bool:
+        """Note a computation, and return whether the event loop has waited for a whole slice."""
+        if self._busy_since is None:
+            self._busy_since = monotonic()
+            trio.lowlevel.current_trio_token().run_sync_soon(self._note_loop_ran)
+        return monotonic() - self._busy_since >= limits.TIME_SLICE_SECONDS
+
     def _note_loop_ran(self) -> None:
         self._busy_since = self._watched = None
 
@@ -121,11 +125,10 @@ class TimeSlicer:
             while trio.lowlevel.current_statistics().tasks_runnable and monotonic() < end:
                 await trio.lowlevel.checkpoint()
 
-    def begin_slice(self) -> None:
-        """Start the clock of a slice that follows `next_slice`."""
-        self._busy_since = monotonic()
-        trio.lowlevel.current_trio_token().run_sync_soon(self._note_loop_ran)
-        preempt.start_timer()
+    async def wait_if_overdue(self) -> None:
+        """Spread many runs that become ready together over several turns of the event loop."""
+        while self.is_overdue():
+            await trio.lowlevel.cancel_shielded_checkpoint()
 
     # --- sliced runs ------------------------------------------------------------------------------
 
@@ -215,7 +218,10 @@ class SlicedRun:
                 await _suspend(_SWITCH_THREAD)
 
     async def _step(self, work: partial[Any]) -> Outcome:
-        thread = self.thread = None if self._waits else self._slicer.take_thread()
+        if self._waits:
+            return capture(work)
+        await self._slicer.wait_if_overdue()
+        thread = self.thread = self._slicer.take_thread()
         if thread is None:
             return capture(work)
         self.resumed_at = monotonic()
@@ -225,7 +231,9 @@ class SlicedRun:
             if outcome is not None:
                 break
             error = await self._pause()
-            self._slicer.begin_slice()
+            await self._slicer.wait_if_overdue()
+            if error is None:
+                preempt.start_timer()
             self.resumed_at = monotonic()
             outcome = thread.resume(error)
         self.thread = None
