@@ -218,6 +218,18 @@ def test_a_worker_ignores_shutdown_signals_but_its_children_do_not(open_program:
     assert open_program(WORKER_PROGRAM, WORKER).call("A", "signalled") == [-signal.SIGTERM] * 2
 
 
+def test_a_worker_survives_sigterm_while_it_starts(open_program: Open, monkeypatch) -> None:
+    class Terminated(subprocess.Popen):
+        def __init__(self, *args, **options) -> None:
+            super().__init__(*args, **options)
+            started.append(self.pid)
+            os.kill(self.pid, signal.SIGTERM)
+
+    app, started = open_program(WORKER_PROGRAM, WORKER), []
+    monkeypatch.setattr(subprocess, "Popen", Terminated)
+    assert [app.call("A", "pid")] == started
+
+
 def test_cancelling_a_job_kills_the_worker_and_its_children(open_program: Open, tmp_path) -> None:
     app, pids = open_program(WORKER_PROGRAM, WORKER), tmp_path / "pids"
 

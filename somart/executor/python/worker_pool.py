@@ -10,7 +10,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,7 @@ from ...values import Value
 from . import worker_process
 from .call_state import CallState
 from .function_loader import Progress
-from .worker_process import STOP_SIGNAL, decode_message, encode_message
+from .worker_process import SHUTDOWN_SIGNALS, STOP_SIGNAL, decode_message, encode_message
 
 MEMORY_VARIABLE = "SOMA_PYTHON_WORKER_MEMORY"
 
@@ -45,7 +45,9 @@ class PythonWorker:
         self._stream = trio.SocketStream(trio.socket.from_stdlib_socket(self._socket))
         lifeline, held = os.pipe()
         self._lifeline = os.fdopen(held, "wb")
-        with theirs, os.fdopen(lifeline, "rb"):
+        with theirs, os.fdopen(lifeline, "rb"), ExitStack() as stack:
+            mask = signal.pthread_sigmask(signal.SIG_BLOCK, SHUTDOWN_SIGNALS)
+            stack.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
             inherited = theirs.fileno(), lifeline
             program = ["-u", "-c", _MAIN, json.dumps(sys.path), worker_process.__name__]
             self._process = subprocess.Popen(

@@ -30,7 +30,9 @@ from .function_loader import (
 STOP_SIGNAL = signal.SIGURG
 """Sets `stop_requested`. Libraries rarely use this signal, and it is ignored by default."""
 
-_SHUTDOWN_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+SHUTDOWN_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+"""Blocked from the worker's start until it can ignore them."""
+
 _VALUE = "value"
 _KINDS = {one.__name__: one for one in (AllValues, InvalidResult, Progress, PythonFailure, Stopped)}
 
@@ -77,7 +79,7 @@ def _leave_shutdown_to_node() -> None:
     masks: list[set[Any]] = []
 
     def block() -> None:
-        masks.append(signal.pthread_sigmask(signal.SIG_BLOCK, _SHUTDOWN_SIGNALS))
+        masks.append(signal.pthread_sigmask(signal.SIG_BLOCK, SHUTDOWN_SIGNALS))
 
     def unblock() -> None:
         signal.pthread_sigmask(signal.SIG_SETMASK, masks.pop())
@@ -86,13 +88,14 @@ def _leave_shutdown_to_node() -> None:
         pass
 
     def restore() -> None:
-        for number in _SHUTDOWN_SIGNALS:
+        for number in SHUTDOWN_SIGNALS:
             if signal.getsignal(number) is ignore:
                 signal.signal(number, signal.SIG_DFL)
         unblock()
 
-    for number in _SHUTDOWN_SIGNALS:
+    for number in SHUTDOWN_SIGNALS:
         signal.signal(number, ignore)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, SHUTDOWN_SIGNALS)
     os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=restore)
 
 
