@@ -290,8 +290,6 @@ class CellLowering:
         module = self._module if types is None else replace(self._module, kinds=types)
         out = CodeWriter(span)
         lowering = RoutineLowering(module, routine, out)
-        if self._routines.is_recursive(routine):
-            lowering.poll()
         lowering.begin()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)

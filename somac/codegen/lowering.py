@@ -136,6 +136,7 @@ class RoutineLowering:
         # comprehensions that only filter, for loop fusion
         self.filtered: dict[str, tuple[str, str]] = {}
         self.loops = 0
+        self.first_recursion = self.routines.first_recursion(routine)
         self.in_async = routine.is_async
         self.continuations: dict[str, Method] = {}  # of the `each` loops of a timer, by digest
         self.substitutes: dict[int, PyExpr] = {}  # for nodes whose value is already computed
@@ -283,6 +284,8 @@ class RoutineLowering:
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
         """Lower a statement. Return True if it diverges."""
         self.out.span = _error_span(node)
+        if node is self.first_recursion:
+            self.poll()
         ends: bool = getattr(self, _STATEMENTS[type(node)])(node, dest)
         if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
             return ends

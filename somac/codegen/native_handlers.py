@@ -87,8 +87,6 @@ class NativeLowering(RoutineLowering):
         typed = [f"{self.py(v)}: {self._parameter_type(v)}" for v in params]
         if memo is not None:
             self._emit_memo_lookup(memo.name, params)
-        if self.routines.is_recursive(self.routine):
-            self.poll()
         if isinstance(self.routine.body, n.Block):
             self.block(self.routine.body.statements, RETURN)
         mark_unused(self.out.lines, self.routine)
