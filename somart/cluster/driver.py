@@ -32,6 +32,7 @@ from ..protocols.wire.clocks import Clock
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import LogLine, Output, Send
 from ..protocols.wire.messages import Message, Signal, ValuesReply
+from ..txn.progress_log import PROGRESS
 from .event_broadcast import ClusterEventFeed
 from .host_interface import NodeHost
 from .membership.member_table import READY
@@ -152,6 +153,7 @@ class NodeDriver:
         config = self._service_config
         service = ConsensusService(raft, state, log.tables, engine.shared.boot, config)
         service.on_events = self._feed.applied
+        service.urgent_tables = frozenset(n for n in log.tables.tables if n.endswith(PROGRESS))
         if self.core.restore_guard.asking:
             raft.owes = UNKNOWN_DEBT
         self.voting = VoterManager(self.core, service, self.replicas, self._outputs.append)

@@ -116,3 +116,16 @@ def test_a_node_that_dies_with_the_response_does_not_take_the_event_along() -> N
     listeners.listen("a")
     world.run(3_000)
     assert listeners.heard["a"] == {}, "it was in the log when the node started"
+
+
+@pytest.mark.parametrize("urgent", [True, False])
+def test_a_write_to_an_urgent_table_does_not_wait_for_a_heartbeat(urgent: bool) -> None:
+    world = World(("a", "b", "c"), 1)
+    world.until(lambda: world.leader() is not None)
+    world.run(2_000)
+    leader = world.leader()
+    leader.service.urgent_tables = frozenset({"t"} if urgent else ())
+    leader.service.raft._send_heartbeats = lambda: None
+    Listeners(world).propose(leader.name, 1)
+    world.run(100)
+    assert sum(bool(applied(world, name)) for name in world.nodes) == (3 if urgent else 1)

@@ -129,6 +129,8 @@ class ConsensusService:
         """The leader to which the pending commands and reads were sent."""
         self._eager: dict[str, int] = {}
         raft.eager = self._eager
+        self.urgent_tables: frozenset[str] = frozenset()
+        """Tables whose commits all members learn at once, because clients follow them anywhere."""
         self.node = raft.node
         self.state = state
         self.tables = tables
@@ -524,9 +526,15 @@ class ConsensusService:
                     self._changed.append(self.state.changes[-1])
                     if isinstance(command, Proposal) and command.events:
                         self._publish_events(entry, command)
+                    if isinstance(command, Proposal) and self.urgent_tables:
+                        self._hurry_if_urgent(command)
                 if isinstance(command, Proposal) and command.turn and outcome.refused != REPEATED:
                     self._announce_turn(entry, command.id.node, command.turn)
                 self._complete_proposal(outcome)
+
+    def _hurry_if_urgent(self, proposal: Proposal) -> None:
+        if self.leads and any(table in self.urgent_tables for table, _, _ in proposal.writes):
+            self._eager.update(dict.fromkeys(self.raft.progress, self.now + EAGER_MS))
 
     def _announce_turn(self, entry: Entry, node: str, request: TurnRequest) -> None:
         if self.on_turn is not None and (entry.term, entry.index) > self._heard_before:
