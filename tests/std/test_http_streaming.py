@@ -7,9 +7,13 @@ from contextlib import suppress
 
 import pytest
 import trio
+import trio.testing
 from test_http_in_jobs import attempt_of, no_proxy, provider, serving  # noqa: F401
 
-from somart import SomaError, std
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart import App, SomaError, std
 from somart.base import limits
 from somart.std.http_response_body import BodyTooLarge
 from somart.std.http_stream_parsers import EventParser, LineParser
@@ -165,6 +169,32 @@ def test_the_lambda_can_call_a_host_whose_connections_are_all_taken(monkeypatch)
             return await request(server.url, "on_line", lambda _: std.http_get(server.url))
 
     assert trio.run(main)["body"] == [[1]]
+
+
+def test_a_transaction_lets_others_run_while_it_waits_for_a_line():
+    source = """cell Feed {
+        memory { lines: Map<String, Int> }
+        on read(url: String) {
+            http_request("GET", url, map("on_line", line => { lines.set(line, 1)  len(line) })).body
+        }
+        on size() { lines.len }
+    }"""
+    program = load_text(source, "feed.cell").program
+    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+
+    async def main():
+        async def serve(stream):
+            await stream.receive_some()
+            for part in (HEAD + b"\r\na\n", b"bc"):
+                assert await app.invoke("Feed", "size") == 0
+                await stream.send_all(part)
+                await trio.testing.wait_all_tasks_blocked()
+
+        with App(spec) as app:
+            async with serving(serve) as url:
+                return await app.invoke("Feed", "read", [url]), await app.invoke("Feed", "size")
+
+    assert trio.run(main) == ([1, 2], 2)
 
 
 @pytest.mark.parametrize(
