@@ -643,7 +643,7 @@ POSTGRES_IDLE_POLL_SECONDS = 0.25
 just received some, and otherwise.
 """
 
-POSTGRES_URGENT_POLL_SECONDS = 0.015
+POSTGRES_URGENT_POLL_SECONDS = 0.01
 """The interval while a client of this node follows a progress stream."""
 
 POSTGRES_REFRESH_SECONDS = 1.0
