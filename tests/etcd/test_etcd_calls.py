@@ -37,7 +37,7 @@ cell Shop {
 
 
 def test_another_node_pays_when_the_first_one_dies(tmp_path: Path, three: Members) -> None:
-    orders = [f"o{number}" for number in range(10)]
+    orders = [f"o{number}" for number in range(24)]
     found: list[Served] = []
     with provider() as bank:
         (tmp_path / "app.cell").write_text(SHOP.replace("URL", bank.url), encoding="utf-8")
@@ -60,7 +60,7 @@ def test_another_node_pays_when_the_first_one_dies(tmp_path: Path, three: Member
                 threading.Event().wait(0.02)
             assert told == [1] * len(orders)
             assert Counter(bank.charged.values()) == Counter(orders)
-            assert len(bank.asked) == 2 * len(orders)
+            assert len(orders) < len(bank.asked) < 2 * len(orders), "its own share is repeated"
         finally:
             for node in found:
                 node.kill()
