@@ -132,7 +132,7 @@ def local_commits_ignore_mixed_ones(patch):
     patch.setattr(PendingWrites, "unseen_write", lambda self, reads: None)
 
 
-@bug("raft-3", "partial commit", first=39)
+@bug("raft-3", "partial commit", first=19)
 def local_half_is_dropped(patch):
     """After a crash or a timeout, the local writes of a mixed transaction are discarded."""
     plain = LocalHalves._on_fenced

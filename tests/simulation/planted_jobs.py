@@ -21,7 +21,7 @@ def asks_with_another_key(patch: Patch) -> None:
     patch.setattr(running_job, "job_id_of", lambda key: secrets.token_hex(4))
 
 
-@mutant("strong_payments", **PAYMENTS)
+@mutant("strong_payments", first=2, **PAYMENTS)
 def tells_what_has_been_told(patch: Patch) -> None:
     """Two nodes may tell the program what has come of one call."""
 
@@ -35,7 +35,7 @@ def tells_what_has_been_told(patch: Patch) -> None:
     patch.setattr(running_job.RunningJob, "cancel", lambda self: None)
 
 
-@mutant("payments", **{**PAYMENTS, "faults": ("depart", "crash")})
+@mutant("payments", first=4, **{**PAYMENTS, "faults": ("depart", "crash")})
 def nobody_minds_the_calls_of_others(patch: Patch) -> None:
     """The jobs of a node that has left permanently are forgotten."""
     patch.setattr(ClusterJobOwnership, "owns_job", lambda self, owner, node, _: node == self.me)
