@@ -5,8 +5,8 @@ the KINDS, which are the handlers of the program. The node is restarted after a 
 SIGKILL. Each time it must be ready within 2 s, stay under 300 MiB, run a new job, and never compute
 for more than 100 ms while a request waits. Exits with 1 otherwise.
 
-Both limits of time are checked as CPU time of the node, which other load on the machine does not
-affect. The elapsed times are printed beside them.
+Both limits of time are checked as CPU time of the node, which depends little on other load on the
+machine. The elapsed times are printed beside them.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from __future__ import annotations
 import compileall
 import io
 import re
+import subprocess
 import sys
 import tempfile
 import threading
@@ -27,7 +28,6 @@ from postgres_server import PostgresServer
 from processes import Cluster, build, until
 
 import somart
-from somac.cli import run_command
 from somart.http.auth.api_keys import add_to_file, new_key
 
 START_SECONDS, MEBIBYTES, SILENCE_SECONDS = 2.0, 300, 0.1
@@ -125,7 +125,8 @@ def restart(node, how):
     first_job = time.monotonic() - began
     for page in ("state", "metrics"):
         node.get(f"/__soma/{page}")
-    assert run_command(["calls", "list", f"{node.address}:{node.port}"]) == 0
+    listing = [sys.executable, "-m", "somac", "calls", "list", f"{node.address}:{node.port}"]
+    subprocess.run(listing, check=True, stdout=subprocess.DEVNULL)  # here it would delay the prober
     prober.over.wait(OBSERVED_SECONDS)
     assert prober.is_alive(), "a health check has failed"
     prober.over.set()
@@ -146,7 +147,7 @@ def main(backend="single", count="1000000", *kinds):
     compileall.compile_dir(Path(somart.__file__).parent, quiet=1)  # as in an installed package
     scale = "" if backend == "single" else "scale { replicas: 3, consistency: strong }"
     with ExitStack() as stack:
-        stack.enter_context(redirect_stdout(io.StringIO()))  # the nodes' logs and the job list
+        stack.enter_context(redirect_stdout(io.StringIO()))  # the nodes' logs
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         key, entry = new_key("ann", ["operator"])
         add_to_file(folder / "keys", entry)
