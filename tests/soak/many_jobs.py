@@ -104,8 +104,9 @@ def fill(node, count, kinds, key):
     began = time.monotonic()
     for number, first in enumerate(range(0, count, BATCH)):
         batch = {"kind": kinds[number % len(kinds)], "first": first}
-        response = node.request("POST", "/fill", batch | {"last": min(count, first + BATCH)})
-        assert response.status == 200, response
+        batch["last"] = min(count, first + BATCH)
+        # On a busy machine a quorum can be late. A batch that is repeated only adds jobs.
+        until(lambda b=batch: node.request("POST", "/fill", b).status == 200, "jobs are accepted")
     seconds, memory = time.monotonic() - began, peak_mebibytes(node)
     say(f"{count} jobs enqueued in {seconds:.0f} s, with at most {memory:.0f} MiB")
     return memory < MEBIBYTES

@@ -7,7 +7,10 @@ callback and an optional parameter. Exits with 1 unless, in each of the SETUPS:
 * every order ends as paid or declined, no job is left, and each accepted order is charged once;
 * each job reports its outcome once (under `eventual`: at least once), also to the added callback;
 * no node sends more than 60 % of the requests of a cluster;
-* the provider never has two requests of one customer at a time (except under `eventual`).
+* the provider never has two requests of one customer at a time.
+
+The last two do not apply under `eventual`, where one node on each side of a partition runs the jobs
+that have limits.
 """
 
 from __future__ import annotations
@@ -254,7 +257,7 @@ def run(setup, orders, seed, folder):
     wrong = [*(f"left: {job}" for job in left), *violations(setup, bank, found, versions)]
     wrong += overlaps(bank, faults) if setup != "eventual" else ()
     shares = Counter(request["node"] for request in bank.asked)
-    if len(nodes) > 1 and max(shares.values()) > MAX_SHARE * len(bank.asked):
+    if setup in ("raft", "postgres") and max(shares.values()) > MAX_SHARE * len(bank.asked):
         wrong.append(f"one node has sent more than {MAX_SHARE:.0%} of the requests")
     by_node = ", ".join(f"{name} {shares[name] / len(bank.asked):.0%}" for name in sorted(shares))
     print(
