@@ -17,7 +17,7 @@ from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
 from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
-from ..resolve.jobs import is_outside
+from ..resolve.jobs import is_outside, is_unique
 from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
@@ -152,6 +152,7 @@ class CellClass(NamedTuple):
     children: list[str]
     awaits: list[str]
     enqueues_jobs: bool
+    has_unique_jobs: bool
     has_streams: bool
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
@@ -215,6 +216,7 @@ class CellLowering:
                 d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
             ],
             enqueues_jobs=any(isinstance(node, n.Later) for node in walk(cell, _in_cell)),
+            has_unique_jobs=any(map(is_unique, walk(cell, _in_cell))),
             has_streams=any(stream_calls(self._routines.resolution, cell)),
             loops=self._loops,
             scale=self._scale(),
@@ -306,8 +308,6 @@ class CellLowering:
         module = self._module if types is None else replace(self._module, kinds=types)
         out = CodeWriter(span)
         lowering = RoutineLowering(module, routine, out)
-        if self._routines.is_recursive(routine):
-            lowering.poll()
         lowering.begin()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)

@@ -32,7 +32,7 @@ from ..resolve.index_queries import (
     analyze_queries,
 )
 from ..resolve.item_queries import CONTAINS, item_queries
-from ..resolve.jobs import policy_of
+from ..resolve.jobs import is_unique, policy_of
 from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.pagination import PagedRead, paged_reads
@@ -108,6 +108,7 @@ _COUNTS = {
     "get_status": (1, "get_status(id) requires 1 arg"),
     "valid_transitions": (1, "valid_transitions(id) requires 1 arg"),
     "next_id": (0, ""),
+    "job_status": (1, "job_status(key) requires 1 arg"),
     "publish": (2, "publish(stream_name, data) requires 2 args"),
     "progress": (2, ""),
     "sse_progress": (1, ""),
@@ -142,6 +143,7 @@ class RoutineLowering:
         # comprehensions that only filter, for loop fusion
         self.filtered: dict[str, tuple[str, str]] = {}
         self.loops = 0
+        self.first_recursion = self.routines.first_recursion(routine)
         self.in_async = routine.is_async
         self.continuations: dict[str, Method] = {}  # of the `each` loops of a timer, by digest
         self.substitutes: dict[int, PyExpr] = {}  # for nodes whose value is already computed
@@ -289,6 +291,8 @@ class RoutineLowering:
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
         """Lower a statement. Return True if it diverges."""
         self.out.span = _error_span(node)
+        if node is self.first_recursion:
+            self.poll()
         ends: bool = getattr(self, _STATEMENTS[type(node)])(node, dest)
         if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
             return ends
@@ -683,7 +687,7 @@ class RoutineLowering:
         for word, value in zip(moments, values[len(node.args) :], strict=True):
             args.append(f"{_WHEN[word]}={value.text}")
         cancels = isinstance(node, n.Cancel)
-        waits = cancels and self.effects.has_scale()
+        waits = (cancels or is_unique(node)) and self.effects.has_scale()
         method = ("soma_cancel" if cancels else "soma_later") + ("_async" if waits else "")
         self.out.add(self.awaited(f"self.{method}({', '.join(args)})", waits).text)
         return False
@@ -1466,6 +1470,8 @@ class RoutineLowering:
         method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
         if name in PROGRESS:  # the prefix leaves these names to the program's handlers
             method = f"self.soma_{name}"
+        elif name == "job_status":
+            method = f"self.soma_{name}{'_async' if waits else ''}"
         ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
         if name in ("publish", "progress"):
             ex = PyExpr(ex.text, k.UNIT)

@@ -292,6 +292,9 @@ KEYS_AT_ONCE = 32
 READ_WAIT_SECONDS = 0.05
 """How long a read waits for a database write before it yields to other work."""
 
+TRANSIENT_CACHE_SHARE = 8
+"""The jobs of a cell get this fraction of the cache, so that a backlog does not displace slots."""
+
 CACHE_BYTES = 256 * 1024 * 1024
 """Memory for stored tables, unless `[storage] cache` overrides it."""
 
@@ -380,8 +383,8 @@ PYTHON_WORKER_BYTES = 1 << 30
 PYTHON_YIELDS = 100_000
 """Values that are collected as the result of a Python generator without a return value."""
 
-STORED_CALLS = 1_000_000
-"""Maximum jobs in a cell's outbox: about a gigabyte. A program that enqueues jobs faster than they
+STORED_CALLS = 2_000_000
+"""Maximum jobs in a cell's outbox: about 2 GB. A program that enqueues jobs faster than they
 run must get an error.
 """
 
@@ -421,6 +424,9 @@ JOBS_PER_KEY = 192
 
 IDLE_JOBS = 512
 """Jobs that may wait for a connection to a busy host without counting towards those limits."""
+
+STRANDED_MS = 60_000
+"""How long a job that a node cannot run is overdue before the dashboard reports it."""
 
 JOB_CRASHES = 5
 """Crashes of its node in a row after which a job is given up, however many attempts it has left."""
@@ -477,6 +483,12 @@ CLOCK_BACK_MS = 1_000
 
 GRACE_SECONDS = 30.0
 """How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
+
+JOB_STATUS_MS = 24 * 3_600_000
+"""How long `job_status` knows a unique job that has ended."""
+
+JOB_RESULT_CHARS = 1024 * 1024
+"""The largest result that `job_status` keeps. Larger ones belong in a slot."""
 
 JOB_SWITCH_SECONDS = 0.1
 """How soon a worker notices that an operator has paused or resumed jobs through another."""
@@ -662,7 +674,7 @@ POSTGRES_IDLE_POLL_SECONDS = 0.25
 just received some, and otherwise.
 """
 
-POSTGRES_URGENT_POLL_SECONDS = 0.015
+POSTGRES_URGENT_POLL_SECONDS = 0.01
 """The interval while a client of this node follows a progress stream."""
 
 POSTGRES_REFRESH_SECONDS = 1.0

@@ -11,6 +11,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
+from dataclasses import replace
 from functools import cached_property
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
@@ -29,6 +30,7 @@ from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OUTBOX_INDEXES, OWN_ATTEMPTS
+from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
@@ -101,6 +103,8 @@ class App:
         """The job table of each cell that enqueues jobs."""
         self.attempt_tables: dict[TableHandle, TableHandle] = {}
         """The table that records the running attempts of each outbox."""
+        self.status_tables: dict[TableHandle, TableHandle] = {}
+        """The status table of each outbox whose cell enqueues unique jobs."""
         self.calls_running: Container[tuple[TableHandle, Key]] = ()
         """The jobs that are running on this node, by table and key."""
         self.runs_jobs = True
@@ -137,10 +141,13 @@ class App:
             if cell.soma_stores:
                 slots = [rules_of(slot.props) for slot in cell.soma_slots.values()]
                 sealed = any(rules.encrypted for rules in slots)
-                rules = SlotRules(persistent=self.persistent, encrypted=sealed)
+                rules = SlotRules(persistent=self.persistent, encrypted=sealed, transient=True)
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
                 self.engine.index(outbox, OUTBOX_INDEXES)
+                if cell.soma_unique_jobs:
+                    name, ttl = f"{cell.soma_path}.{STATUSES}", limits.JOB_STATUS_MS
+                    self.status_tables[outbox] = self.engine.table(name, replace(rules, ttl=ttl))
         self._declare_attempt_tables()
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:
@@ -154,7 +161,9 @@ class App:
         """An attempt commits together with its job, so it is stored where that is."""
         sealed = any(outbox.rules.encrypted for outbox in self.outboxes.values())
         # Only the rows of rate limits expire, each at its own time.
-        rules = SlotRules(persistent=self.persistent, encrypted=sealed, ttl=limits.RATE_KEPT_MS)
+        rules = SlotRules(
+            self.persistent, encrypted=sealed, ttl=limits.RATE_KEPT_MS, transient=True
+        )
         for outbox in self.outboxes.values():
             name = ATTEMPTS if outbox.strong or outbox.remote else OWN_ATTEMPTS
             self.attempt_tables[outbox] = self.engine.table(name, rules)
