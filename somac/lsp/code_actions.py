@@ -66,7 +66,8 @@ def rename(symbol_index: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Oc
     taken = [s for s in symbol_index.named(new, [symbol.kind]) if s.owner == symbol.owner]
     if taken:
         raise CannotRename(f"{symbol.owner} has a {symbol.kind.value} '{new}' already")
-    changes = [(mention, new) for mention in symbol_index.mentions[symbol]]
+    mentions = symbol_index.mentions[symbol]
+    changes = [(one, f"{symbol.name}: {new}" if one.is_key else new) for one in mentions]
     if symbol.kind is SymbolKind.HANDLER:  # Job callbacks are named after the handler.
         for old_end, new_end in zip(
             job_callback_names(symbol.name), job_callback_names(new), strict=True

@@ -47,6 +47,8 @@ class _SymbolIndexer:
         """
         self.statuses: set[int] = set()
         """The variables of the current body that hold the result of `get_status`."""
+        self.shorthands: set[int] = set()
+        """The offsets of its strings. A variable at one of them is also a key, as in `{ a, b }`."""
 
     def run(self) -> SymbolIndex:
         for cell in self.program.all_cells:
@@ -126,7 +128,7 @@ class _SymbolIndexer:
     # --- Bodies -----------------------------------------------------------------------------------
 
     def _index_body(self, body: Body) -> None:
-        scopes = self.resolution.scopes(body)
+        scopes, self.shorthands = self.resolution.scopes(body), set()
         for function in (scopes.function, *scopes.functions.values()):
             self.originals.update({id(copy): var for var, copy in function.copies.items()})
         if body.handler is not None:
@@ -138,6 +140,7 @@ class _SymbolIndexer:
             for node in nodes
             if isinstance(node, n.Let | n.Assign) and _is_get_status(node.value)
         }
+        self.shorthands = {node.span.start for node in nodes if isinstance(node, n.Str)}
         for node in nodes:
             known = scopes.var(node)
             if known is not None:
@@ -154,7 +157,7 @@ class _SymbolIndexer:
         if isinstance(node, n.Later):
             found = self.resolution.handler(body.cell, node.name)
             if found is not None and found.handler is not None:
-                self._record_word(self.handlers[id(found.handler)], node.span, node.name)
+                self._record_handler(found.handler, node.span, node.name)
         elif isinstance(node, n.Emit):
             for receiver in self.resolution.receivers(body.cell, node.name):
                 if receiver.handler is not None:
@@ -178,7 +181,7 @@ class _SymbolIndexer:
     def _record_callee(self, body: Body, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> None:
         target = self.resolution.call(body, node, name, args)
         if isinstance(target, HandlerCall) and target.body.handler is not None:
-            self._record_word(self.handlers[id(target.body.handler)], node.span, name)
+            self._record_handler(target.body.handler, node.span, name)
         elif isinstance(target, VariantCall) and name in self.variants:
             self._record_word(self.variants[name], node.span, name)
         elif name == "transition" and len(args) >= 2:
@@ -187,6 +190,12 @@ class _SymbolIndexer:
             for found in self.resolution.delegates(body.cell, args):
                 if found.handler is not None and found.name == literal_string(args[1]):
                     self._record_word(self.handlers[id(found.handler)], args[1].span, found.name)
+
+    def _record_handler(self, handler: n.Handler, span: Span, called: str) -> None:
+        cell, _, name = called.rpartition(".")
+        if cell in self.cells:
+            self._record_word(self.cells[cell], span, cell)
+        self._record_word(self.handlers[id(handler)], span, name)
 
     def _record_state(self, cell: n.Cell, name: str | None, span: Span) -> None:
         owner = self.resolution.machine_cell(cell)
@@ -220,7 +229,9 @@ class _SymbolIndexer:
         self, symbol: Symbol, span: Span, offset: int, length: int, declares: bool = False
     ) -> None:
         start = span.start + offset
-        self.symbol_index.note(Occurrence(span.source, start, start + length, symbol, declares))
+        is_key = symbol.kind is SymbolKind.VARIABLE and start in self.shorthands
+        found = Occurrence(span.source, start, start + length, symbol, declares, is_key)
+        self.symbol_index.note(found)
 
 
 def _is_get_status(node: n.Node) -> bool:

@@ -48,6 +48,8 @@ class Occurrence:
     end: int
     symbol: Symbol
     declares: bool = False
+    is_key: bool = False
+    """Whether it also names a field of a record literal, which a rename must keep."""
 
 
 @dataclass

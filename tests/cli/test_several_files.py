@@ -70,3 +70,22 @@ def test_a_rename_reaches_every_importer_or_is_rejected(project):
     (project / "lib" / "a.cell").write_text("cell A {", "utf-8")
     with pytest.raises(CannotRename, match=r"main\.cell"):
         rename_everywhere(found, at, "_v", {})
+
+
+@pytest.mark.parametrize(
+    ("word", "new", "wanted"),
+    [
+        ("author", "who", 'f(who: Int) { { n: "{who}", author: who } }'),
+        ("f(", "g", "{ A.g(1) later A.g(2) }"),
+        ("A ", "Z", "{ Z.f(1) later Z.f(2) }"),
+    ],
+)
+def test_a_rename_keeps_short_fields_and_follows_qualified_calls(tmp_path, word, new, wanted):
+    text = """cell A { on f(author: Int) { { n: "{author}", author } } }
+    cell B { on h() { A.f(1) later A.f(2) } }"""
+    path = str(tmp_path / "a.cell")
+    found = analyze_document(path, text, {})
+    changes = rename_everywhere(found, found.symbol_index.at(path, text.index(word)), new, {})
+    for one, written in sorted(changes, key=lambda change: -change[0].start):
+        text = text[: one.start] + written + text[one.end :]
+    assert wanted in text
