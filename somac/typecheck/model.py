@@ -12,6 +12,7 @@ from ..frontend.source import Span
 NUMBERS = ("Int", "Float", "Decimal")
 SCALARS = (*NUMBERS, "String", "Bool", "Bytes")
 MAPS = ("Map", "Record", "Shape")
+_LEVEL = 10  # the size of a List or Map itself, so that `TYPE_SIZE` also bounds the nesting
 
 
 class Absence(IntEnum):
@@ -122,12 +123,12 @@ def map_of(item: Type) -> Type:
 def _collection(kind: str, item: Type) -> Type:
     if item.size >= TYPE_SIZE:
         item = ANY
-    return Type(kind, item=item, declared=item.declared, size=item.size + 1)
+    return Type(kind, item=item, declared=item.declared, size=item.size + _LEVEL)
 
 
 def shape(fields: Mapping[str, Type], origin: Span | None = None, name: str = "") -> Type:
     """Return the type of Maps with exactly these fields."""
-    size = 1 + sum(field.size for field in fields.values())
+    size = _LEVEL + sum(field.size for field in fields.values())
     if size > TYPE_SIZE:
         return MAP
     declared = bool(name) or any(field.declared for field in fields.values())

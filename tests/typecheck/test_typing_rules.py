@@ -185,8 +185,9 @@ def test_a_callback_accepts_what_its_job_passes(callback, count):
     [
         'let a = map("x", n)\n' + 'a = map("x", a, "y", a)\n' * 60 + "age(a.x)",
         "let a = n\n" + "for x in us { let b = a\n" * 30 + "a = [a]\nb = [b]" + " }" * 30,
+        "let a = n\nlet b = s\n" + "a = [a]\nb = [b]\n" * 390 + "if n > 0 { a = b }",
     ],
-    ids=["doubling type", "nested loops"],
+    ids=["doubling type", "nested loops", "deep type"],
 )
 def test_types_that_keep_growing_become_dynamic(body):
     assert len(messages(body)) <= 1
