@@ -85,7 +85,14 @@ class Inventory(Cell):
         reserved = self.orders.get(order)
         self.stock.set(
             ops.entry(reserved, "item"),
-            ops.add(self.stock.get(ops.entry(reserved, "item")), ops.entry(reserved, "quantity")),
+            ops.add(
+                (
+                    _value
+                    if (_value := self.stock.get(ops.entry(reserved, "item"))) is not None
+                    else 0
+                ),
+                ops.entry(reserved, "quantity"),
+            ),
         )
         return self.order_of(order)
 
