@@ -1,6 +1,7 @@
 """Generated changes to typed programs: `check` rejects those that break a declared type."""
 
 import random
+import re
 from pathlib import Path
 
 import pytest
@@ -89,11 +90,15 @@ class Mutations:
             yield "null check", edit(tested, "true")
 
 
+def as_one_file(main):
+    text = "".join(path.read_text("utf-8") for path in (main, *sorted(main.parent.glob("lib/*"))))
+    return re.sub(r"(?m)^use .*", "", text)
+
+
 def mutants():
-    for text in (LIBRARY, *(path.read_text("utf-8") for path in EXAMPLES)):
-        if "\nuse " not in f"\n{text}":
-            for kind, (start, end, new) in Mutations(loaded(text)).all():
-                yield kind, new, text[:start] + new + text[end:], text
+    for text in (LIBRARY, *map(as_one_file, EXAMPLES)):
+        for kind, (start, end, new) in Mutations(loaded(text)).all():
+            yield kind, new, text[:start] + new + text[end:], text
 
 
 @pytest.mark.parametrize(
