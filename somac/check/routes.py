@@ -23,7 +23,8 @@ METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 
 _KIND = "invalid_route"
 _VARIABLE = re.compile(r"\{([A-Za-z_][A-Za-z0-9_]*)\}")
-_LITERAL = re.compile(r"(?!\.\.?$)[^\s{}?#%\\\x00-\x1f]+")
+_LITERAL = re.compile(r"(?!\.\.?$|[:*])[^\s{}<>?#%\\\x00-\x1f]+")
+"""Excludes `:id`, `<id>` and `*`, which are variables in other frameworks."""
 _RESERVED = "__soma"
 
 

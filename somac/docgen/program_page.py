@@ -11,6 +11,7 @@ from ..frontend.comments import comment_above
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..resolve.handler_effects import effects
+from ..resolve.routes import unrouted_handlers
 from .state_diagram import render_diagram
 from .static_site import SitePage
 
@@ -58,8 +59,9 @@ def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator
         yield _table(("slot", "holds", "properties", "what for"), slots)
     for machine in sections(cell, n.Machine):
         yield from _machine(machine, machines.index(machine))
+    helpers = set(map(id, unrouted_handlers(program)))
     for handler in handlers_of(cell).values():
-        if not handler.name.startswith("_"):
+        if not (handler.name.startswith("_") or id(handler) in helpers):
             yield from _handler(program, cell, handler)
     timers = [part for part in cell.sections if isinstance(part, n.Every | n.After)]
     if timers:

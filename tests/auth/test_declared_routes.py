@@ -203,6 +203,7 @@ def test_the_client_sends_what_routes_accept(shop):
         ('on a() [get "/a"] { 1 }', "E400"),
         ('on a() [HEAD "/a"] { 1 }', "E400"),
         ('on a() [GET "a"] { 1 }', "E400"),
+        ('on a(x: Int) [GET "/a/:x"] { x }', "E400"),
         ('on a() [GET "/a//b"] { 1 }', "E400"),
         ('on a() [GET "/a?b=1"] { 1 }', "E400"),
         ('on a() [GET "/__soma/a"] { 1 }', "E400"),
