@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
 
 from somart.model.error_location import locate
 from somart.model.program_spec import SourceMap
@@ -181,4 +182,4 @@ def count(number: int, noun: str) -> str:
 
 
 def _format_value(value: object) -> str:
-    return value if isinstance(value, str) else json.dumps(value, default=str)
+    return str(value) if isinstance(value, str | Decimal) else json.dumps(value, default=str)
