@@ -60,6 +60,15 @@ def test_queries_equal_a_scan_and_use_the_indexes(nodes, scans):
     run(nodes, script)
 
 
+def test_a_range_of_keys_does_not_fetch_the_slot(scans):
+    async def script(stage):
+        scans.clear()
+        found = await stage.ask(stage.machines[1], "between", "o109", "o111")
+        assert (list(found.result), scans) == (["o120", "o121", "o109", "o110", "o111"], [])
+
+    run(3, script)
+
+
 def test_an_index_does_not_hide_an_error(scans):
     async def script(stage):
         await stage.ask(stage.machines[0], "put", "odd", "nobody", 1)
