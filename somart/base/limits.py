@@ -372,13 +372,19 @@ FAMILY_TURN_MS = 10_000
 none of these can start, it moves on to the next keys after that time.
 """
 
-HINTS_PER_TURN = 256
+JOBS_PER_TURN = 16
+"""Attempts that the dispatcher starts or recovers before it lets requests run."""
+
+REQUEST_STEPS = 12
+"""Turns of the event loop that a request on a new connection takes, with a margin."""
+
+HINTS_PER_TURN = 128
 """Rows that background work reads before it lets other tasks run: a few milliseconds."""
 
-SEARCH_PAGES = 32
+SEARCH_PAGES = 64
 """Such pages that the dispatcher searches for jobs before it starts those found so far."""
 
-FAILED_JOBS_COUNTED = 5_000
+FAILED_JOBS_COUNTED = 1_000
 """Maximum dead-lettered jobs, and jobs being retried, that the dashboard and metrics count per
 cell.
 """

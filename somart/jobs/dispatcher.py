@@ -18,6 +18,7 @@ from ..executor.operator_actions import NODE
 from ..txn.job_outbox import ATTEMPT
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
 from .due_queue import JobQueue
+from .hints import give_way
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
 from .ledger_keeper import Duty, LedgerKeeper
@@ -78,6 +79,7 @@ class JobDispatcher:
         self._stopping = False
         self._stop_requested: trio.Event | None = None
         self._ended: trio.Event | None = None
+        self._recoveries: trio.Semaphore | None = None
         self._last_update = 0
         app.calls_running = self
 
@@ -235,6 +237,8 @@ class JobDispatcher:
             self._changed = trio.Event()
             await self._update()
             updated.unpark_all()
+            while not self._queue.make_ready(self._now(), limits.HINTS_PER_TURN):
+                await give_way()
             self._start_due(nursery)
             with trio.move_on_after(self._seconds_left()):
                 await self._changed.wait()
@@ -317,7 +321,11 @@ class JobDispatcher:
             self._duties.discard(name)
 
     async def _recover(self, ref: JobRef, record: AttemptRecord) -> None:
-        await recover_job(self._app, self._outboxes[ref.table], self._rng, ref, record)
+        import trio
+
+        self._recoveries = self._recoveries or trio.Semaphore(limits.JOBS_PER_TURN)
+        async with self._recoveries:
+            await recover_job(self._app, self._outboxes[ref.table], self._rng, ref, record)
 
     # --- Claims and attempts ----------------------------------------------------------------------
 
@@ -347,7 +355,9 @@ class JobDispatcher:
             self._log(f"[later] jobs of {outbox.owner.soma_path} cannot be claimed: {error}")
             await _backoff()
             verdicts = [None] * len(requests)
-        for request, verdict in zip(requests, verdicts, strict=True):
+        for number, (request, verdict) in enumerate(zip(requests, verdicts, strict=True)):
+            if number and not number % limits.JOBS_PER_TURN:
+                await give_way()
             if isinstance(verdict, Claim):
                 self._feeds[outbox.table].withdraw(request.ref.key)
                 nursery.start_soon(self._run_job, outbox, verdict)

@@ -6,6 +6,7 @@ that it rejects is put back.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field
@@ -192,7 +193,7 @@ class JobQueue(Generic[Place]):
 
     def take(self, now: int, most: int) -> list[Place]:
         """Take the jobs that may start now, so that at most `most` are running in total."""
-        self._make_ready(now)
+        self.make_ready(now)
         found: list[Place] = []
         while heap := self._best_heap(most - len(self.running) + len(self._idle)):
             rank, _, name = heappop(heap)
@@ -236,9 +237,14 @@ class JobQueue(Generic[Place]):
         if entry.schedule.rate and group.window is not None:
             group.window.add(now)
 
-    def _make_ready(self, now: int) -> None:
-        """Move due jobs into their groups, and offer the groups that are due for a recheck."""
+    def make_ready(self, now: int, most: float = math.inf) -> bool:
+        """Move due jobs into their groups, and offer the groups that are due for a recheck.
+
+        Return False if it has stopped after `most` of them.
+        """
         while self._future and self._future[0][0] <= now:
+            if (most := most - 1) < 0:
+                return False
             if self._is_future(item := heappop(self._future)):
                 entry = self._waiting[item[2]]
                 wanted, name = entry.schedule, _group_of(entry.schedule)
@@ -248,12 +254,15 @@ class JobQueue(Generic[Place]):
                 heappush(group.ready, (entry.rank, item[2]))
                 self._offer(name)
         while self._later and self._later[0][0] <= now:
+            if (most := most - 1) < 0:
+                return False
             then, _, name = heappop(self._later)
             if (due := self._groups.get(name)) is not None and due.recheck == then:
                 due.recheck = None
                 if due.window is not None:
                     due.window.advance(now)
                 self._offer(name)
+        return True
 
     def _offer(self, name: Hashable) -> None:
         """List a group under the pool of its first job. Delete it once it has no more use."""

@@ -45,7 +45,7 @@ async def read_changed(
     keys = list(changed)
     for start in range(0, len(keys), limits.HINTS_PER_TURN):
         if start:
-            await checkpoint()
+            await give_way()
         page = keys[start : start + limits.HINTS_PER_TURN]
         for key in page:  # before the read, so that a change during it is noted again
             changed.pop(key, None)
@@ -88,7 +88,7 @@ async def pages(store: Store, table: TableHandle) -> AsyncIterator[list[Item]]:
     page = await scan_page(store, table, None)
     yield page
     while len(page) == limits.HINTS_PER_TURN:
-        await checkpoint()
+        await give_way()
         page = await scan_page(store, table, page[-1][0])
         yield page
 
@@ -124,6 +124,12 @@ async def checkpoint() -> None:
     import trio
 
     await trio.lowlevel.checkpoint()
+
+
+async def give_way() -> None:
+    """Let a request finish between two pages of work, and not just take one step per page."""
+    for _ in range(limits.REQUEST_STEPS):
+        await checkpoint()
 
 
 def _meets(field: Any, op: str, value: Any) -> bool:

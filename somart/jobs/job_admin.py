@@ -18,7 +18,7 @@ from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_
 from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT
 from ..values import text
-from .hints import first_rows, hinted, pages
+from .hints import first_rows, give_way, hinted, pages
 from .outbox_feed import JobRef
 from .transactions import transact
 
@@ -41,9 +41,11 @@ async def list_jobs(app: App) -> dict[str, Any]:
     for table in app.outboxes.values():
         for is_stopped in (True, False):
             rows = await _listed(app, table, is_stopped)
+            await give_way()
             found += [(JobRef(table, key), decode_job(entry.value)) for key, entry in rows]
         stopped += len(await _dead_letters(app, table))
         total += await hinted(app.engine, partial(_count, table))
+    await give_way()
     found.sort(key=lambda item: (not item[1].stopped, item[1].due))
     return {
         "stopped": stopped,

@@ -16,7 +16,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import Job
 from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of
 from .due_queue import JobQueue, JobSchedule
-from .hints import checkpoint, first_rows, hinted, read_changed, scan_page
+from .hints import checkpoint, first_rows, give_way, hinted, read_changed, scan_page
 from .job_window import JobWindow, Lane, Overflow
 
 
@@ -101,7 +101,7 @@ class OutboxFeed:
             if self._search is None:
                 break
             self._search = await self._search_page(self._search)
-            await checkpoint()
+            await (checkpoint() if self._search is None else give_way())
         for lane in self._window.to_refill(self._store.clock(), len(self._queue.queued())):
             await self._refill(lane)
             await checkpoint()
