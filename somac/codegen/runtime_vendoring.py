@@ -164,9 +164,11 @@ FEATURES = (
     Feature(
         markers=("every", "after"),
         boundary={
-            "jobs.resumable_runs": ("Block", "ResumableRuns"),
-            "jobs.served_ticks": ("ServedTicks",),
-            "jobs.timer_state": ("TimerDueTimes",),
+            "jobs.timers": (
+                *("TimerGate", "TimerSchedule", "apply_decision", "begin"),
+                *("decide_timer", "run_timers", "schedule_of"),
+            ),
+            "model.calendar_schedule": ("Calendar",),
         },
         error="this package cannot run timers because its program declares none",
     ),
@@ -209,6 +211,9 @@ FEATURES = (
     Feature(
         markers=("MachineDecl",),
         boundary={
+            "txn.entity_state_machine": (
+                *("Machine", "MachineDecl", "timed_states", "volatile_machines"),
+            ),
             "jobs.state_timeouts": ("StateTimeout",),
             "backends.history.entity_records": ("EntityRecords",),
             "backends.history.history_rows": (),

@@ -94,6 +94,7 @@ class App:
         self.slicer: TimeSlicer | None = None
         self.signal_log: list[tuple[str, int, int]] | None = None
         self.persistent: bool = any(_persistent(cell) for cell in spec.all_cells)
+        self.has_timers = any(cell.soma_timers for cell in spec.all_cells)
         self.top_level: tuple[Cell, ...] = tuple(cell(self) for cell in spec.cells)
         self.tests: tuple[Cell, ...] = tuple(test(self) for test in spec.tests)
         self.only_machine: list[Machine] = []

@@ -23,6 +23,7 @@ from ..txn.transaction import fetched
 from ..values import Value
 from ..values.each_steps import Steps
 from .hints import hinted
+from .maintenance import sweep
 from .resumable_runs import Block, ResumableRuns
 from .served_ticks import ServedTicks
 from .state_timeouts import StateTimeout
@@ -351,14 +352,3 @@ def _log_error(app: App, timer: Timer, log: Log, error: SomaError) -> None:
     place = locate(error, app.spec.source_map)
     if place is not None:
         log(f"  at {place.file}:{place.line}:{place.column}: {place.text.strip()}")
-
-
-async def sweep(app: App) -> None:
-    """Periodically delete expired entries and build indexes, until cancelled."""
-    import trio
-
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(app.engine.maintain)
-        while True:
-            await trio.sleep(limits.SWEEP_SECONDS)
-            app.call_metrics.mark()

@@ -21,7 +21,8 @@ from ..executor.job_switch import JobSwitch
 from ..http.log_format import split_level
 from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
-from ..jobs.timers import run_timers, sweep
+from ..jobs.maintenance import sweep
+from ..jobs.timers import run_timers
 from ..txn.program import served_cell
 from .options import database_of, key_file_of
 
@@ -79,7 +80,7 @@ async def app_lifespan(
         app.enable_time_slicing()
         await _initialise(app)
         async with trio.open_nursery() as beside:
-            if timers:
+            if timers and app.has_timers:
                 beside.start_soon(run_timers, app, LOG.error, policy, LOG.info)
             else:
                 beside.start_soon(sweep, app)

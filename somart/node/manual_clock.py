@@ -37,7 +37,7 @@ class TestClock:
         self._app = app
         # whole seconds are more readable
         self._milliseconds = time.time_ns() // 1_000_000_000 * 1000
-        self._schedule = TimerSchedule()
+        self._schedule: TimerSchedule | None = None
         self._calls: JobDispatcher | None = None
         self._complaints: list[str] = []
 
@@ -83,8 +83,9 @@ class TestClock:
         engine = StandaloneEngine(data, clock=self._wall)
         with ClockOverride(self._wall).running():
             async with app_lifespan(spec, engine, timers=False) as app:
-                self._schedule = schedule_of(app, LOG.error)
-                await begin(app, self._schedule, self._seconds, LOG.error)
+                if app.has_timers:
+                    self._schedule = schedule_of(app, LOG.error)
+                    await begin(app, self._schedule, self._seconds, LOG.error)
                 if app.outboxes:
                     self._calls = JobDispatcher(app, self._complaints.append)
                     self._calls.watch()
@@ -102,28 +103,31 @@ class TestClock:
         The schedule uses floating-point seconds, so its times are rounded to the nearest
         millisecond.
         """
-        schedule, app, calls = self._schedule, self._app.portal.value, self._calls
+        calls = self._calls
         while (due := await self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
-            for timer in schedule.take_due((self._milliseconds + 0.5) / 1000):
-                then = await apply_decision(
-                    app, timer, decide_timer(app, None, timer), errors.append
-                )
-                schedule.finished(timer, self._seconds(), then)
+            if self._schedule is not None:
+                await self._run_timers(self._schedule, errors)
             if calls is not None:
                 await calls.run_due_jobs()
         self._milliseconds = end
         errors += self._complaints
         self._complaints.clear()
 
+    async def _run_timers(self, schedule: TimerSchedule, errors: list[str]) -> None:
+        app = self._app.portal.value
+        for timer in schedule.take_due((self._milliseconds + 0.5) / 1000):
+            then = await apply_decision(app, timer, decide_timer(app, None, timer), errors.append)
+            schedule.finished(timer, self._seconds(), then)
+
     async def _next_due(self) -> int | None:
-        timer = self._schedule.next_due()
+        timer = None if self._schedule is None else self._schedule.next_due()
         call = None if self._calls is None else await self._calls.next_due()
         found = [round(timer * 1000)] if timer is not None else []
         return min(found if call is None else [*found, call], default=None)
 
     async def _jump(self, instant: int) -> None:
-        for timer in self._schedule.timers:
+        for timer in () if self._schedule is None else self._schedule.timers:
             if timer.due is not None:
                 timer.due += (instant - self._milliseconds) / 1000
         self._milliseconds = instant

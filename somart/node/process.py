@@ -25,6 +25,7 @@ from ..http.auth.secrets import MissingSecret
 from ..http.routing import start_hook
 from ..http.server import HttpServer
 from ..jobs.dispatcher import JobDispatcher
+from ..jobs.maintenance import sweep
 from ..jobs.timers import run_timers
 from ..protocols.wire.transport_security import (
     BusSecurityError,
@@ -298,7 +299,10 @@ class ServerNode:
     async def _open(self, app: App, site: Site, stopper: ShutdownController) -> None:
         """Run timers and accept requests until shutdown is requested."""
         async with trio.open_nursery() as timers:
-            timers.start_soon(run_timers, app, self._log.line, self._backend.gate())
+            if app.has_timers:
+                timers.start_soon(run_timers, app, self._log.line, self._backend.gate())
+            else:
+                timers.start_soon(sweep, app)
             site.open()
             await stopper.wait(1)
             timers.cancel_scope.cancel()

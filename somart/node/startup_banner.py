@@ -42,7 +42,10 @@ def banner(
     if host != "localhost":
         log.record(WARNING, f"other machines can reach {options.host}; nobody has to log in")
     stored = {m.decl.name for c in app.cells.values() for m in c.soma_bound if m.table.durable}
-    volatile = [name for name in volatile_machines(app) if name not in stored]
+    has_machines = any(cell.soma_machines for cell in app.spec.all_cells)
+    volatile = (
+        [name for name in volatile_machines(app) if name not in stored] if has_machines else []
+    )
     if forgotten := " and ".join(f"'{name}'" for name in volatile):
         text = f"the states of {forgotten} are gone at a restart: no slot is [persistent]"
         log.record(WARNING, text)

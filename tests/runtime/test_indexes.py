@@ -20,12 +20,12 @@ from restartable_apps import compiled
 from somart import App, SomaError, StandaloneEngine
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
-from somart.backends.tables import index_file
+from somart.backends.tables import index_journal
 from somart.backends.tables.index_redo_log import IndexLog
 from somart.backends.tables.indexes import TableIndexes
 from somart.backends.tables.reader import TableReader
 from somart.base import limits
-from somart.jobs.timers import sweep
+from somart.jobs.maintenance import sweep
 from somart.storage.interface import RunPlan
 from somart.storage.range_reads import RangeRead
 from somart.txn.replay_recording import Recording
@@ -319,7 +319,7 @@ def test_an_index_on_disk_matches_the_plain_pipeline(
         folder = f"{parent}/data"
         patch.setattr(limits, "ROWS_PER_PAGE", at_once)
         patch.setattr(limits, "INDEX_CHANGES", 5)
-        patch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+        patch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
         app = App(STORED, StandaloneEngine(folder, cache=cache))
         for todo, then in parts:
             for name, by_index, by_all in play(app, todo):
@@ -358,7 +358,7 @@ def fill(app: App, rows: int) -> TableIndexes:
 def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: str, then: str
 ) -> None:
-    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     folder = str(tmp_path / "data")
     app = App(STORED, StandaloneEngine(folder, cache=0))
     fill(app, 20)
@@ -387,7 +387,7 @@ def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
 def test_the_log_of_a_killed_process_has_index_keys_that_json_lacks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
         assert trees(fill(app, 5))
         for key, total in (("k001", float("inf")), ("k002", None), ("new", None), ("null", 1e30)):
@@ -415,7 +415,7 @@ def test_a_log_may_tell_of_more_than_was_stored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int
 ) -> None:
     """A process is killed between the two, or while it writes the last record."""
-    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     calls = [("put", LOST), ("claim", ()), ("drop", ("k002",)), ("put", ("k1", {"id": "k1"}))]
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
         assert trees(fill(app, 5))
@@ -444,7 +444,7 @@ def test_without_their_log_indexes_serve_only_this_process(
     def full(*_: Any) -> None:
         raise OSError("no room")
 
-    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     monkeypatch.setattr(limits, "INDEX_CHANGES", 30)
     monkeypatch.setattr(limits, "INDEX_LOG_BYTES", 0)
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
@@ -506,7 +506,7 @@ def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> N
 def test_indexes_stay_whole_when_a_write_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cache: int
 ) -> None:
-    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     folder = str(tmp_path / "data")
     app = App(STORED, StandaloneEngine(folder, cache=cache))
     indexes = fill(app, 20)

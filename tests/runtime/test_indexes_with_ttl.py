@@ -18,10 +18,10 @@ from test_indexes import TEXT, anew, few, fill, killed, lives, lose_a_commit, pl
 from somart import App, StandaloneEngine
 from somart.backends.sqlite.disk_health import storage_error
 from somart.backends.sqlite.table_rows import SqlRows
-from somart.backends.tables import index_file
+from somart.backends.tables import index_journal
 from somart.backends.tables.reader import TableReader
 from somart.base import limits
-from somart.jobs.timers import sweep
+from somart.jobs.maintenance import sweep
 
 __all__ = ["few"]
 pytestmark = pytest.mark.usefixtures("few")
@@ -74,7 +74,7 @@ def test_an_index_matches_a_full_scan_while_rows_expire(parts, cache, at_once) -
     with TemporaryDirectory() as parent, pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", at_once)
         patch.setattr(limits, "INDEX_CHANGES", 3)
-        patch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
+        patch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
         folder, clock = f"{parent}/data", Clock()
         app = started(folder, clock, cache=cache)
         for todo, wait, events in parts:

@@ -16,7 +16,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.cluster_engine import ClusterEngine
 from somart.backends.sqlite.database import Database
-from somart.backends.tables import index_file
+from somart.backends.tables import index_journal
 from somart.backends.tables.indexes import TableIndexes
 from somart.base import limits
 from somart.cluster.data_preflight import DataPreflight
@@ -57,7 +57,7 @@ class Cluster(Stage):
             patch.setattr(limits, name, value)
         patch.setattr(SimulatedDrive, "has_files", True)
         patch.setattr(cluster_node, "ClusterEngine", self.engine)
-        patch.setattr(index_file, "_file_signature", self.signature)
+        patch.setattr(index_journal, "_file_signature", self.signature)
         member = cluster_node.SimulatedMember.__init__
         short = lambda *given, **named: member(*given, **named, service=SHORT_LOG)  # noqa: E731
         patch.setattr(cluster_node.SimulatedMember, "__init__", short)
@@ -234,6 +234,6 @@ def test_the_preflight_check_leaves_the_files_of_a_killed_node_unchanged(tmp_pat
     database = Database(tmp_path / "running")
     killed = copytree(tmp_path / "running", tmp_path / "killed")
     database.close()
-    before = index_file._file_signature(killed / "soma.db")
+    before = index_journal._file_signature(killed / "soma.db")
     DataPreflight(shop("eventual", ""), killed)
-    assert index_file._file_signature(killed / "soma.db") == before
+    assert index_journal._file_signature(killed / "soma.db") == before

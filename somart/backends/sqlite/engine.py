@@ -25,7 +25,7 @@ from ...storage.value_codec import check_key
 from ..history.entity_records import EntityRecords
 from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
-from ..tables.index_file import DeferredRows, IndexJournal
+from ..tables.index_journal import DeferredRows, IndexJournal
 from ..tables.indexes import TableIndexes
 from ..tables.log_tables import final_key, prepare_writes, provisional_key
 from ..tables.read_set import ReadSet

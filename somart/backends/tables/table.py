@@ -25,7 +25,7 @@ from .eviction import EvictionOrder
 if TYPE_CHECKING:
     from ...storage.rows import Move
     from .disk_table import RowStore
-    from .index_file import IndexJournal
+    from .index_journal import IndexJournal
     from .indexes import TableIndexes
     from .item_index import ItemIndex
 
