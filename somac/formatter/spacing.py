@@ -21,7 +21,7 @@ class Spacing:
         self.words, self.marks = pieces.words, marks
         self.rear, self.lead = pieces.rear, pieces.lead
         self.parent = pieces.parent
-        self.opened = _expanded_brackets(pieces)
+        self.opened = _expanded_brackets(pieces) - marks.parameters
         self.comma = pieces.comma
         self._put_commas()
         self.blank = [self._space_before(i) for i in range(len(self.words))]
@@ -62,7 +62,10 @@ class Spacing:
         for index in range(1, len(words)):
             around, word = parent[index], words[index]
             if word in CLOSERS:
-                comma[index - 1] = False
+                # Without its comma, the record `{ x, }` could be read as a block.
+                comma[index - 1] &= (
+                    word == "}" and words[index - 2] == "{" and words[index - 1] != "}"
+                )
             elif around < 0 or comma[index - 1] or around == index - 1:
                 continue
             elif around in marks.rows:

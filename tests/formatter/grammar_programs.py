@@ -63,6 +63,8 @@ SAMPLES = {
     "LESS": ["<"],
     "GREATER": [">"],
     "OPTIONS_HERE": ["["],
+    "TOUCHING_BRACKET": ["\b["],  # see `derive`
+    "inner_assertion": ["ensure a"],  # `assert` is valid only in a test
     "FIELD_AHEAD": [""],
     "PYTHON_AHEAD": [""],
     "STMT_WORD": [""],
@@ -113,7 +115,7 @@ class Deriver:
         self.rng, self.budget, self.comments = rng, budget, comments
 
     def derive(self, rule: str) -> str:
-        return self._text(rules()[rule])
+        return re.sub(r"\s*\x08", "", self._text(rules()[rule]))
 
     def _text(self, expression: Any) -> str:
         rng = self.rng
