@@ -241,11 +241,11 @@ class BodyChecker:
         found = self.context.present(iterable, "`for`")
         if found.kind in t.MAPS:
             key = t.STRING._replace(key_of=self.narrowing.container(iterable))
-            return t.shape({"key": key, "value": found.element})
+            return t.shape({"key": key, "value": found.element}, name=found.name and "entry")
         if found.declared and found.kind in (*t.NUMBERS, "Bool"):
             message = f"`for` takes a List, a Map or a String, got {found}"
             return self.context.reject(iterable, message, "to count, write `range(0, n)`")
-        return t.JSON_STRING if found.kind == "String" else found.element
+        return found._replace(key_of=None) if found.kind == "String" else found.element
 
     def _while(self, node: n.While) -> Type:
         def iteration() -> None:
@@ -262,12 +262,11 @@ class BodyChecker:
     def _repeat(self, node: n.For | n.While, iteration: Callable[[], None]) -> bool:
         """Type a loop until its variables are stable, and return whether it has a `break`.
 
-        Variables that do not settle, and those of deeply nested loops, become dynamic.
+        Variables that do not settle, and those of deeply nested loops, become dynamic. The
+        mismatches of every pass are kept, because reporting one makes its variable dynamic.
         """
-        reported = len(self.context.mismatches)
         passes = LOOP_PASSES if len(self._loops) < RETYPED_LOOPS else 1
         for left in reversed(range(passes)):
-            del self.context.mismatches[reported:]
             for inner in () if left else walk(node.body):
                 if isinstance(inner, n.Assign):
                     self._write(inner, t.ANY)

@@ -111,7 +111,7 @@ class Call(NamedTuple):
         return t.ANY if name is None else self.named_column(name, self.args[at])
 
     def named_column(self, name: str, node: n.Node) -> Type:
-        if self.item.kind in t.SCALARS and self.item.declared and not self.item.name:
+        if any(x.kind in t.SCALARS and x.declared and not x.name for x in self.item.options):
             message = f"`{self.name}` takes a List of records, got {self.items}"
             return self.context.reject(node, message, "use a List of records, or a lambda")
         return self.context.field(self.item.present, name, node)

@@ -45,8 +45,11 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
     owner = context.present(node.target, f"`.{node.name}`")
     if owner.dynamic:
         return t.INT if node.name in _LENGTHS else t.ANY
-    if owner.members and any(one.kind not in t.MAPS for one in owner.members):
-        return t.ANY
+    for one in owner.members:
+        if one.kind not in t.MAPS:
+            if isinstance(node, n.Field):
+                _other_field(context, node, one)
+            return t.ANY
     if isinstance(node, n.Method):
         return _method(context, node, owner)
     if owner.options[0].kind in t.MAPS:

@@ -27,8 +27,9 @@ def infer(program: Program) -> ProgramTypes:
 def _first_of_each_cause(mismatches: list[Mismatch]) -> Iterator[Mismatch]:
     seen = set()
     for mismatch in mismatches:
-        if not mismatch.cause or mismatch.cause not in seen:
-            seen.add(mismatch.cause)
+        cause = mismatch.cause or mismatch.span
+        if cause not in seen:
+            seen.add(cause)
             yield mismatch
 
 

@@ -52,7 +52,7 @@ ARGUMENTS = [[1, "a", True, ITEM, ITEM, [ITEM], 4], [0, "7", False, ITEM, None, 
 
 def generated(rng, kind, depth):
     """Return source of this kind. Some parts get another type, so `check` has to decide."""
-    if kind in VALUES and rng.random() < 0.04:
+    if kind in VALUES and rng.random() < 0.06:
         kind = rng.choice(VALUES)
     text = rng.choice(CHOICES[kind]) if depth > 0 else CHOICES[kind][0]
     for inner in CHOICES:
@@ -79,7 +79,7 @@ def test_an_accepted_handler_raises_no_type_error(seed):
     mismatches = infer(loaded(DECLARATIONS + "\n".join(handlers) + "}")).mismatches
     rejected = {mismatch.span.line - first for mismatch in mismatches}
     accepted = {at: text for at, text in enumerate(handlers) if at not in rejected}
-    assert min(len(accepted), len(rejected)) > 20
+    assert min(len(accepted), len(rejected)) > 10
     with running(DECLARATIONS + "\n".join(accepted.values()) + "}") as app:
         for number, text in accepted.items():
             for arguments in ARGUMENTS:

@@ -140,6 +140,8 @@ def test_correct_or_undeclared_code_gets_no_message(body):
         ("price(1) * 1.5", "cannot apply `*` to Decimal and Float"),
         ("stock.get((s, n))", "expected Int, got String"),
         ("stock.has(s)", "expected (Int, String)"),
+        ("for x in us { n += x.age\nusers.set(s, n) }", "expected User, got Int"),
+        ("(o ?? n).age", "its type is Int"),
         ("later job(s)", "parameter 'n' of 'job'"),
         ('delegate("A", "age", n)', "expected User, got Int"),
         ("each 10 x in us { print(x.aeg) }", "did you mean 'age'"),
