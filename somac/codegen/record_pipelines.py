@@ -7,8 +7,8 @@ fails, the pipeline runs again with the dynamic operators, which is safe as its 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Container, Iterator
+from typing import NamedTuple, Protocol
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -18,14 +18,31 @@ from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scopes import Var
 from ..typecheck import infer
 from . import type_inference as k
+from .code_writer import CodeWriter
 from .literals import string
 from .py_expr import OR, PyExpr
-
-if TYPE_CHECKING:
-    from .lowering import RoutineLowering
+from .routines import Routine, Routines
 
 _TESTED = {"Int": k.INT, "Float": k.FLOAT, "String": k.STRING, "Bool": k.BOOL}
 _PLAIN = (n.Int, n.Float, n.Bool, n.Duration, n.Percent, n.Unary)
+
+
+class Lowering(Protocol):
+    """The part of `RoutineLowering` that a pipeline uses."""
+
+    routine: Routine
+    routines: Routines
+    out: CodeWriter
+    substitutes: dict[int, PyExpr]
+
+    @property
+    def asked(self) -> Container[int]: ...
+    def expr(self, node: n.Node) -> PyExpr: ...
+    def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr: ...
+    def truth(self, ex: PyExpr) -> PyExpr: ...
+    def spill(self, ex: PyExpr, hint: str) -> PyExpr: ...
+    def temp(self, hint: str) -> str: ...
+    def use(self, name: str) -> str: ...
 
 
 class _Stage(NamedTuple):
@@ -37,7 +54,7 @@ class _Stage(NamedTuple):
 class RecordPipeline:
     """The lowering of one call, with the `filter` stages that lead up to it."""
 
-    def __init__(self, lowering: RoutineLowering) -> None:
+    def __init__(self, lowering: Lowering) -> None:
         self._lowering = lowering
         self._scopes = lowering.routine.scopes
         self._types = infer(lowering.routines.program)

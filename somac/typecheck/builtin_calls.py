@@ -147,6 +147,8 @@ def _check_arguments(call: Call, letters: str) -> bool:
         found = context.present(argument, place) if letter.islower() else call.type(at - 1)
         wanted, kinds = _ACCEPTED[letter.lower()]
         if declared and not found.dynamic and any(m.kind not in kinds for m in found.options):
+            if found.kind == "Int" and context.resolution.program.edition is None:
+                return False  # many builtins convert an Int, and released programs rely on that
             fix = conversion(found, _RESULTS.get(kinds[0], t.ANY))
             context.reject(argument, f"{place}: expected {wanted}, got {found}", fix)
             return False

@@ -178,7 +178,7 @@ def test_the_command_always_succeeds_on_a_program(
         ("jobqueue", [62]),
         ("chat", []),
         ("kv", []),
-        ("inventory", [51, 52]),
+        ("inventory", []),
         ("orders", []),
     ],
 )
