@@ -36,6 +36,7 @@ class Spacing:
         """Return whether the token is a binary operator."""
         word = self.words[index]
         apart = index in self.marks.types or index in self.marks.entries
+        apart = apart or self.comma[index - 1]
         return word in _INFIX and not apart and self.ends_value(index - 1)
 
     def opens_arguments(self, index: int) -> bool:

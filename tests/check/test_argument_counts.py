@@ -68,6 +68,9 @@ FULL = {
     "format_time": (0, "Asia/Tokyo", "%H:%M"),
     "parse_time": ("12:30", "Asia/Tokyo", "%H:%M"),
     "from_csv": ("a,b\n1,2", ";"),
+    "decimal": ("1.25", 1, "down"),
+    "format_number": (1234.5, 2, ","),
+    "normalize": ("\u00e9", "NFD"),
     "to_csv": ([{"a": 1, "b": 2}], ";"),
     "sha256": ("a", "base64"),
     "sha512": ("a", "base64"),
@@ -104,7 +107,7 @@ LIBRARY = {
     for name, builtin in BUILTINS.items()
     if builtin.supported
     and builtin.effect not in ("context", "session")
-    and name not in NETWORK | DRAWN
+    and name not in NETWORK | DRAWN | {"issue_token"}  # it needs an app, like those of a session
 }
 
 
@@ -138,7 +141,7 @@ def test_all_arguments_count_and_others_do_not(name, tmp_path, monkeypatch):
         assert len(named) == builtin.max_args
         return
     args = FULL[name]
-    assert len(args) == builtin.max_args
+    assert len(args) == builtin.max_args - (name == "from_csv")  # the compiler takes its row type
     whole = outcome(name, args)
     assert outcome(name, args[:-1]) != whole
     assert outcome(name, (*args, "more")) == whole
@@ -169,12 +172,16 @@ def test_no_value_has_other_methods(value):
 
 @pytest.mark.parametrize("name", [n for n, b in BUILTINS.items() if b.max_args is not None])
 def test_check_rejects_one_more(name):
+    unconfigured = ["E405"] if name == "issue_token" else []
     builtin = BUILTINS[name]
     args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
-    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == ["E203"]
+    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == [
+        *unconfigured,
+        "E203",
+    ]
     if builtin.pipe and builtin.max_args:  # the pipe supplies one argument
         text = f"cell A {{ on f(p: Int) {{ p |> {name}({', '.join(args[1:])}) }} }}"
-        assert errors(text) == ["E203"]
+        assert errors(text) == [*unconfigured, "E203"]
 
 
 @pytest.mark.parametrize("written", OPERATIONS)

@@ -116,9 +116,10 @@ def test_native_handlers_may_use_the_native_builtins() -> None:
 def test_builtins_are_known(name: str) -> None:
     info = BUILTINS[name]
     least = 2 if info.pairs == 0 else max(info.min_args, 1)
+    needs = ["E405"] if name == "issue_token" else []  # a section in soma.toml
     given = '"p"' if name == "markup" else "p"  # `markup` accepts only a literal
     args = ", ".join([given] * min(least, least if info.max_args is None else info.max_args))
-    assert [c for c in body(f"{name}({args})") if c[0] == "E"] == []
+    assert [c for c in body(f"{name}({args})") if c[0] == "E"] == needs
 
 
 @pytest.mark.slow
