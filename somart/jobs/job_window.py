@@ -72,14 +72,14 @@ class JobWindow:
         """Return whether another page of a family fits."""
         return self._held[overflow.family] + limits.HINTS_PER_TURN <= limits.FAMILY_WINDOW
 
-    def drop_family(self, overflow: Overflow) -> list[Key]:
-        """Make room for a family's next lanes, and return the jobs that were in the window."""
-        lanes = [lane for name, lane in self._lanes.items() if name.startswith(overflow.family)]
-        keys = [key for lane in lanes for key in lane.jobs]
-        for lane in lanes:
-            self.extend(lane, None)
+    def drop_family(self, overflow: Overflow) -> Iterator[Key]:
+        """Yield a family's jobs, which are to be discarded to make room for its next lanes."""
         overflow.wraps = True
-        return keys
+        for lane in [
+            lane for name, lane in self._lanes.items() if name.startswith(overflow.family)
+        ]:
+            self.extend(lane, None)
+            yield from list(lane.jobs)
 
     def add(self, key: Key, rank: str) -> list[Key]:
         """Add or move a job. Return the jobs that no longer fit, which may include this one."""

@@ -137,8 +137,10 @@ class OutboxFeed:
         if not window.has_room(overflow):
             if abs(now - overflow.since) < limits.FAMILY_TURN_MS:
                 return
-            for key in window.drop_family(overflow):
+            for number, key in enumerate(window.drop_family(overflow), 1):
                 self.withdraw(key)
+                if not number % (4 * limits.HINTS_PER_TURN):
+                    await give_way()
         end = family_end(overflow.family)
         page = await self._ranked(overflow.cursor, end, limits.HINTS_PER_TURN)
         runs_here = await self._offer_all(page, is_turn=True)
