@@ -32,7 +32,7 @@ class Machine:
         self.folder = folder
         self.now = BEGIN
         clock = SimpleNamespace(time_ns=lambda: int(self.now.timestamp()) * 1_000_000_000)
-        monkeypatch.setattr("somart.testing.time", clock)
+        monkeypatch.setattr("somart.node.manual_clock.time", clock)
 
     @contextmanager
     def process(self, spec: ProgramSpec) -> Iterator[TestApp]:
