@@ -171,7 +171,7 @@ def _machine_summary(cell: Cell, machine: Machine, now: int) -> Json:
         "name": decl.name,
         "initial": decl.initial,
         "total": sum(summary.number for summary in summaries.values()),
-        "states": [_state(cell, machine, *one, now) for one in summaries.items()],
+        "states": [_state(cell, machine, name, one, now) for name, one in summaries.items()],
         "arrows": [[arrow.source, arrow.target] for arrow in decl.arrows],
     }
 
