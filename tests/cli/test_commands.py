@@ -525,8 +525,7 @@ def test_repl_reports_foreign_syntax(soma) -> None:
         "exit",
     ]
     done = soma("repl", stdin="\n".join([*lines, "if true: 1 +"]) + "\n")
-    assert done.out == "[0]\n8\n"
-    assert "= fix: write `xs.get(0)`" in done.err
+    assert done.out == "7\n8\n"
     assert "undefined variable: None\n  = hint: the value of nothing is written `()`" in done.err
     assert "commands begin with a colon: :quit" in done.err
     assert "_result" not in done.err

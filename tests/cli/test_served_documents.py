@@ -92,7 +92,8 @@ def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ())
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", EXAMPLES)
+# The agent serves everything through `on request`, so its document has no operations.
+@pytest.mark.parametrize("name", [name for name in EXAMPLES if name != "agent"])
 def test_examples_answer_as_documented(name: str, tmp_path: Path) -> None:
     headers = make_secrets(ROOT / "examples" / name / "soma.toml", tmp_path)
     tried(ROOT / "examples" / name / "app.cell", tmp_path, *CHECKS, headers=headers)

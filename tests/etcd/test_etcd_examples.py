@@ -146,7 +146,7 @@ def test_an_example_passes_its_own_tests(three: Members, example: str, tmp_path:
             apps = [node.app for node in found[: 1 if example == "pricing" else None]]
             runner = NodesRunner(apps, out)
             for cell in apps[0].tests:
-                await trio.to_thread.run_sync(runner.run_cell, cell)
+                await trio.to_thread.run_sync(runner.run_cell, cell, cell.soma_checks)
             assert not [each for each in runner.outcomes if each.failure], out.getvalue()
             assert len(runner.outcomes) >= 12
             reports = {"pricing": "blotter"}.get(example, "report")

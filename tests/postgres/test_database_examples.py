@@ -35,7 +35,7 @@ def test_its_own_tests_pass(name, database_url):
             async with store.running(app.events):
                 runner = NodesRunner([app], out)
                 for cell in app.tests:
-                    await trio.to_thread.run_sync(runner.run_cell, cell)
+                    await trio.to_thread.run_sync(runner.run_cell, cell, cell.soma_checks)
         return runner.outcomes
 
     outcomes = trio.run(run)

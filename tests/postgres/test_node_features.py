@@ -108,15 +108,14 @@ def test_a_websocket_gets_events_of_another_node_until_its_session_is_revoked(no
         assert receive().code == 1008
 
 
-def test_the_leader_runs_the_jobs_and_state_timeouts_of_other_nodes(nodes):
+def test_one_node_runs_a_job_and_the_leader_runs_state_timeouts(nodes):
     a, b = nodes
     b.call("place", id="job", amount=1)
     b.call("ship", id="job")
     b.call("hold", id="late")
     wait_until(lambda: b.call("count", name="shipped job") == 1, "the job has run")
     wait_until(lambda: b.call("status", id="late") == "expired", "the timeout has run")
-    assert 'handler="_ship"' in a.get("/__soma/metrics")
-    assert 'handler="_ship"' not in b.get("/__soma/metrics")
+    assert sum('handler="_ship"' in node.get("/__soma/metrics") for node in (a, b)) == 1
     queue = {"cell": "Storefront", "what": "Storefront._ship"}
     wait_until(lambda: queue in b.get("/__soma/state")["queues"], "the follower offers a pause")
 

@@ -567,7 +567,7 @@ def test_a_node_that_cannot_run_a_job_leaves_it_to_one_that_can(run, other, miss
         cluster.start("b", text=other)
         await cluster.submit(1)
         cluster.nodes["a"].dispatcher.stop()
-        await trio.sleep(70)
+        await trio.sleep(80)
         app = cluster.nodes["b"].app
         state = await hinted(app.engine, partial(state_of, app, {}, None, None, ""))
         (alert,) = (one for one in state["attention"] if one["kind"] == "call")

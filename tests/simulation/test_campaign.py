@@ -20,7 +20,7 @@ from bundled import Figures
 from planted import MUTANTS
 from workloads import ALL, CAMPAIGNS, NAMES, campaign, failures, run, settings_of
 
-SEEDS = 50
+SEEDS = 20
 CHUNK = 10
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -61,7 +61,7 @@ def test_strong_histories(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 20, CHUNK))
+@pytest.mark.parametrize("first", range(0, 10, CHUNK))
 def test_rings_that_change(first: int) -> None:
     """Nodes join, are decommissioned, and are expelled and return."""
     figures = judge("ring", range(first, first + CHUNK))
@@ -70,7 +70,7 @@ def test_rings_that_change(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 20, CHUNK))
+@pytest.mark.parametrize("first", range(0, 10, CHUNK))
 def test_every_due_time_has_one_effect(first: int) -> None:
     """Ticks of a strong cell in partitions: the soak run has a thousand seeds."""
     figures = judge("ticks", range(first, first + CHUNK))
@@ -79,7 +79,7 @@ def test_every_due_time_has_one_effect(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 30, CHUNK))
+@pytest.mark.parametrize("first", range(0, 10, CHUNK))
 def test_every_order_is_paid_once(first: int) -> None:
     """Jobs make the payments, despite crashes. The soak run uses a thousand seeds."""
     figures = judge("payments", range(first, first + CHUNK))

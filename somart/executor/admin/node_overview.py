@@ -282,7 +282,9 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
 def _stranded_jobs(app: App, hints: Reader, table: TableHandle) -> list[Item]:
     """Return overdue jobs that this version of the program cannot run, with that as their error."""
     found: list[Item] = []
-    for key, entry in overdue_jobs(hints, table, app.engine.clock() - limits.STRANDED_MS):
+    # Rounded, because a remote read is repeated after its fetch and must then be the same query.
+    before = app.engine.clock() // 10_000 * 10_000 - limits.STRANDED_MS
+    for key, entry in overdue_jobs(hints, table, before):
         if missing := missing_for(app, decode_job(entry.value)):
             found.append((key, TableEntry({**entry.value, "error": missing})))
     return found
