@@ -12,11 +12,11 @@ A row's key begins with its kind:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from hashlib import blake2b
 from operator import methodcaller
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
+from ..base.key_digest import key_digest
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
@@ -68,7 +68,7 @@ def _fields(record: type[AttemptRecord | RunnerRecord], entry: TableEntry) -> li
 
 
 def _digest(concurrency_key: str) -> str:
-    return blake2b(concurrency_key.encode("utf-8", "surrogatepass"), digest_size=12).hexdigest()
+    return key_digest(concurrency_key, 12)
 
 
 class AttemptLedger:

@@ -8,10 +8,10 @@ the transaction that removes it adds the outcome, which expires after `limits.JO
 from __future__ import annotations
 
 from collections.abc import Iterator
-from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
+from ..base.key_digest import key_digest
 from ..errors import SomaError, type_error
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
@@ -58,15 +58,10 @@ def unique_key(value: Value, user: str) -> str:
     return text(value)
 
 
-def _row_key(key: str) -> str:
-    """Return a digest, since a key may be long or confidential."""
-    return blake2b(key.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
-
-
 def _latest(app: Host, key: str) -> Iterator[_Latest]:
     transaction = CURRENT.get()
     for outbox, statuses in app.status_tables.items():
-        if (entry := transaction.get(statuses, _row_key(key))) is not None:
+        if (entry := transaction.get(statuses, key_digest(key))) is not None:
             stored = (
                 None if "status" in entry.value else transaction.get(outbox, entry.value["job"])
             )
@@ -82,8 +77,8 @@ def take_key(app: Host, key: str, outbox: TableHandle, job_key: Key) -> None:
     """Make a new job the latest of its key. `is_key_taken` has read the rows already."""
     transaction = CURRENT.get()
     for latest in [*_latest(app, key)]:
-        transaction.write(app.status_tables[latest.outbox], _row_key(key), None)
-    transaction.write(app.status_tables[outbox], _row_key(key), TableEntry({"job": job_key}))
+        transaction.write(app.status_tables[latest.outbox], key_digest(key), None)
+    transaction.write(app.status_tables[outbox], key_digest(key), TableEntry({"job": job_key}))
 
 
 def status_of(app: Host, key: str) -> Value:
@@ -106,7 +101,7 @@ def status_of(app: Host, key: str) -> Value:
 def is_latest(app: Host, ref: tuple[TableHandle, Key], job: Job) -> bool:
     """Return whether a job is unique, and no later one has taken its key."""
     statuses = app.status_tables.get(ref[0]) if job.unique else None
-    entry = None if statuses is None else CURRENT.get().get(statuses, _row_key(job.unique))
+    entry = None if statuses is None else CURRENT.get().get(statuses, key_digest(job.unique))
     return entry is not None and entry.value["job"] == ref[1]
 
 
@@ -126,7 +121,7 @@ def record_end(app: Host, ref: tuple[TableHandle, Key], job: Job, result: Value 
     if not transaction.trial:  # times would set the states of the model checker apart
         entry.written = app.engine.clock()
         entry.expires = entry.written + limits.JOB_STATUS_MS
-    transaction.write(app.status_tables[ref[0]], _row_key(job.unique), entry)
+    transaction.write(app.status_tables[ref[0]], key_digest(job.unique), entry)
 
 
 def _status(job_key: Key, job: Job, state: str) -> dict[str, Value]:

@@ -13,12 +13,12 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Mapping, Sequence
-from hashlib import blake2b
 from itertools import islice
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
+from ..base.key_digest import key_digest
 from ..storage.interface import KeyRange, Reader, Store, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..values import Value
@@ -54,7 +54,7 @@ class ProgressEvent(NamedTuple):
 
 def stream_id(name: str) -> str:
     """Return the prefix of a stream's keys. Names may be long, or secret."""
-    return blake2b(name.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
+    return key_digest(name)
 
 
 def stream_of(key: Key) -> str:
