@@ -4,6 +4,7 @@ import gc
 import os
 import signal
 
+import pytest
 from own_network import own_network
 from postgres_server import database_url, postgres_server
 from required import pytest_runtest_makereport, pytest_terminal_summary
@@ -20,6 +21,12 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no
     # test could end a program by Ctrl-C.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def own_root_for_nested_pytest(tmp_path_factory):
+    """A pytest that a test starts would otherwise spend minutes deleting files of older runs."""
+    os.environ["PYTEST_DEBUG_TEMPROOT"] = str(tmp_path_factory.mktemp("nested"))
 
 
 def pytest_xdist_auto_num_workers() -> int:

@@ -93,7 +93,7 @@ def test_a_node_is_unready_but_observable_while_its_database_is_down(tmp_path):
         server.start()
         node.ready().call("ship", id="kept")
         wait_until(lambda: node.call("count", name="shipped kept") == 1, "jobs run again")
-        assert node.call("count", name="started") == 1
+        wait_until(lambda: node.call("count", name="started") == 1, "`after` has run once")
         assert node.stop() == 0
         assert PASSWORD not in node.log
 
