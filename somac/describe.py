@@ -13,7 +13,7 @@ from .frontend.builtins import BUILTINS
 from .frontend.printer import calendar_text, type_text
 from .frontend.program import Program, handlers_of, sections
 from .resolve.jobs import internal_handlers
-from .resolve.scale_settings import scale_of
+from .resolve.scale_settings import scale_json
 
 BACKENDS = (
     ("memory", "[ephemeral], [local], [ephemeral, local]"),
@@ -55,7 +55,7 @@ def _cell(cell: n.Cell, inner: frozenset[int]) -> dict[str, Any]:
         "face": _face(cell),
         "kind": "agent" if cell.kind == "agent" else None,
     }
-    found["scale"] = scale_of(cell)
+    found["scale"] = scale_json(cell)
     request = handlers_of(cell).get("request")
     if request is not None:
         found["web"] = True

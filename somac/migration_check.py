@@ -148,8 +148,9 @@ def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[Migr
         strong = _STRONG in (before.consistency, after.consistency)
         text = f"consistency of '{path}': {before.consistency} is {after.consistency} now"
         yield MigrationFinding("breaks" if strong else "stop", text, _FRESH if strong else _STOP)
-    if before.shard != after.shard:
-        text = f"shard of '{path}': {before.shard or 'none'} is {after.shard or 'none'} now"
+    if set(before.shards) != set(after.shards):
+        was, now = (", ".join(scale.shards) or "none" for scale in (before, after))
+        text = f"shard of '{path}': {was} is {now} now"
         yield MigrationFinding("breaks", f"{text}: keys would lie on the wrong nodes", _FRESH)
     for name in ("replicas", "tolerance"):
         one, other = getattr(before, name), getattr(after, name)

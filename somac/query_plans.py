@@ -29,7 +29,7 @@ from .resolve.index_queries import (
 from .resolve.item_queries import item_queries
 from .resolve.key_queries import PREFIX, key_queries
 from .resolve.pagination import PagedRead, paged_reads
-from .resolve.scale_settings import consistency_of, is_replicated, scale_of
+from .resolve.scale_settings import consistency_of, is_replicated, shards_of
 
 _ALL = frozenset({"values", "keys", "list", "all", "entries"})
 _INDEXES = f"""\
@@ -104,7 +104,7 @@ class _Storage(NamedTuple):
 def _storage(program: Program, cell: n.Cell, slot: n.Slot) -> _Storage:
     implied = implied_properties(slot, property_table(program))
     names = {*(prop.name for prop in slot.properties), *implied}
-    spread = consistency_of(cell) != "strong" and (scale_of(cell) or {}).get("shard") == slot.name
+    spread = consistency_of(cell) != "strong" and slot.name in shards_of(cell)
     return _Storage(
         spread and is_replicated(cell, names), "encrypted" in names and "ephemeral" not in names
     )

@@ -169,7 +169,7 @@ CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E160",
         "Shard is not a slot",
-        "`scale { shard: s }` names the slot whose keys are distributed across the nodes. It must"
+        "`scale { shard: s }` names the slots whose keys are distributed. Each must"
         " be a slot of the same cell.",
         "cell A { memory { jobs: Map<String, Int> [persistent] }"
         " scale { replicas: 3 shard: job } }",
@@ -226,13 +226,21 @@ CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "A166",
         "Shard under strong consistency",
-        "Strong memory is not sharded: every node stores all of it and applies every write, so"
-        " more nodes add fault tolerance but no capacity. `shard` distributes a slot only under"
-        " `eventual` and `causal`. Remove it or choose one of those levels.",
+        "Strong memory is sharded only over several PostgreSQL databases. With the embedded engine"
+        " or etcd, every node stores all of it and applies every write, so more nodes add fault"
+        " tolerance but no capacity. If you deploy on PostgreSQL, there is nothing to change.",
         "cell A { memory { s: Map<String, Int> [persistent] }"
         " scale { replicas: 3 shard: s consistency: strong } }",
         "cell A { memory { s: Map<String, Int> [persistent] }"
         " scale { replicas: 3 consistency: strong } }",
+    ),
+    CodeInfo(
+        "W167",
+        "Reference slot without effect",
+        "Every database holds all rows of a `[reference]` slot. It must be a shared Map that"
+        " `shard` does not name, without `capacity` or `evict`. With an edition, this is an error.",
+        "cell A { memory { s: Map<String, Int> [persistent, reference, capacity(9)] } }",
+        "cell A { memory { s: Map<String, Int> [persistent, reference] } }",
     ),
     CodeInfo(
         "E195",

@@ -8,34 +8,53 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import sections, slots_of
 from ..frontend.spelling import nearest
-from ..resolve.scale_settings import scale_entries
+from ..resolve.scale_settings import (
+    REFERENCE,
+    consistency_of,
+    reference_conflict,
+    scale_entries,
+    shards_of,
+)
 from .context import CheckContext, advice, error, warning
+from .slot_properties import ADDED
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Check that `shard` names a slot that can be distributed as declared."""
+    """Check that `shard` and `[reference]` name slots that can be distributed as declared."""
     entries = scale_entries(cell)
-    if "shard" in entries:
-        findings = list(_shard(cell, entries))
-        yield from findings or _unsharded(cell, entries)
+    if names := shards_of(cell):
+        findings = [found for name in names for found in _shard(cell, name, entries)]
+        yield from findings or _strong_shards(cell, entries["shard"])
+    if context.properties.by_name[REFERENCE] in ADDED:
+        yield from _references(cell)
 
 
-def _unsharded(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnostic]:
-    if "consistency" not in entries or entries["consistency"].value == "strong":
-        entry = entries["shard"]
+def _strong_shards(cell: n.Cell, entry: n.ScaleEntry) -> Iterator[Diagnostic]:
+    if consistency_of(cell) == "strong":
+        names = ", ".join(f"'{name}'" for name in shards_of(cell))
         yield advice(
             "A166",
-            f"shard '{entry.value}' has no effect under `consistency: strong`:"
-            " every node stores all strong memory",
+            f"under `consistency: strong`, shard {names} needs several PostgreSQL databases:"
+            " with the embedded engine or etcd, every node stores all strong memory",
             entry,
-            f"remove `shard: {entry.value}` and size each node for all the data, or choose"
-            " `consistency: eventual` or `causal` to spread the keys",
+            "repeat `--database` to spread the keys, or size each node for all the data",
         )
 
 
-def _shard(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnostic]:
+def _references(cell: n.Cell) -> Iterator[Diagnostic]:
+    for slot in slots_of(cell).values():
+        for prop in slot.properties:
+            if prop.name == REFERENCE and (reason := reference_conflict(cell, slot)):
+                yield warning(
+                    "W167",
+                    f"`reference` has no effect on '{slot.name}' because {reason}",
+                    prop,
+                    f"remove `reference` from the properties of slot '{slot.name}'",
+                )
+
+
+def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnostic]:
     entry = entries["shard"]
-    name = str(entry.value)
     slots = slots_of(cell)
     slot = slots.get(name)
     if slot is None:
@@ -70,7 +89,7 @@ def _shard(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnosti
             f"remove `local` from slot '{name}' of cell '{cell.name}', or shard another slot",
         )
     replicas = entries.get("replicas")
-    if replicas is not None and replicas.value == 1:
+    if replicas is not None and replicas.value == 1 and name == entry.value:
         yield error(
             "E163",
             "other",

@@ -12,6 +12,7 @@ from ..frontend.program import Program, sections
 from ..frontend.spelling import misspelt
 from ..resolve.index_queries import INDEXED
 from ..resolve.key_queries import tuple_key
+from ..resolve.scale_settings import REFERENCE
 from ..resolve.unique_fields import UNIQUE
 from .slot_property_arguments import wrong_value
 
@@ -94,6 +95,7 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
 ADDED: tuple[PropertyInfo, ...] = (
     PropertyInfo(INDEXED, parameterised=True, promise="rows are found by these fields"),
     PropertyInfo(UNIQUE, parameterised=True, promise="no two rows agree in these fields"),
+    PropertyInfo(REFERENCE, promise="every database holds all rows"),
 )
 """Properties added after the first release, whose names existing programs may already use.
 

@@ -21,7 +21,7 @@ from ..resolve.jobs import is_outside, is_unique
 from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
-from ..resolve.scale_settings import scale_of
+from ..resolve.scale_settings import scale_of, shards_of
 from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
@@ -238,7 +238,9 @@ class CellLowering:
         if scale is None:
             return None
         strings = ("shard", "consistency", "memory", "disk")
-        return {key: str(value) if key in strings else value for key, value in scale.items()}
+        found = {key: str(value) if key in strings else value for key, value in scale.items()}
+        shards = shards_of(self._cell)
+        return {**found, **({"shards": shards} if shards[1:] else {})}
 
     def _runtime_entries(self) -> list[RuntimeEntry] | None:
         found = sections(self._cell, n.Runtime)

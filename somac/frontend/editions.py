@@ -21,6 +21,7 @@ ERRORS: frozenset[str] = frozenset(
         # one line for each group of codes
         "A349",  # ambiguous names
         *("W108", "W109"),  # `unique` without effect
+        "W167",  # `reference` without effect
         *("A341", "A370", "A371", "A372"),  # types
     ]
 )

@@ -704,11 +704,12 @@ class ScaleEntry(Node):
     """An entry of a `scale` section.
 
     `replicas`, `tolerance` and `cpu` are ints, `shard` and `consistency` are strings, and `memory`
-    and `disk` may be either.
+    and `disk` may be either. In `shard: a, b, c`, the names after the first are in `others`.
     """
 
     key: str
     value: int | str
+    others: tuple[str, ...] = ()
 
 
 class Scale(Node):

@@ -7,6 +7,9 @@ from collections.abc import Collection
 from ..frontend import nodes as n
 from ..frontend.program import sections
 
+REFERENCE = "reference"
+"""The property of a slot that every database of a sharded deployment holds whole."""
+
 
 def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:
     """Return the entries of all `scale` sections by key. The last of a duplicate key wins."""
@@ -18,6 +21,29 @@ def scale_of(cell: n.Cell) -> dict[str, int | str] | None:
     if not sections(cell, n.Scale):
         return None
     return {key: entry.value for key, entry in scale_entries(cell).items()}
+
+
+def shards_of(cell: n.Cell) -> tuple[str, ...]:
+    """Return the names in a cell's `shard`, each once."""
+    entry = scale_entries(cell).get("shard")
+    return () if entry is None else tuple(dict.fromkeys((str(entry.value), *entry.others)))
+
+
+def scale_json(cell: n.Cell) -> dict[str, object] | None:
+    """Return the settings for output. If `shard` has several names, `shards` lists them all."""
+    scale, shards = scale_of(cell), shards_of(cell)
+    return None if scale is None else {**scale, **({"shards": [*shards]} if shards[1:] else {})}
+
+
+def reference_conflict(cell: n.Cell, slot: n.Slot) -> str | None:
+    """Return why a slot cannot be a `[reference]` slot, or None if it can."""
+    written = [prop.name for prop in slot.properties]
+    if slot.name in shards_of(cell):
+        return "`shard` names it"
+    if slot.type.name != "Map":
+        return "it is not a Map"
+    excluded = (name for name in written if name in ("local", "ephemeral", "capacity", "evict"))
+    return next((f"it has `{name}`" for name in excluded), None)
 
 
 def consistency_of(cell: n.Cell) -> str | None:

@@ -15,11 +15,8 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
     if plan.replicas <= 1:
         return
     name = f"cell '{cell.name}'"
-    if plan.shard is not None and plan.consistency == "strong":
-        yield (
-            f"{name}: shard '{plan.shard}' has no effect under `consistency: strong`: every node"
-            " stores all strong memory, so more nodes add no capacity"
-        )
+    if plan.shards:
+        yield f"{name}: {_backends(plan)}"
     if delivers("leader") and (text := _schedule(cell, plan)):
         yield f"{name}: {text}"
     if delivers("replication") and plan.tolerance > 0 and plan.consistency != "strong":
@@ -28,6 +25,17 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
             " it has told the others: one that dies for ever before that takes it along;"
             " `consistency: strong` would wait for a majority"
         )
+
+
+def _backends(plan: ScalePlan) -> str:
+    """Describe what each backend does with the slots in `shard`."""
+    names = ", ".join(f"'{name}'" for name in plan.shards)
+    others = (
+        "with the embedded engine or etcd, every node stores all strong memory"
+        if plan.consistency == "strong"
+        else f"the embedded engine stores each key on {plan.tolerance + 1} of the nodes"
+    )
+    return f"shard {names}: on PostgreSQL, the keys are spread over the databases; {others}"
 
 
 def _schedule(cell: n.Cell, plan: ScalePlan) -> str | None:

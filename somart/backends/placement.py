@@ -81,7 +81,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
     found: dict[str, Placement] = {}
     for slot in cell.soma_slots.values():
         if slot.shared:
-            copies = _copies(scale) if scale.shard == slot.name else None
+            copies = _copies(scale) if slot.name in scale.shards else None
             base = f"{cell.soma_path}.{slot.name}"
             found[base] = Placement(cell.soma_path, scale.consistency, copies)
             log = found[base]._replace(stamped=True)

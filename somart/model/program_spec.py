@@ -381,6 +381,12 @@ class ScaleSpec:
     cpu: int | None = None
     memory: str | None = None
     disk: str | None = None
+    shards: tuple[str, ...] = ()
+    """All the slots that `shard` names. `shard` is the first of them."""
+
+    def __post_init__(self) -> None:
+        if self.shard is not None and not self.shards:
+            object.__setattr__(self, "shards", (self.shard,))
 
 
 @dataclass(frozen=True, slots=True)

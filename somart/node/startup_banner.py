@@ -34,7 +34,7 @@ def banner(
     line(f"cell: {cell.soma_name}")
     line(f"handlers: [{', '.join(cell.soma_handlers)}]")
     if (scale := cell.soma_scale) is not None:
-        shard = scale.shard or "none"
+        shard = ",".join(scale.shards) or "none"
         line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")

@@ -1,4 +1,4 @@
-"""Strong memory is not sharded, and the tools say so without failing."""
+"""The embedded engine does not shard strong memory, and the tools say so without failing."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ from somac.cli import run_command
     ("consistency", "told"),
     [("consistency: strong", True), ("", True), ("consistency: eventual", False)],
 )
-def test_a_shard_under_strong_is_said_to_have_no_effect(
-    tmp_path, capsys, command, consistency, told
-):
+def test_a_strong_shard_is_said_to_need_postgresql(tmp_path, capsys, command, consistency, told):
     file = tmp_path / "app.cell"
     memory = "memory { rows: Map<String, Int> [persistent] }"
     file.write_text(f"cell A {{ {memory} scale {{ replicas: 3 shard: rows {consistency} }} }}")

@@ -150,7 +150,7 @@ def test_json_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
     assert lost["status"] == "warning"
     assert lost["diagram"][0].split() == ["replica", "1", "replica", "2"]
     assert {check["status"] for check in cluster["checks"]} == {"pass"}
-    assert [note.partition(":")[0] for note in data["notes"]] == ["cell 'Trades'"]
+    assert [note.partition(":")[0] for note in data["notes"]] == ["cell 'Trades'"] * 2
     assert [(w["level"], w.get("line")) for w in data["warnings"]] == [("warning", 4), ("note", 6)]
     assert data["warnings"][0]["file"] == "soma.toml"
 

@@ -387,7 +387,7 @@ class AstBuilder:
         return n.Scale(self.all(tree.kids), span=self.span(tree))
 
     def visit_scale_entry(self, tree: ParseTree) -> n.ScaleEntry:
-        key, value = tree.kids[0].kids
+        key, value, *others = tree.kids[0].kids
         shown = value.kids[0] if value.name == "size" else value
         result: int | str
         if shown.name == "integer":
@@ -396,7 +396,7 @@ class AstBuilder:
             result = self.plain_string(shown)
         else:
             result = word(shown)
-        return n.ScaleEntry(word(key), result, span=self.span(tree))
+        return n.ScaleEntry(word(key), result, tuple(map(word, others)), span=self.span(tree))
 
     def visit_cost(self, tree: ParseTree) -> n.Cost:
         return n.Cost(self.all(tree.kids), span=self.span(tree))

@@ -208,7 +208,8 @@ def _rule(rule: n.Rule, indent: int) -> str:
 
 def _scale_entry(entry: n.ScaleEntry) -> str:
     bare = isinstance(entry.value, int) or entry.key in ("shard", "consistency")
-    return f"{entry.key}: {entry.value if bare else quoted(str(entry.value))}"
+    first = str(entry.value) if bare else quoted(str(entry.value))
+    return f"{entry.key}: {', '.join((first, *entry.others))}"
 
 
 def _amount(value: int | float) -> str:

@@ -49,10 +49,9 @@ def digests_of(spec: ProgramSpec) -> dict[str, str]:
 def _digests_of_cell(cell: type[Cell]) -> dict[str, str]:
     path = cell.soma_path or cell.soma_name
     scale: Any = cell.soma_scale
+    shards = ",".join(sorted(scale.shards)) or None
     found = {
-        f"scale of {path}": _digest(
-            [scale.shard, scale.consistency, scale.replicas, scale.tolerance]
-        )
+        f"scale of {path}": _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
     for slot in cell.soma_slots.values():
         props = sorted([prop.name, *map(str, prop.args)] for prop in slot.props)
