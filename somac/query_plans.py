@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from somart.base.limits import INDEXED_ROWS
 from somart.model.query import STATE_OF, Columns, field_columns, is_state
 
+from .check.shard_routing import Routing, routings
 from .check.slot_properties import implied_properties, property_table
 from .frontend import nodes as n
 from .frontend.lazy_dataclass import Frozen
@@ -215,6 +216,36 @@ def _declared(program: Program, line: int | None) -> Iterator[str]:
                 )
 
 
+def _routings(program: Program, line: int | None) -> list[Routing]:
+    """Return the verdicts on shards: all, or that of the handler or timer around `line`."""
+    return [
+        found
+        for found in routings(program)
+        if line is None
+        or (
+            found.span.source is program.source
+            and found.span.line <= line <= program.source.position(found.span.end)[0]
+        )
+    ]
+
+
+def plans_json(program: Program, line: int | None = None) -> dict[str, Any]:
+    """Return the plans and the verdicts on shards as JSON data."""
+    queries = [
+        {
+            "cell": plan.body.cell.name,
+            "handler": plan.body.name,
+            "line": plan.place.span.line,
+            "slot": plan.slot,
+            "index": list(plan.index),
+            "message": plan.brief,
+        }
+        for plan in plans(program)
+        if _is_asked(program, plan.place.span, line)
+    ]
+    return {"queries": queries, "shards": [found.as_json() for found in _routings(program, line)]}
+
+
 def plans_text(program: Program, line: int | None = None) -> str:
     """Return the plans for one line of the main file, or for the whole program."""
     texts = list(_declared(program, line))
@@ -227,4 +258,7 @@ def plans_text(program: Program, line: int | None = None) -> str:
         first = f"{name}:{span.line}  {plan.body.name}  {expr_text(plan.place)}"
         texts.append("\n".join([first, *(f"    {text}" for text in plan.lines)]))
         indexed = indexed or bool(plan.index)
+    for found in _routings(program, line):
+        name = found.span.source.path.rsplit("/", 1)[-1]
+        texts.append(f"{name}:{found.span.line}  {found.name}\n    on PostgreSQL, {found.verdict}")
     return "\n\n".join([*texts, _INDEXES] if indexed else texts)

@@ -243,6 +243,17 @@ CODES: tuple[CodeInfo, ...] = (
         "cell A { memory { s: Map<String, Int> [persistent, reference] } }",
     ),
     CodeInfo(
+        "E168",
+        "Handler does not stay on one shard",
+        "A `[single_shard]` handler must use one database, whatever its arguments are. That"
+        " includes the handlers, guards and invariants that it runs. `soma explain app.cell` shows"
+        " the shards of every handler.",
+        "cell A { memory { s: Map<Int, Int> [persistent] } scale { replicas: 3 shard: s }"
+        " on copy(a: Int, b: Int) [single_shard] { s.set(b, s.get(a) ?? 0) } }",
+        "cell A { memory { s: Map<(Int, Int), Int> [persistent] } scale { replicas: 3 shard: s }"
+        " on copy(w: Int, a: Int, b: Int) [single_shard] { s.set((w, b), s.get((w, a)) ?? 0) } }",
+    ),
+    CodeInfo(
         "E195",
         "Memory budget exceeded",
         "The slots at full capacity, the largest handler, the state machines and the runtime"

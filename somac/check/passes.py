@@ -38,7 +38,7 @@ from .python_handlers import check_python
 from .require_statements import check_requires
 from .retried_side_effects import check_irrevocable
 from .routes import check_routes, check_token_issuer
-from .scale import check_agent, check_scale
+from .scale import check_agent, check_scale, check_single_shard
 from .schedules import check_times
 from .slot_properties import check_slots
 from .state_comparisons import check_state_comparisons
@@ -98,6 +98,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_native,
     check_steps,
     check_later,
+    check_single_shard,
     check_python,
     check_routes,
     check_token_issuer,

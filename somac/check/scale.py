@@ -10,6 +10,7 @@ from ..frontend.program import sections, slots_of
 from ..frontend.spelling import nearest
 from ..resolve.scale_settings import (
     REFERENCE,
+    SINGLE_SHARD,
     consistency_of,
     reference_conflict,
     scale_entries,
@@ -107,6 +108,26 @@ def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterato
             f"choose `consistency: strong` in cell '{cell.name}', or drop `consistent` from"
             f" slot '{name}'",
         )
+
+
+def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check that each `[single_shard]` handler stays on one shard."""
+    handlers = (body.handler for body in context.bodies if body.handler is not None)
+    marked = {handler.span: handler for handler in handlers if SINGLE_SHARD in handler.annotations}
+    if not marked:
+        return
+    from .shard_routing import routings
+
+    for found in routings(context.program):
+        if found.causes and found.span in marked:
+            yield error(
+                "E168",
+                "other",
+                f"handler '{found.name}' is [single_shard], but it {found.verdict}",
+                marked[found.span],
+                "start all its keys with the same value, add its slots to `shard` or make them"
+                " `[reference]`, or remove `single_shard`",
+            )
 
 
 def check_agent(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:

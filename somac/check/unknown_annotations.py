@@ -15,12 +15,13 @@ from ..frontend.spelling import misspelt, nearest
 from ..resolve.access_control import KINDS, NAMED, SIGNED, names_of
 from ..resolve.jobs import OUTSIDE
 from ..resolve.routes import is_route_annotation
+from ..resolve.scale_settings import SINGLE_SHARD
 from .context import CheckContext, advice, error
 from .duplicate_declarations import signatures
 from .slot_properties import PropertyTable, misspelt_property
 from .slot_property_arguments import wrong_value
 
-OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, *KINDS)
+OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, *KINDS)
 OF_PYTHON = ("python", "pure", "process", "timeout")
 """Additional annotations of Python handlers, which the grammar has already parsed."""
 OF_MACHINES = ("max_instances",)

@@ -357,11 +357,12 @@ def explain(
             autocompletion=explain_topics,
         ),
     ],
+    as_json: Annotated[bool, typer.Option("--json", help="Print the plans as JSON.")] = False,
 ) -> None:
     """Explain a diagnostic, a builtin, or a query plan."""
     from .inspect_commands import explain_code
 
-    _done(explain_code(code))
+    _done(explain_code(code, as_json))
 
 
 @app.command()

@@ -44,7 +44,7 @@ def show_properties() -> int:
     return 0
 
 
-def explain_code(code: str) -> int:
+def explain_code(code: str, as_json: bool = False) -> int:
     """Run `soma explain` on a diagnostic (`E012`), builtin (`split`) or line (`app.cell:41`)."""
     from ..check.codes import CODES as CHECK_CODES
     from ..frontend.codes import CODES
@@ -53,7 +53,10 @@ def explain_code(code: str) -> int:
     from ..reference.page import format_entry
 
     if (place := _PLACE.fullmatch(code)) is not None:
-        return _explain_reads(place["path"], place["line"])
+        return _explain_reads(place["path"], place["line"], as_json)
+    if as_json:
+        print_error("--json applies to a file or a line, such as app.cell:41")
+        return 1
     known = {**CODES, **CHECK_CODES}
     info = known.get(code.upper())
     if info is None and code in entries():
@@ -72,15 +75,18 @@ def explain_code(code: str) -> int:
     return 0
 
 
-def _explain_reads(path: str, line: str | None) -> int:
-    """Print the query plans of one line, or of the whole program if `line` is None."""
-    from ..query_plans import plans_text
+def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
+    """Print the query plans and shards of one line, or of the whole program if `line` is None."""
+    from ..query_plans import plans_json, plans_text
 
     unit = read(path)
     if unit is None:
         return 1
-    text = plans_text(unit.program, None if line is None else int(line))
-    print_stdout(text or "reads no slot but by single keys")
+    number = None if line is None else int(line)
+    if as_json:
+        print_stdout(json.dumps(plans_json(unit.program, number), indent=2, ensure_ascii=False))
+    else:
+        print_stdout(plans_text(unit.program, number) or "reads no slot but by single keys")
     return 0
 
 

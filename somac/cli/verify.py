@@ -232,6 +232,7 @@ def _parts(report: VerifyReport, said: str, as_json: bool) -> list[list[str]]:
     parts = (
         text_report.step_lines,
         text_report.replica_lines,
+        text_report.shard_lines,
         text_report.note_lines,
         text_report.summary_lines,
     )

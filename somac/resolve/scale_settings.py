@@ -9,6 +9,8 @@ from ..frontend.program import sections
 
 REFERENCE = "reference"
 """The property of a slot that every database of a sharded deployment holds whole."""
+SINGLE_SHARD = "single_shard"
+"""The annotation of a handler that `check` must prove to stay on one shard."""
 
 
 def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:

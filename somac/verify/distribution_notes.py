@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
-from ..frontend.program import sections
+from ..frontend.program import sections, slots_of
 from .distribution import Delivers, ScalePlan, plan_of
 
 
@@ -17,6 +17,9 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
     name = f"cell '{cell.name}'"
     if plan.shards:
         yield f"{name}: {_backends(plan)}"
+    for slot in slots_of(cell).values():
+        if slot.name in plan.shards and any(prop.name == "evict" for prop in slot.properties):
+            yield f"{name}: on PostgreSQL, '{slot.name}' has `evict` and is in the first database"
     if delivers("leader") and (text := _schedule(cell, plan)):
         yield f"{name}: {text}"
     if delivers("replication") and plan.tolerance > 0 and plan.consistency != "strong":

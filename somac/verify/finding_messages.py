@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from ..check.shard_routing import ALL, ONE, SEVERAL
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen
 from .findings import Finding
@@ -302,6 +303,12 @@ def _hints(report: VerifyReport) -> Iterator[str]:
             )
         if check.about.kind == "remedy":
             yield "`consistency: strong` rules this out; each write then waits for a majority"
+    if scopes := [found.scope for found in report.routings]:
+        one, several, every = map(scopes.count, (ONE, SEVERAL, ALL))
+        yield (
+            f"handlers and timers on sharded PostgreSQL: {one} on one shard, {several} that may"
+            f" span several, {every} on all; `--full` says why"
+        )
 
 
 def _passed_summary(report: VerifyReport) -> Iterator[str]:

@@ -43,6 +43,7 @@ def json_report(report: VerifyReport) -> str:
                 _replication_report(found) for found in report.survivals if not found.of_cluster
             ],
             notes=list(report.notes),
+            shards=[found.as_json() for found in report.routings],
             rules=[_finding(found) for found in report.findings],
             warnings=[_diagnostic(found) for found in report.diagnostics],
         ),

@@ -12,6 +12,7 @@ from .findings import Finding
 from .trace_steps import TraceStep
 
 if TYPE_CHECKING:
+    from ..check.shard_routing import Routing
     from .properties import TemporalProperty
     from .replica_counterexamples import (
         ReplicaCounterexample,  # Imports the runtime, which most reports do not need.
@@ -140,7 +141,7 @@ class VerifyReport(Frozen):
 
     `diagnostics` concern the manifest and source locations; if they include an error, nothing was
     verified. `notes` are additional remarks on the cells. `findings` come from exploring data:
-    rules and failing calls.
+    rules and failing calls. `routings` say which shards each handler and timer uses.
     """
 
     blocks: tuple[ReportBlock, ...] = ()
@@ -148,6 +149,7 @@ class VerifyReport(Frozen):
     survivals: tuple[ReplicationReport, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
     notes: tuple[str, ...] = ()
+    routings: tuple[Routing, ...] = ()
     findings: tuple[Finding, ...] = ()
     user_properties: int = 0
     cells: int = 0

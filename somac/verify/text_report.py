@@ -98,6 +98,12 @@ def replica_lines(report: VerifyReport) -> list[str]:
     return lines
 
 
+def shard_lines(report: VerifyReport) -> list[str]:
+    """Return the shards that each handler and timer uses, which also go to stderr."""
+    lines = [f"  {found.cell}.{found.name} {found.verdict}" for found in report.routings]
+    return ["shards on PostgreSQL:", *lines] if lines else []
+
+
 def note_lines(report: VerifyReport) -> list[str]:
     """Return stderr notes about the cells, and about machines checked only as declared."""
     drawn = [

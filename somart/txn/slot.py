@@ -149,14 +149,14 @@ class Slot:
 
     def keys_among(self, *conditions: Asked) -> Keys:
         """Return the keys that may satisfy all conditions, in ascending order."""
-        bounds, _ = self._bounds(evaluated(conditions) or ())
+        bounds, _ = self._bounds(evaluated(conditions) or evaluated(conditions[:1]) or ())
         pages = bounds.pages(CURRENT.get(), self._table, None)
         return self._visible(list(chain.from_iterable(pages)))
 
     def first_keys(self, most: Value, test: Lambda, *conditions: Asked) -> Keys:
         """Return the first `most` keys that pass `test`, which `conditions` are equivalent to."""
         number, known = as_int(most), evaluated(conditions)
-        bounds, complete = self._bounds(known or ())
+        bounds, complete = self._bounds(known or evaluated(conditions[:1]) or ())
         # A condition that is not part of the bounds may fail for any key.
         size = number + 1 if known and complete and number >= 0 else None
         pages = map(self._visible, bounds.pages(CURRENT.get(), self._table, size))

@@ -100,6 +100,7 @@ def test_json_has_the_documented_keys() -> None:
     assert [key for key in data if key not in ("cluster", "replicas")] == [
         "notes",
         "passed",
+        "shards",
         "state_machines",
         "temporal",
     ]

@@ -1,0 +1,392 @@
+"""Which databases each handler and timer uses when memory is sharded (decision 065).
+
+Each body gets a summary of the places that it and its callees use. A place is a term for a shard
+key, or one of the constants below. The analysis is conservative: "one shard" is a guarantee, and
+"may span" is not. It mirrors the placement rules of `somart/backends/sharded`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator
+from itertools import combinations, takewhile
+from typing import Any, NamedTuple
+
+from somart.base.graphs import strongly_connected_components
+
+from ..frontend import nodes as n
+from ..frontend.builtins import PROGRESS
+from ..frontend.limits import SHARD_PLACES
+from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.slot_operations import OPERATIONS
+from ..frontend.source import Span
+from ..resolve.bodies import Body
+from ..resolve.callgraph import CallEdge, CallGraph
+from ..resolve.jobs import JobCall, is_unique, job_calls
+from ..resolve.key_queries import tuple_key
+from ..resolve.name_resolution import FoundSlot
+from ..resolve.scale_settings import (
+    REFERENCE,
+    is_replicated,
+    reference_conflict,
+    scale_of,
+    shards_of,
+)
+from ..resolve.unique_fields import unique_fields
+from .shard_keys import (
+    VARYING,
+    BodyTerms,
+    Branches,
+    Term,
+    as_text,
+    first_component,
+    placed,
+    source_text,
+    substituted,
+)
+from .slot_properties import implied_properties, property_table
+
+NONE, ONE, SEVERAL, ALL = "none", "one", "several", "all"
+
+FIRST = Term("database", "the first database")
+EVERY = Term("database", "all shards")
+ANY = Term("database", "any database")
+_KEYED = frozenset({"get", "has", "set", "delete"})
+_STATE_CALLS = frozenset({"transition", "get_status", "valid_transitions"})
+
+Places = Iterator[tuple[Term, str]]
+"""The places that one operation uses, each with a reason unless it is obvious."""
+
+
+class Access(NamedTuple):
+    """A use of a place. `what` is the operation, and `why` says how it comes to use the place."""
+
+    place: Term
+    what: str
+    why: str
+    span: Span
+    branches: Branches = ()
+
+    def __str__(self) -> str:
+        where = self.place.text if self.place.kind == "database" else f"the shard of {self.place}"
+        if self.place.varies:
+            where = "a shard that can differ each time"
+        why = f" {self.why}" if self.why else ""
+        return f"{self.what} (line {self.span.line}) uses {where}{why}"
+
+
+class Routing(NamedTuple):
+    """The verdict on a handler or timer. `keys` select its one shard; `causes` rule that out."""
+
+    cell: str
+    name: str
+    span: Span
+    scope: str
+    keys: tuple[Term, ...] = ()
+    causes: tuple[Access, ...] = ()
+
+    @property
+    def reason(self) -> str:
+        look_alike = len({str(cause.place) for cause in self.causes}) < len(self.causes)
+        return ", and ".join(map(str, self.causes)) + ", whose value may differ" * look_alike
+
+    @property
+    def verdict(self) -> str:
+        """The verdict as a phrase that follows the handler's name."""
+        if self.causes:
+            return f"{'asks all' if self.scope == ALL else 'may span'} shards: {self.reason}"
+        if self.scope == NONE:
+            return "uses no shared memory"
+        if not self.keys:
+            return "stays on one shard: it reads only reference slots"
+        where = (f"in {key}" if key is FIRST else f"by {key}" for key in self.keys)
+        return f"stays on one shard, {' or '.join(where)}"
+
+    def as_json(self) -> dict[str, Any]:
+        return {
+            "cell": self.cell,
+            "handler": self.name,
+            "line": self.span.line,
+            "shards": self.scope,
+            "by": [str(key) for key in self.keys if key is not FIRST],
+            "message": self.verdict,
+            "causes": [{"line": one.span.line, "message": str(one)} for one in self.causes],
+        }
+
+
+def routings(program: Program) -> tuple[Routing, ...]:
+    """Return the verdicts on a program's handlers and timers; none if it has no `shard`."""
+    if not any(map(shards_of, program.all_cells)):
+        return ()
+    found = program.answers.get(_Analysis)
+    if not isinstance(found, _Analysis):
+        found = program.answers[_Analysis] = _Analysis(program)
+    return found.routings
+
+
+class _Summary:
+    """The first access to each place, under the branches that all accesses to it share."""
+
+    def __init__(self, accesses: Iterable[Access] = ()) -> None:
+        self.accesses: dict[Term, Access] = {}
+        self.update(accesses)
+
+    def update(self, accesses: Iterable[Access]) -> bool:
+        """Add accesses, and return whether that changed anything."""
+        before = dict(self.accesses)
+        for access in accesses:
+            place = placed(access.place)
+            is_full = len(self.accesses) >= SHARD_PLACES and place.kind != "database"
+            if place.varies or (is_full and place not in self.accesses):
+                place = VARYING
+            known = self.accesses.get(place, access)
+            pairs = zip(known.branches, access.branches, strict=False)
+            shared = tuple(one for one, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
+            self.accesses[place] = known._replace(place=place, branches=shared)
+        return self.accesses != before
+
+    def routing(self, body: Body) -> Routing:
+        head = body.cell.name, body.name, (body.handler or body.root).span
+        for place, scope in ((EVERY, ALL), (VARYING, SEVERAL)):
+            if place in self.accesses:
+                return Routing(*head, scope, causes=(self.accesses[place],))
+        fixed = [access for access in self.accesses.values() if access.place is not ANY]
+        for pair in combinations(fixed, 2):
+            if not _exclude_each_other(*pair):
+                return Routing(*head, SEVERAL, causes=pair)
+        return Routing(*head, ONE if self.accesses else NONE, tuple(one.place for one in fixed))
+
+
+def _exclude_each_other(one: Access, other: Access) -> bool:
+    pairs = zip(one.branches, other.branches, strict=False)
+    return any(a[0] == b[0] and a[1] != b[1] for a, b in pairs)
+
+
+class _Analysis:
+    """The summaries of all bodies of a program, computed callees first."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.graph = CallGraph(program)
+        self.resolution = self.graph.resolution
+        self.properties = property_table(program)
+        self.jobs = [job for job in job_calls(program) if not job.cancels]
+        self.bodies = {id(body.root): body for body in self.graph.bodies}
+        self.terms = {key: BodyTerms(self.resolution, body) for key, body in self.bodies.items()}
+        self.summaries = {key: _Summary(self._own(body)) for key, body in self.bodies.items()}
+        self._follow_calls()
+        self.routings = tuple(
+            _Summary((*self._on_entry(body), *self.summaries[key].accesses.values())).routing(body)
+            for key, body in self.bodies.items()
+            if body.cell.kind in LIVE_KINDS and body.kind in ("handler", "every", "after")
+        )
+
+    # --- Calls ------------------------------------------------------------------------------------
+
+    def _follow_calls(self) -> None:
+        keys = list(self.bodies)
+        number = {key: at for at, key in enumerate(keys)}
+        edges = [list(self.graph.steps(body)) for body in self.bodies.values()]
+        callees = [[number[id(edge.callee.root)] for edge in own] for own in edges]
+        for component in strongly_connected_components(callees, [True] * len(keys)):
+            members, changed = {keys[at] for at in component}, True
+            while changed:
+                changed = False
+                for edge in (edge for at in component for edge in edges[at]):
+                    accesses = list(self._through(edge, id(edge.callee.root) in members))
+                    changed |= self.summaries[id(edge.caller.root)].update(accesses)
+
+    def _through(self, edge: CallEdge, recursive: bool) -> Iterator[Access]:
+        """Yield a callee's accesses in the terms of its caller."""
+        terms = self.terms[id(edge.caller.root)]
+        site = id(edge.node), id(edge.callee.root)
+        repeated = recursive or terms.is_repeated(edge.node)
+        args = self._arguments(edge, terms)
+
+        def leaf(term: Term) -> Term:
+            if term.kind == "param" and term.identity in args:
+                return args[term.identity]
+            return VARYING if repeated else Term("unknown", term.text, (), (site, term.identity))
+
+        for access in self.summaries[id(edge.callee.root)].accesses.values():
+            inner = () if repeated else tuple(((site, at), arm) for at, arm in access.branches)
+            branches = (*terms.branches[id(edge.node)], *inner)
+            place = access.place
+            if place.kind != "database":
+                place = substituted(place, leaf)
+            yield access._replace(place=place, branches=branches)
+
+    def _arguments(self, edge: CallEdge, terms: BodyTerms) -> dict[Hashable, Term]:
+        """Return the terms of the callee's parameters that are known, by position."""
+        params = edge.callee.params
+        if edge.way == "transition" and (call := terms.builtin_call(edge.node)):
+            return {params.index("_id"): as_text(terms.term(call[1][0]))}
+        if edge.way == "invariant" and isinstance(edge.node, n.Method):
+            slot = self.resolution.slot(edge.caller, edge.node.target)
+            if slot is None or not edge.node.args or OPERATIONS[edge.node.name].name not in _KEYED:
+                return {}
+            key = terms.term(edge.node.args[0])
+            return {params.index("_key"): key if tuple_key(slot[1]) else as_text(key)}
+        declared = edge.callee.handler.params if edge.callee.handler else ()
+        return {
+            at: terms.term(arg)
+            for at, (arg, param) in enumerate(zip(edge.args, declared, strict=False))
+            # The call may convert a number, or replace `()` with the default.
+            if param.type.name not in ("Float", "Decimal")
+            and (param.default is None or terms.has_type(arg, "Int", "String"))
+        }
+
+    # --- The accesses of one body -----------------------------------------------------------------
+
+    def _own(self, body: Body) -> Iterator[Access]:
+        terms = self.terms[id(body.root)]
+        for node in self.resolution.nodes(body):
+            for place, why in self._places(body, terms, node):
+                what = f"`{source_text(node)}`"
+                yield Access(place, what, why, node.span, terms.branches[id(node)])
+
+    def _places(self, body: Body, terms: BodyTerms, node: n.Node) -> Places:
+        if isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
+            if (slot := self.resolution.slot(body, node.target)) is not None:
+                yield from self._slot_operation(slot, terms, node)
+                yield from self._counted_by_invariant(body, slot, node)
+        elif isinstance(node, n.Name) and self.resolution.scopes(body).var(node) is None:
+            slot = self.resolution.bare_slot(body, node.name)
+            if slot is not None and not self._is_receiver(body, node):
+                yield from self._whole_slot(slot, "values")
+        elif isinstance(node, n.Later):
+            yield from self._job(body.cell, terms, node)
+        elif isinstance(node, n.Each) and scale_of(body.cell) is not None:
+            yield VARYING if shards_of(body.cell) else FIRST, "because it runs in steps"
+        elif (call := terms.builtin_call(node)) is not None:
+            yield from self._builtin(body.cell, terms, call[0], call[1])
+
+    def _is_receiver(self, body: Body, name: n.Name) -> bool:
+        nodes = self.resolution.nodes(body)
+        return any(isinstance(one, n.Field | n.Method) and one.target is name for one in nodes)
+
+    def _storage(self, found: FoundSlot) -> str:
+        """Return where a slot's rows are: "local", "first", "reference" or "sharded"."""
+        cell, slot = found
+        written = [prop.name for prop in slot.properties]
+        if not is_replicated(cell, (*written, *implied_properties(slot, self.properties))):
+            return "local"
+        if slot.name in shards_of(cell):
+            return "first" if "evict" in written else "sharded"
+        is_reference = REFERENCE in written and reference_conflict(cell, slot) is None
+        return "reference" if is_reference else "first"
+
+    def _whole_slot(self, slot: FoundSlot, operation: str) -> Places:
+        storage = self._storage(slot)
+        if storage == "sharded":
+            yield EVERY, ""
+        elif storage == "reference" and operation in ("keys", "values"):
+            yield ANY, ""
+        elif storage != "local":
+            yield FIRST, "for the slot's log" if storage == "reference" else ""
+
+    def _slot_operation(
+        self, found: FoundSlot, terms: BodyTerms, node: n.Field | n.Method
+    ) -> Places:
+        slot, storage, operation = found[1], self._storage(found), OPERATIONS[node.name]
+        args = node.args if isinstance(node, n.Method) else ()
+        written = {prop.name for prop in slot.properties}
+        if storage == "local" or operation.name == "backend" or len(args) < operation.arguments:
+            return
+        if storage == "first":
+            yield FIRST, "because the slot has `evict`" * (slot.name in shards_of(found[0]))
+        elif operation.name == "append":
+            yield FIRST, "for the slot's log"
+        elif storage == "sharded" and id(node) in terms.prefixes:
+            yield terms.term(terms.prefixes[id(node)]), ""
+        elif operation.name not in _KEYED:
+            yield from self._whole_slot(found, operation.name)
+        elif storage == "reference":
+            yield (EVERY, "to write a reference slot") if operation.writes else (ANY, "")
+        else:
+            key = terms.term(args[0])
+            yield first_component(key) if tuple_key(slot) else key, ""
+        if storage == "sharded" and operation.writes:
+            if "versioned" in written and operation.name != "append":
+                yield FIRST, "for the slot's versions"
+            if operation.name == "set" and unique_fields(self.program, slot):
+                yield EVERY, "to check `unique`"
+            if operation.name != "delete" and "capacity" in written:
+                yield EVERY, "to check `capacity`"
+
+    def _counted_by_invariant(self, body: Body, slot: FoundSlot, node: n.Node) -> Places:
+        for edge in self.graph.edges_at(body, node):
+            variables = self.resolution.scopes(edge.callee).all_variables
+            if any(var.name == "_slot_len" and var.reads for var in variables):
+                for place, _ in self._whole_slot(slot, "len"):
+                    yield place, "for `_slot_len` in an invariant"
+
+    def _builtin(
+        self, cell: n.Cell, terms: BodyTerms, name: str, args: tuple[n.Expr, ...]
+    ) -> Places:
+        owner = self.resolution.machine_cell(cell)
+        if name in _STATE_CALLS and args and owner is not None and scale_of(owner) is not None:
+            yield terms.term(args[0]) if shards_of(owner) else FIRST, ""
+            limits = (p.name for m in sections(owner, n.Machine) for p in m.properties)
+            if name == "transition" and shards_of(owner) and "max_instances" in limits:
+                yield EVERY, "to check `max_instances`"
+        elif name in PROGRESS and scale_of(cell) is not None:
+            yield FIRST, ""
+        elif name == "job_status":
+            yield from self._job_status()
+        elif name == "sign_out":
+            yield EVERY, "to revoke the session"
+
+    # --- Jobs and timers --------------------------------------------------------------------------
+
+    def _job(self, cell: n.Cell, terms: BodyTerms, node: n.Later) -> Places:
+        if isinstance(node, n.Cancel):
+            for job in self.jobs:
+                if scale_of(job.caller.cell) is not None:
+                    yield EVERY if shards_of(job.caller.cell) else FIRST, "to find the jobs"
+            return
+        if shards_of(cell) and self._has_key(terms, node):
+            yield terms.term(node.args[0]), ""
+        elif shards_of(cell):
+            yield terms.unknown(
+                node, "the job"
+            ), "because its first argument is not known to be an Int or a String"
+        elif scale_of(cell) is not None:
+            yield FIRST, ""
+        if is_unique(node):
+            yield from self._job_status()
+
+    @staticmethod
+    def _has_key(terms: BodyTerms, node: n.Later) -> bool:
+        return bool(node.args) and terms.has_type(node.args[0], "Int", "String")
+
+    def _job_status(self) -> Places:
+        for job in self.jobs:
+            if is_unique(job.node) and scale_of(job.caller.cell) is not None:
+                yield FIRST, "for the status of unique jobs"
+                if shards_of(job.caller.cell):
+                    yield VARYING, "to look up the unique job"
+
+    def _on_entry(self, body: Body) -> Iterator[Access]:
+        """Yield what the runtime writes in the transaction that runs a timer or a job."""
+        if body.kind != "handler" and scale_of(body.cell) is not None:
+            is_keyed = body.params and shards_of(body.cell)
+            place = Term("param", body.params[0], (), 0) if is_keyed else FIRST
+            yield Access(place, "the timer", "for its own state", body.root.span)
+        for at, job in enumerate(self.jobs):
+            if any(one and one.root is body.root for one in (job.callee, job.done, job.failed)):
+                for place, why in self._job_row(job, body):
+                    what = f"running as the job `{source_text(job.node)}`"
+                    yield Access(place, what, why, job.node.span, (("job", at),))
+
+    def _job_row(self, job: JobCall, body: Body) -> Places:
+        cell = job.caller.cell
+        if scale_of(cell) is None:
+            return
+        if not shards_of(cell):
+            yield FIRST, ""
+        elif body.params and self._has_key(self.terms[id(job.caller.root)], job.node):
+            yield Term("param", body.params[0], (), 0), ""
+        else:
+            yield Term("unknown", "the job"), ""
+        if is_unique(job.node):
+            yield FIRST, "for its status"
