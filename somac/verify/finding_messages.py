@@ -305,10 +305,7 @@ def _hints(report: VerifyReport) -> Iterator[str]:
             yield "`consistency: strong` rules this out; each write then waits for a majority"
     if scopes := [found.scope for found in report.routings]:
         one, several, every = map(scopes.count, (ONE, SEVERAL, ALL))
-        yield (
-            f"handlers and timers on sharded PostgreSQL: {one} on one shard, {several} that may"
-            f" span several, {every} on all; `--full` says why"
-        )
+        yield f"shards per handler: {one} use one, {several} may span, {every} ask all"
 
 
 def _passed_summary(report: VerifyReport) -> Iterator[str]:
