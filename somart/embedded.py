@@ -153,14 +153,14 @@ def open_app(
     data: str | Path | None,
     *,
     timers: bool = False,
-    database: str | None = None,
+    database: str | Sequence[str] | None = None,
     key_file: str | Path | None = None,
 ) -> EmbeddedApp:
     """Open a data directory (None for memory only) and start the program as a node does.
 
     `on init` runs first. With `timers`, `every` and `after` blocks run too. `database` is a
-    PostgreSQL URL; unless `data` is None, it defaults to SOMA_DATABASE_URL. Raises SomaError
-    if the data cannot be used.
+    PostgreSQL URL, or one per shard; unless `data` is None, it defaults to SOMA_DATABASE_URL.
+    Raises SomaError if the data cannot be used.
     """
     from .node.lifespan import app_lifespan, storage_of
 

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from own_network import own_network
-from postgres_server import database_url, postgres_server
+from postgres_server import database_url, postgres_server, shard_urls
 from required import pytest_runtest_makereport, pytest_terminal_summary
 
 __all__ = [
@@ -15,6 +15,7 @@ __all__ = [
     "postgres_server",
     "pytest_runtest_makereport",
     "pytest_terminal_summary",
+    "shard_urls",
 ]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:

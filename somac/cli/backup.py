@@ -70,7 +70,7 @@ def _copy_database(url: DatabaseUrl, file: int, key_file: Path | None) -> None:
     from somart.node.options import key_file_of
 
     require_driver()
-    from somart.backends.postgres.backup import database_snapshot
+    from somart.backends.sharded.backup import database_snapshot
 
     status = _Progress("backing up")
     with progress(status), database_snapshot(url, key_file_of(key_file)) as snapshot:
@@ -152,19 +152,24 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) ->
 
     try:
         require_driver()
-        from somart.backends.postgres.restore import restore_database
+        from somart.backends.sharded.backup import restore_databases
 
         with progress("verifying the backup"):
             found = verify(Path(file))
-        status = _Progress("restoring", os.path.getsize(file))
+        status = _Progress("restoring", os.path.getsize(file) * len(url.all))
         with progress(status), open(file, "rb") as lines:
-            reader = BackupReader(status.counted(lines), file)
-            omitted = restore_database(url, reader.header, reader, key_file_of(key_file))
+
+            def rows() -> BackupReader:
+                lines.seek(0)
+                return BackupReader(status.counted(lines), file)
+
+            header = BackupReader(lines, file).header
+            omitted = restore_databases(url, header, rows, key_file_of(key_file))
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {_reason(error)}")
         return 1
-    rows = found.rows - omitted.total()
-    print_stdout(f"restored '{found.program}'{_revision(found)}: {rows} rows in {url}")
+    count, listed = found.rows - omitted.total(), ", ".join(map(str, url.all))
+    print_stdout(f"restored '{found.program}'{_revision(found)}: {count} rows in {listed}")
     if omitted:
         slots = ", ".join(f"{name} ({count} rows)" for name, count in omitted.items())
         print_stderr(

@@ -517,7 +517,10 @@ def backup(
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
     database: Annotated[
-        str | None, typer.Option(metavar="URL", help="Back up this PostgreSQL database instead.")
+        list[str] | None,
+        typer.Option(
+            metavar="URL", help="Back up this PostgreSQL database instead; one per shard."
+        ),
     ] = None,
     key_file: KeyFile = None,
 ) -> None:
@@ -525,7 +528,7 @@ def backup(
     from .backup import back_up
 
     if address is not None and address.startswith("postgres") and "://" in address:
-        address, database = None, address  # an error about the address would show the password
+        database, address = [address], None  # an error about the address would show the password
     if address is None or database is not None:
         _done(back_up(_database_instead(database, "HOST:PORT", address), output, key_file))
     else:
@@ -539,7 +542,8 @@ def restore(
         str | None, typer.Option(metavar="DIR", help="A new or empty data directory.")
     ] = None,
     database: Annotated[
-        str | None, typer.Option(metavar="URL", help="A new PostgreSQL database instead.")
+        list[str] | None,
+        typer.Option(metavar="URL", help="A new PostgreSQL database instead; one per shard."),
     ] = None,
     key_file: KeyFile = None,
 ) -> None:
@@ -552,7 +556,34 @@ def restore(
         _done(restore_data(file, data))
 
 
-def _database_instead(given: str | None, alternative: str, value: str | None) -> DatabaseUrl:
+@app.command()
+def reshard(
+    database: Annotated[
+        list[str] | None,
+        typer.Option(metavar="URL", help="The shards, in their order (or SOMA_DATABASE_URL)."),
+    ] = None,
+    add: Annotated[
+        list[str] | None, typer.Option(metavar="URL", help="An empty database to add.")
+    ] = None,
+    drain: Annotated[
+        list[str] | None, typer.Option(metavar="SHARD", help="The number or URL of one to empty.")
+    ] = None,
+) -> None:
+    """Add or drain a database of a sharded service while it runs."""
+    from somart.node.options import database_of
+
+    from .reshard import reshard
+
+    try:
+        url, added = database_of(database), add and database_of(add)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+    if url is None:
+        raise typer.BadParameter("give each shard as --database URL, or in SOMA_DATABASE_URL")
+    _done(reshard(url, added.all if added else (), drain or ()))
+
+
+def _database_instead(given: list[str] | None, alternative: str, value: str | None) -> DatabaseUrl:
     """Return the database of `--database` or the environment, unless `value` contradicts it."""
     from somart.node.options import database_of
 

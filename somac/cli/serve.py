@@ -24,14 +24,14 @@ def serve_parser() -> ArgumentParser:
     return parser
 
 
-def _child_words(words: Sequence[str], database: str | None) -> list[str]:
-    """Return the arguments of a watched server. The database URL moves to its environment."""
+def _child_words(words: Sequence[str], databases: Sequence[str] | None) -> list[str]:
+    """Return the arguments of a watched server. Database URLs move to its environment."""
     from somart.backends.postgres.url import VARIABLE
 
     dropped = {"-w", "--watch"}
-    if database:  # any user of the machine can read a process's arguments
-        os.environ[VARIABLE] = database
-        dropped |= {"--database", database, f"--database={database}"}
+    if databases and all(databases):  # any user of the machine can read a process's arguments
+        os.environ[VARIABLE] = " ".join(databases)
+        dropped |= {"--database", *databases, *(f"--database={url}" for url in databases)}
     return [word for word in words if word not in dropped]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -23,6 +24,9 @@ ANSWERS = "#answers"
 """The strong table of responses saved for idempotent retries (`http/idempotency.py`)."""
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
+
+IN_FIRST, SHARDED, REFERENCE = "first", "sharded", "reference"
+"""The kinds of table on several databases: in the first one, spread by key, or whole in each."""
 
 
 class Placement(NamedTuple):
@@ -75,6 +79,31 @@ def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
             found.update(_placements_of(cell, replace(cell.soma_scale, consistency=STRONG)))
             found.add(due_table(cell.soma_path))
     return frozenset(found)
+
+
+def distribution_of(spec: ProgramSpec) -> dict[str, str]:
+    """Return the kinds of the tables that are not only in the first of several databases."""
+    found: dict[str, str] = {}
+    for cell in spec.all_cells:
+        if cell.soma_scale is not None:
+            found.update(_distribution_of(cell, cell.soma_scale))
+    if SHARDED not in found.values():
+        return {}
+    return {**found, ATTEMPTS: SHARDED, REVOCATIONS: REFERENCE}
+
+
+def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, str]]:
+    for slot in cell.soma_slots.values():
+        props, name = {prop.name for prop in slot.props}, f"{cell.soma_path}.{slot.name}"
+        if not slot.shared or "evict" in props:  # an order of eviction is one over all rows
+            continue
+        if slot.name in scale.shards:
+            yield name, SHARDED
+        elif REFERENCE in props and "capacity" not in props and slot.type_text.startswith("Map"):
+            yield name, REFERENCE
+    for name in _placements_of(cell, replace(scale, consistency=STRONG)) if scale.shards else ():
+        if name.startswith(f"{cell.soma_path}.#machine.") or name.endswith(OUTBOX):
+            yield name, SHARDED
 
 
 def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:

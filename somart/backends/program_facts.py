@@ -8,12 +8,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from .history.history_rows import DAYS
+from .placement import distribution_of
 
 if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
 
-FACTS = ("version", "slots", "local", "consistency", "history_days")
-"""The keys of `facts_of`. Backups of version 0.1 have only the first two."""
+FACTS = ("version", "slots", "local", "consistency", "history_days", "distribution")
+"""The keys of `facts_of`. Backups of version 0.1 have only the first two, and only a program
+with `shard` has the last.
+"""
 
 
 def facts_of(spec: ProgramSpec) -> dict[str, Any]:
@@ -30,4 +33,5 @@ def facts_of(spec: ProgramSpec) -> dict[str, Any]:
         "local": [name for name, slot in slots.items() if "local" in {p.name for p in slot.props}],
         "consistency": {cell: scale.consistency for cell, scale in scales.items() if scale},
         "history_days": spec.manifest.history.get("days", DAYS),
+        **({"distribution": kinds} if (kinds := distribution_of(spec)) else {}),
     }

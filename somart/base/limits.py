@@ -693,3 +693,24 @@ POSTGRES_FEED_ROWS = 10_000
 POSTGRES_IDS = 4_096
 POSTGRES_ID_SECONDS = 0.1
 """The largest block of ids, and the time within which a block must run out for the next to grow."""
+
+SHARD_CONNECTIONS = 4
+"""A node's further connections to each shard, and so the transactions that it prepares there."""
+
+SHARD_LOCK_SECONDS = 1.0
+"""How long a cross-shard transaction waits for a lock. It then runs again, which ends deadlocks."""
+
+SHARD_PATIENCE_SECONDS = 3
+SHARD_RECOVERY_SECONDS = 0.5
+"""When a small prepared transaction counts as abandoned, and how often a node looks for those."""
+
+SHARD_ABORT_MS = 30 * 86_400_000
+"""How long an abort is recorded, in case the transaction's node was only suspended."""
+
+SHARD_MOVE_KEYS = 2_000
+SHARD_MOVE_ROWS = 200
+"""The keys that resharding looks at in one step, and the rows that it moves in one transaction."""
+
+SHARD_MOVE_SECONDS = 60
+SHARD_MOVE_CACHE_BYTES = 1024 * 1024
+"""How long resharding retries one step, and its row cache, of which it makes no use."""

@@ -16,6 +16,7 @@ from ..executor.transaction_loop import (
     lock_free,
     memory_only,
 )
+from ..storage.fetching import fetch_all
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import Key
 from ..txn.transaction import CURRENT
@@ -81,22 +82,4 @@ def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:
         except NotFetched as absent:
             missing.append(absent.with_traceback(None))
     if missing:
-        raise NotFetched(partial(_fetch_all, missing))
-
-
-async def _fetch_all(missing: list[NotFetched]) -> None:
-    import trio
-
-    failures: list[BaseException] = []
-
-    async def fetch(one: NotFetched) -> None:
-        try:
-            await one.fetch()
-        except (SomaError, NotFetched) as failure:
-            failures.append(failure)
-
-    async with trio.open_nursery() as nursery:
-        for one in missing:
-            nursery.start_soon(fetch, one)
-    if failures:
-        raise failures[0]
+        raise NotFetched(partial(fetch_all, missing))

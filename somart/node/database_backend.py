@@ -42,7 +42,7 @@ class DatabaseBackend:
         self._log = log
         self._address = advertised_address(options, http_port)
         self.name = log.node = options.node_id or self._address
-        self.location = str(url)
+        self.location = ", ".join(map(str, url.all))
         settings = DatabaseSettings(url, options.data, options.key_file, options.cache)
         self._node = DatabaseNode(spec, settings, log.line, self.name, self._address)
         self.store, self.answers = self._node.store, self._node.answers

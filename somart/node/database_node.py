@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
+from ..backends.placement import distribution_of
 from ..backends.postgres.leadership import Leadership
+from ..errors import SomaError
 from ..executor.admin.error_stats import encode_report, report_of
 from ..executor.node_events import build_of
 from ..http.auth.credentials import Credentials, credentials_of, needs_sessions
@@ -26,7 +28,9 @@ from ..protocols.wire.messages import Command, Done, Status
 from .database_checks import check_program, local_slots, require_driver
 
 if TYPE_CHECKING:
+    from ..backends.postgres.store import PostgresStore
     from ..backends.postgres.url import DatabaseUrl
+    from ..backends.sharded.store import ShardedStore
     from ..executor.app import App
     from ..http.application import Site
     from ..txn.program import ProgramSpec
@@ -50,6 +54,21 @@ class DatabaseSettings(NamedTuple):
     cache: int
 
 
+def store_of(spec: ProgramSpec, settings: DatabaseSettings) -> PostgresStore | ShardedStore:
+    """Return a program's store. One with `shard` can be spread over more databases at any time."""
+    from ..backends.postgres.store import PostgresStore
+    from ..backends.sharded.store import ShardedStore
+
+    if distribution_of(spec):
+        return ShardedStore(spec, *settings)
+    if settings.url.further:
+        raise SomaError(
+            "several databases were given, but this program has nothing to spread over them: name "
+            "a slot with `shard` in a `scale` section, or give one database"
+        )
+    return PostgresStore(spec, *settings)
+
+
 class DatabaseNode:
     """Also the node's `NodeStatusSource`. Raises SomaError if the program cannot run here."""
 
@@ -65,17 +84,13 @@ class DatabaseNode:
     ) -> None:
         check_program(spec)
         require_driver()
-        from ..backends.postgres.store import PostgresStore
-
         self._spec = spec
         self._url = settings.url
         self._log = log
         self._build = build_of(spec)
         self._app: App
         data = settings.data if local_slots(spec) else None
-        self.store = PostgresStore(
-            spec, settings.url, data=data, key_file=settings.key_file, cache=settings.cache
-        )
+        self.store = store_of(spec, settings._replace(data=data))
         self.store.tell = log
         self.store.fences = True  # `policy` hands out the due times
         self.answers = IdempotencyStore(spec, self.store, shared=True)
@@ -150,7 +165,7 @@ class DatabaseNode:
         """Return the live nodes and the leader, in the format of a cluster member's status."""
         nodes, lease = self._leadership.nodes, self._leadership.lease
         trouble = self.store.health_problem()
-        if trouble:  # the last heartbeat is outdated
+        if self.store.first.feed.problem or trouble:  # the last heartbeat is outdated
             nodes, lease = [self._leadership.me], None
         alive = {"address": "", "status": "alive", "ring": "ready"}
         members = [{"id": n.name, "http": n.address, "started": n.started, **alive} for n in nodes]
@@ -163,4 +178,5 @@ class DatabaseNode:
             "database": str(self._url),
             "halted": trouble,
             "members": members,
+            **self.store.status(),
         }

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -37,7 +37,7 @@ LOG = logging.getLogger("soma")
 def storage_of(
     spec: ProgramSpec,
     data: str | Path | None,
-    database: str | None = None,
+    database: str | Sequence[str] | None = None,
     key_file: str | Path | None = None,
 ) -> StandaloneEngine | DatabaseNode:
     """Return the storage of an embedded program. Raises SomaError.

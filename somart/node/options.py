@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TypeVar
@@ -156,8 +157,10 @@ def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group("PostgreSQL").add_argument
     add(
         "--database",
+        action="append",
         metavar="URL",
-        help=f"store the memory of cells with `scale` in PostgreSQL (default ${VARIABLE})",
+        help="store the memory of cells with `scale` in PostgreSQL; repeat it to spread the slots "
+        f"in `shard` over several databases (default ${VARIABLE})",
     )
     add(
         "--key-file",
@@ -212,12 +215,12 @@ def options_of(
     )
 
 
-def database_of(given: str | None) -> DatabaseUrl | None:
-    """Return the given database, or else the one in the environment. Raises ValueError."""
+def database_of(given: str | Sequence[str] | None) -> DatabaseUrl | None:
+    """Return the given databases, or else those in the environment. Raises ValueError."""
     if given is not None:  # an empty string is an error: it is usually an unset shell variable
-        return DatabaseUrl(given)
+        return DatabaseUrl.of(given)
     try:
-        return DatabaseUrl(os.environ[VARIABLE]) if os.environ.get(VARIABLE) else None
+        return DatabaseUrl.of(os.environ[VARIABLE]) if os.environ.get(VARIABLE) else None
     except ValueError as error:
         raise ValueError(f"{VARIABLE}: {error}") from None
 

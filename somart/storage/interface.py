@@ -81,6 +81,14 @@ class TableHandle(Protocol):
         """Whether its rows survive a restart."""
 
 
+@runtime_checkable
+class Placing(Protocol):
+    """The `TableHandle` of an outbox whose rows are spread over databases by their keys."""
+
+    def placed(self, mark: str, beside: Any) -> str:
+        """Return the end of a key whose row is kept with the rows of the key `beside`."""
+
+
 class KeyRange(NamedTuple):
     """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
 

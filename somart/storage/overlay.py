@@ -55,14 +55,14 @@ class Overlay:
             return self.base.keys(table, wanted)
         found = [key for key in self.base.keys(table, _widened(wanted, own)) if key not in own]
         found += [key for key, _ in _present(own, wanted)]
-        return _limited(sorted(found), wanted)
+        return first_of_range(sorted(found), wanted)
 
     def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
         if not (own := self._changed(table)):
             return self.base.scan(table, wanted)
         found = [one for one in self.base.scan(table, _widened(wanted, own)) if one[0] not in own]
         found += _present(own, wanted)
-        return _limited(sorted(found, key=itemgetter(0)), wanted)
+        return first_of_range(sorted(found, key=itemgetter(0)), wanted)
 
     def stream(self, table: Any) -> Iterable[Item]:
         found = self.base.stream(table)
@@ -94,10 +94,7 @@ class Overlay:
             return None
         if not (matching := self._matching(pending, query)):
             return QueryResult(found.rows, sorts)
-        rows = sorted(found.rows + matching, key=itemgetter(0))
-        if order:
-            rows.sort(key=lambda one: sort_key(order, one[1].value), reverse=query.descending)
-        return QueryResult(rows[: query.limit], sorts)
+        return QueryResult(first_of_query(found.rows + matching, query), sorts)
 
     def _unindexed(self, table: Any, query: Query) -> TableWrites | None:
         """Return the rows whose value or state differs from what the indexes of `base` hold."""
@@ -201,7 +198,16 @@ def _widened(wanted: KeyRange, own: Changed) -> KeyRange:
     return wanted if wanted.limit is None else wanted._replace(limit=wanted.limit + len(own))
 
 
-def _limited(found: list[Any], wanted: KeyRange) -> list[Any]:
+def first_of_query(rows: list[Item], query: Query) -> list[Item]:
+    """Return rows in the order of a query, up to its limit."""
+    rows = sorted(rows, key=itemgetter(0))
+    if order := query.order:
+        rows.sort(key=lambda one: sort_key(order, one[1].value), reverse=query.descending)
+    return rows[: query.limit]
+
+
+def first_of_range(found: list[Any], wanted: KeyRange) -> list[Any]:
+    """Return sorted keys or rows up to the limit of a range."""
     if wanted.limit is None:
         return found
     return found[max(0, len(found) - wanted.limit) :] if wanted.last else found[: wanted.limit]

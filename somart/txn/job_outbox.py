@@ -16,7 +16,7 @@ from ..base import limits
 from ..errors import SomaError
 from ..model.query import EQUAL, QueryCondition
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.interface import KeyRange, Query, Reader, TableHandle
+from ..storage.interface import KeyRange, Placing, Query, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, Variant, text
@@ -313,6 +313,8 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
             f"{limits.STORED_CALLS} stored calls wait already: look at `soma calls` for what keeps"
             " them"
         )
+    if table.remote and isinstance(table, Placing):
+        mark = table.placed(mark, call.args[0] if call.args else None)
     key = f"{_key_prefix(call.cell, call.handler, call.args)}.{mark}"
     if transaction.trial:  # the model checker compares rows, and ranks would only set them apart
         transaction.write(table, key, TableEntry(call.row()))

@@ -23,6 +23,7 @@ _COMPLEMENT = str.maketrans("0123456789", "9876543210")
 _ESCAPES = {code: f"!{chr(code + 64)}" for code in range(ord("!") + 1)}
 _ESCAPED = re.compile("!([@-a])")
 _KEY = re.compile(r"\((?:(?:[A-Za-z][0-9]{1,26}|'[^ ]*) )+")
+_FIRST = re.compile(r"\((?:[A-Za-z][0-9]{1,26}|'[^\0- ]*)(?=[\0- ])")
 
 
 def fits(component: Value, declared: str) -> bool:
@@ -57,6 +58,10 @@ def _decoded(part: str) -> int | str:
     return int(part[1:]) if part[0] >= "a" else -int(part[1:].translate(_COMPLEMENT))
 
 
-def first_component(key: str) -> str:
-    """Return the prefix that a stored tuple key shares with all keys of its first component."""
-    return key[: key.index(" ") + 1]
+def first_component(key: str) -> tuple[str, int | str] | None:
+    """Return the start of a key or bound up to the end of its first component, and that component.
+
+    All strings from that start followed by NUL to that start followed by `!` have the same result.
+    """
+    found = _FIRST.match(key)
+    return None if found is None else (found[0], _decoded(found[0][1:]))

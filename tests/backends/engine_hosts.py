@@ -16,12 +16,12 @@ from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
 from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.backends.sqlite.engine import StandaloneEngine, wall_clock
 from somart.cluster.node_assembly import NodeComponents, NodeSettings
 from somart.cluster.single_node import NodeAddresses
 from somart.errors import NO_QUORUM
+from somart.node.database_node import DatabaseSettings, store_of
 from somart.protocols.wire.clocks import SystemClock
 from somart.sim.remote_database import RemoteDatabase
 from somart.sim.remote_store import Network, RemoteStore
@@ -54,15 +54,15 @@ async def remote(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
     yield [App(spec, RemoteStore(database, network)) for _ in range(2)]
 
 
-def on_postgres(url: str, count: int = 2) -> Host:
-    """Stateless nodes on a real database."""
+def on_postgres(url: str | Sequence[str], count: int = 2) -> Host:
+    """Stateless nodes on real databases."""
 
     @asynccontextmanager
     async def host(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
         async with AsyncExitStack() as stack:
             apps = []
             for _ in range(count):
-                store = PostgresStore(spec, DatabaseUrl(url))
+                store = store_of(spec, DatabaseSettings(DatabaseUrl.of(url), None, None, 1 << 24))
                 apps.append(stack.enter_context(App(spec, store)))
                 await stack.enter_async_context(store.running(apps[-1].events))
             yield apps

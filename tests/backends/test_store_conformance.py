@@ -46,6 +46,7 @@ BACKENDS = {
     "etcd": (on_etcd, STRONG),
     "postgres": (on_postgres, STRONG),
     "postgres-eventual": (on_postgres, "shard: rows, consistency: eventual"),
+    "postgres-shards": (on_postgres, f"shard: rows, brief, kept, {STRONG}"),
     "remote": (lambda _: remote, STRONG),
     "eventual": (of_three, "consistency: eventual"),
     "causal": (of_three, "consistency: causal"),
@@ -326,7 +327,7 @@ def test_the_backend_obeys_every_law(name, request, monkeypatch):
     monkeypatch.setattr(limits, "INDEX_SHARE", 0.01)
     make, scale = BACKENDS[name]
     needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
-    host = make(request.getfixturevalue(needs))
+    host = make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))
 
     async def check():
         async with host(compiled(scale)) as apps:

@@ -18,7 +18,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Any, Self
@@ -33,6 +33,7 @@ SETTINGS = {
     "listen_addresses": "127.0.0.1",
     "unix_socket_directories": "",
     "max_connections": "200",
+    "max_prepared_transactions": "64",
     "shared_buffers": "32MB",
     "dynamic_shared_memory_type": "mmap",  # in the data directory, so that a kill leaks nothing
     "fsync": "off",  # killing processes does not lose what the kernel has cached
@@ -243,7 +244,12 @@ class PostgresServer:
         try:
             yield url
         finally:
-            self.execute(f"drop database {database_name(url)} with (force)")
+            name = database_name(url)
+            for (gid,) in self.execute(
+                f"select gid from pg_prepared_xacts where database = '{name}'"
+            ):
+                self.execute(f"rollback prepared '{gid}'", name)
+            self.execute(f"drop database {name} with (force)")
 
 
 def database_name(url: str) -> str:
@@ -263,3 +269,10 @@ def database_url(postgres_server: PostgresServer) -> Iterator[str]:
     """The URL of an empty database."""
     with postgres_server.database() as url:
         yield url
+
+
+@pytest.fixture
+def shard_urls(postgres_server: PostgresServer) -> Iterator[list[str]]:
+    """The URLs of three empty databases."""
+    with ExitStack() as stack:
+        yield [stack.enter_context(postgres_server.database()) for _ in range(3)]

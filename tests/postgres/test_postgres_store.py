@@ -414,9 +414,9 @@ def test_ids_have_no_gaps_on_one_node_and_are_unique_on_several(database_url, mo
             assert (ids, restarts) == ([2, 3, 4], [])
             ids += [await one("draw", True) for one in (a, b) * 100]
             assert len(set(ids)) == len(ids)
-            await until(lambda: a.store._feed._server)
+            await until(lambda: a.store.first.feed._server)
             reserved = sql(database_url, "select last from soma.counters")[0][0]
-            a.store._feed._check_server("another server")
+            a.store.first.feed._check_server("another server")
             assert await a("draw", True) == reserved + 1
 
     run(test)
@@ -427,7 +427,7 @@ def test_the_cache_stays_within_its_bound(database_url):
     async def test():
         async with node(database_url, ROWS, cache=100_000) as one:
             await one("fill", 2000)
-            assert 10 < len(one.store._committer._cache.rows) < 200
+            assert 10 < len(one.store.node.cache.rows) < 200
             assert len(await one("of", 1)) == 667
 
     run(test)

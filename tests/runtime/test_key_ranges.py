@@ -20,7 +20,7 @@ def test_the_encoding_keeps_values_and_order(a, b, shared):
     b[:shared] = a[:shared]
     assert decode_key(encode_key(a)) == a
     assert (encode_key(a) < encode_key(b)) == (a < b) == ops.tuple_lt(a, b)
-    assert first_component(encode_key(a)) == encode_key(a[:1])
+    assert first_component(encode_key(a)) == (encode_key(a[:1])[:-1], a[0])
 
 
 @settings(max_examples=200)

@@ -10,22 +10,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from time import monotonic
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ...base import limits
 from ...storage.interface import Busy, RunPlan
-from .cache import RISK, Cache, RowId
-from .committer import Committer
-from .fetcher import Fetch, Fetcher
-from .local_writes import LocalBusy, LocalWrites
+from .cache import RISK, RowId
+from .fetcher import Fetch
+from .local_writes import LocalBusy
 from .member import ForeignConflict, RangeBusy
 from .predictions import Predictions
 from .reader import PostgresReader
-from .snapshots import Snapshot, Snapshots
+from .snapshots import Snapshot
 from .table import PostgresTable
 from .turns import Turn
+
+if TYPE_CHECKING:
+    from .database import Database
 
 _LOSSES_BEFORE_TURNS = 2
 _RUNS_BEFORE_OWN_TURN = 4
@@ -57,23 +59,17 @@ class Grant:
 
 
 class Admission:
-    """Admits the runs of one node."""
+    """Admits a node's runs to one database. `RunPlan.admission` has a grant for each admission."""
 
-    def __init__(
-        self,
-        tables: Mapping[str, PostgresTable],
-        cache: Cache,
-        fetcher: Fetcher,
-        committer: Committer,
-        snapshots: Snapshots,
-        local: LocalWrites,
-    ) -> None:
-        self._tables = tables
-        self._cache = cache
-        self._fetcher = fetcher
-        self._committer = committer
-        self._snapshots = snapshots
-        self._local = local
+    def __init__(self, database: Database) -> None:
+        self._tables = database.tables
+        self._cache = database.node.cache
+        self._fetcher = database.fetcher
+        self._committer = database.committer
+        self._snapshots = database.snapshots
+        self._snapshot_pool = database.snapshot_pool
+        self._guards = database.guards
+        self._local = database.node.local_writes
         self._contended: dict[Hashable, tuple[float, set[PostgresTable]]] = {}
         """The handlers that take turns: until when, and on which tables."""
         self._slow: set[Hashable] = set()
@@ -86,12 +82,28 @@ class Admission:
         self._large: dict[Hashable, float] = {}
         """The handlers that read from a snapshot, and until when."""
 
+    def grant_of(self, plan: RunPlan) -> Grant | None:
+        grant: Grant | None = plan.admission.get(self) if plan.admission else None
+        return grant
+
+    def grant(self, plan: RunPlan) -> Grant:
+        """Return a call's grant, which is created if it has none."""
+        if plan.admission is None:
+            plan.admission = {}
+        if (grant := self.grant_of(plan)) is None:
+            grant = plan.admission[self] = Grant(self._cache.tick())
+        return grant
+
     def _contended_tables(self, plan: RunPlan) -> set[PostgresTable]:
         until, tables = self._contended.get(plan.name, (0, set()))
         return tables if until and monotonic() < until else set()
 
-    def _wants_snapshot(self, plan: RunPlan) -> bool:
+    def is_large(self, plan: RunPlan) -> bool:
+        """Return whether a handler has recently read much without writing."""
         return plan.name in self._large and monotonic() < self._large[plan.name]
+
+    def wants_snapshot(self, plan: RunPlan) -> bool:
+        return plan.read_only and (plan.conflicts > 0 or self.is_large(plan))
 
     def note_large(self, plan: RunPlan) -> None:
         """Record that a run without writes has read too much to validate it cheaply."""
@@ -99,23 +111,24 @@ class Admission:
 
     def admits(self, plan: RunPlan) -> bool:
         """See `Store.admits`."""
-        return not (self._wants_snapshot(plan) if plan.read_only else self._contended_tables(plan))
+        return not (self.is_large(plan) if plan.read_only else self._contended_tables(plan))
 
     async def admit(self, plan: RunPlan) -> None:
         """See `Store.admit`."""
-        grant = plan.admission = plan.admission or Grant(self._cache.tick())
-        if plan.conflict is not None:
-            await self._recover(plan, grant)
+        await self.recover(plan)
         local_commits = self._local.applied  # from before anything is read
-        if plan.read_only:
-            if plan.conflicts or self._wants_snapshot(plan):
-                grant.snapshot = await self._snapshots.share()
-        elif not plan.nested and (grant.turn is None or grant.turn.is_over):
+        snapshot = await self._snapshots.share() if self.wants_snapshot(plan) else None
+        await self.prepare(plan, snapshot, local_commits)
+
+    async def prepare(self, plan: RunPlan, snapshot: Snapshot | None, local_commits: int) -> None:
+        """Wait for a turn if one is needed, and get the reader of the next run ready."""
+        grant = self.grant(plan)
+        grant.snapshot = snapshot
+        if not (plan.read_only or plan.nested) and (grant.turn is None or grant.turn.is_over):
             await self._take_turn(plan, grant)
-        last, snapshot = grant.reader, grant.snapshot
-        reader = PostgresReader(
-            self._fetcher if snapshot is None else snapshot.fetcher, local_commits
-        )
+        last = grant.reader
+        fetcher = self._fetcher if snapshot is None else snapshot.fetchers[self._snapshot_pool]
+        reader = PostgresReader(fetcher, local_commits, () if snapshot is None else self._guards)
         if last is not None and grant.stays:
             reader.inherit(last)
         elif last is not None and (plan.memory_only or snapshot is not None):
@@ -146,10 +159,12 @@ class Admission:
         cached, risk = self._cache.rows, RISK / (len(rows) or 1)
         return [row for row in rows if row[0].staleness >= risk or row not in cached]
 
-    async def _recover(self, plan: RunPlan, grant: Grant) -> None:
+    async def recover(self, plan: RunPlan) -> None:
         """Learn from the last run's conflict, and wait for what it cannot get past."""
-        conflict = plan.conflict
-        if conflict is not None and conflict.table in self._tables:
+        conflict, grant = plan.conflict, self.grant(plan)
+        if conflict is None:
+            return
+        if conflict.table in self._tables:
             grant.lost.add(self._tables[conflict.table])
         if grant.stays:
             return
@@ -176,7 +191,7 @@ class Admission:
 
         Its writes would wait for the other nodes' turns, be rejected, and take their readers along.
         """
-        grant: Grant | None = plan.admission
+        grant = self.grant_of(plan)
         if grant is None or grant.turn is not None or plan.runs or plan.nested:
             return None
         return next(iter(self._contended_tables(plan)), None) if plan.memory_only else None
@@ -194,7 +209,7 @@ class Admission:
 
     def reader_for(self, plan: RunPlan) -> PostgresReader:
         """Return the reader of a run that has been admitted."""
-        grant: Grant | None = plan.admission
+        grant = self.grant_of(plan)
         reader = (grant and grant.reader) or PostgresReader(self._fetcher, self._local.applied)
         reader.plan = plan
         is_exact = reader.fetcher is not self._fetcher or (plan.read_only and plan.conflicts)
@@ -210,9 +225,14 @@ class Admission:
             reader.speculates = not (plan.read_only or (grant is not None and grant.is_alone))
         return reader
 
+    def dismiss(self, plan: RunPlan) -> None:
+        """Forget a call that has left, and whose next run is not expected in this database."""
+        if (turn := plan.admission.pop(self).turn) is not None:
+            turn.leave()
+
     def leave(self, plan: RunPlan) -> None:
         """See `Store.leave`."""
-        grant: Grant | None = plan.admission
+        grant = self.grant_of(plan)
         if grant is None:
             return
         if grant.reader is not None and not plan.runs:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -20,33 +19,35 @@ from ..history.history_rows import HISTORY
 from ..history.write_buffer import SHELVES
 from ..placement import ANSWERS, STRONG
 from ..sqlite.encryption import SEALED
-from .connection import Blocking, connect
+from .catalog import DECISIONS, PLACEMENT
+from .connection import Blocking
 from .conversion import COUNTER, NEAR_ANSWERS, RecordCipher, StoredRow, due_row
 from .meta import read_meta
 from .schema import FORMAT
-from .url import DatabaseUrl
 
 Source = Callable[[], Iterable[StoredRow]]
 
 
-@contextmanager
-def database_snapshot(url: DatabaseUrl, key_file: Path | None) -> Iterator[DatabaseSnapshot]:
-    """Open a snapshot, which blocks no writer. Errors in the block become SomaError."""
-    with connect(url) as connection, connection.transaction():
-        connection.execute("set transaction isolation level repeatable read, read only")
-        connection.execute("set local statement_timeout = 0")
-        connection.execute("set local idle_in_transaction_session_timeout = 0")
-        ((installed,),) = connection.execute("select to_regclass('soma.meta') is not null")
-        if not installed:
-            raise SomaError("no Soma program has stored anything in this database")
-        yield DatabaseSnapshot(connection, key_file)
+def begin_snapshot(connection: Blocking) -> None:
+    """Make a transaction that has just begun a snapshot without time limits. Raises SomaError."""
+    connection.execute("set transaction isolation level repeatable read, read only")
+    connection.execute("set local statement_timeout = 0")
+    connection.execute("set local idle_in_transaction_session_timeout = 0")
+    ((installed,),) = connection.execute("select to_regclass('soma.meta') is not null")
+    if not installed:
+        raise SomaError("no Soma program has stored anything in this database")
 
 
 class DatabaseSnapshot:
-    """The header and the rows of a backup, read in the transaction of `connection`."""
+    """The header and the rows of a backup, read in the transaction of `connection`.
 
-    def __init__(self, connection: Blocking, key_file: Path | None) -> None:
-        self._connection = connection
+    `holders` returns the connections to the databases that together have a table's rows.
+    """
+
+    def __init__(
+        self, connection: Blocking, key_file: Path | None, holders: Callable[[str], list[Blocking]]
+    ) -> None:
+        self._holders = holders
         meta = read_meta(connection)
         if meta["format"] != str(FORMAT):
             raise SomaError(f"it has format {meta['format']}, and this version reads {FORMAT}")
@@ -57,10 +58,11 @@ class DatabaseSnapshot:
         ids: dict[str, int] = dict(connection.execute("select * from soma.counters").fetchall())
         counters = sorted({*ids, *(cell + COUNTER for cell in self._consistency)})
         self._sources: dict[str, list[Source]] = {name: [] for name in counters}
-        tables = connection.execute("select name, id, log from soma.tables").fetchall()
-        logs = {name for name, _, log in tables if log}
-        for name, table, log in tables:
-            for target, source in self._targets(name, partial(self._rows, name, table, log)):
+        listing = "select name, log from soma.tables where name <> all(%s)"
+        tables = connection.execute(listing, ([PLACEMENT, DECISIONS],)).fetchall()
+        logs = {name for name, log in tables if log}
+        for name, log in tables:
+            for target, source in self._targets(name, partial(self._rows, name, log)):
                 self._sources.setdefault(target, []).append(source)
         self.header = {
             **facts,
@@ -96,22 +98,26 @@ class DatabaseSnapshot:
         """Return whether an embedded node keeps a cell's unencrypted runs among its due times."""
         if self._consistency.get(cell, STRONG) == STRONG:
             return False
-        ticks = self._connection.execute(
-            "select id from soma.tables where name = %s", (cell + TICKS,)
-        ).fetchall()
-        rows = [row for (table,) in ticks for row in self._rows(cell + TICKS, table, False)]
-        return any(map(due_row, rows))
+        return any(map(due_row, list(self._rows(cell + TICKS, False))))
 
     def _buckets(self, rows: Iterable[StoredRow]) -> Iterator[StoredRow]:
         histories = ((row.key, row.value.decode()) for row in rows)
         for key, text in buckets_of_rows(histories, self._now):
             yield StoredRow(key, "string", text.encode())
 
-    def _rows(self, name: str, table: int, log: bool) -> Iterator[StoredRow]:
+    def _rows(self, name: str, log: bool) -> Iterator[StoredRow]:
+        for connection in self._holders(name):
+            found = connection.execute("select id from soma.tables where name = %s", (name,))
+            for (table,) in found.fetchall():
+                yield from self._rows_in(connection, name, table, log)
+
+    def _rows_in(
+        self, connection: Blocking, name: str, table: int, log: bool
+    ) -> Iterator[StoredRow]:
         """Yield a table's unexpired rows. A restored node evicts them in this order."""
         ranked = f"select from soma.rows where table_id = {table} and rank is not null limit 1"
-        order = "uses, rank" if not log and self._connection.execute(ranked).rowcount else "key"
-        with self._connection.cursor().copy(
+        order = "uses, rank" if not log and connection.execute(ranked).rowcount else "key"
+        with connection.cursor().copy(
             "copy (select key, kind, value, written, expires from soma.rows "
             f"where table_id = {table} and expires not between 1 and {self._now} order by {order}) "
             "to stdout binary"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count
 from typing import Any
 from zlib import crc32
@@ -18,12 +18,14 @@ from ...storage.interface import Busy, Conflict
 from ...storage.rows import Key
 from .arrays import Array, bigints, bools, byteas, ints, texts
 from .cache import RowId, version_of
+from .connection import Statement
+from .feed import encode_feed
 from .index_layout import array_literal
 from .member import ForeignConflict, Member, Write
 from .ranges import RangeRead
 from .table import PostgresTable
 
-CALL = (
+_CALL = (
     "select soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, "
     "$17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26)"
 )
@@ -39,8 +41,15 @@ def turn_lock(table: PostgresTable) -> int:
     return _TURN | table.id
 
 
-def table_lock(table: PostgresTable) -> int:
-    return _TABLE | table.id
+def table_lock(table: PostgresTable | None) -> int:
+    """Return a table's lock, or with None the number to which a table's id is added."""
+    return _TABLE | (0 if table is None else table.id)
+
+
+def lock_arguments(locks: Mapping[int, bool]) -> list[Array]:
+    """Return locks in the order in which they are taken, and which of them are exclusive."""
+    order = sorted(locks)
+    return [bigints(order), bools([locks[lock] for lock in order])]
 
 
 class Reads:
@@ -135,8 +144,8 @@ class Batch:
         ranges = sum(len(read.found) for read, *_ in self.reads.ranges.values())
         return ranges + len(self.reads.rows) + sum(map(len, self.writes.values()))
 
-    def locks(self, has_turn: bool, key_locks: int) -> list[Any]:
-        """Return the locks in order, and which are exclusive. At most `key_locks` are of keys."""
+    def locks(self, has_turn: bool, key_locks: int) -> dict[int, bool]:
+        """Return whether each of its locks is exclusive. At most `key_locks` are of keys."""
         rows = dict.fromkeys((row for row, _ in self.reads.rows), False)
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
@@ -154,10 +163,19 @@ class Batch:
             if table not in whole:
                 lock = _KEY | crc32(table.encode_key(key), table.id)
                 locks[lock] = exclusive or locks.get(lock, False)
-        order = sorted(locks)
-        return [bigints(order), bools([locks[lock] for lock in order])]
+        return locks
 
-    def effects(self) -> list[Any]:
+    @property
+    def seconds(self) -> float:
+        """How long the server may take for it."""
+        return limits.POSTGRES_SECONDS + self.size / limits.POSTGRES_ROWS_PER_SECOND
+
+    def call(self, committer: int, number: int, locks: Mapping[int, bool]) -> Statement:
+        """Return the call of `soma.commit`."""
+        arguments = *lock_arguments(locks), *self.reads.arguments(), *self._effects()
+        return Statement(_CALL, (committer, number, *arguments, *encode_feed(self)))
+
+    def _effects(self) -> list[Any]:
         """Return the arguments from `layout_tables` to `ranks`."""
         stored: list[tuple[Any, ...]] = []
         deleted: list[tuple[int, bytes]] = []

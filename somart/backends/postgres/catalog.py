@@ -9,15 +9,25 @@ from pathlib import Path
 from typing import Any
 
 from ...errors import SomaError
+from ...storage.value_codec import decode
 from ..sqlite.encryption import Cipher, check_key, load_key
 from . import leadership
 from .batch import table_lock
 from .connection import Blocking
 from .index_layout import GENERATION, IndexLayout
+from .meta import read_meta
 from .schema import FORMAT, FUNCTIONS, MAX_INDEXES, TABLES
 from .table import PostgresTable
+from .url import FIRST
 
 OLDEST_SERVER = 15
+
+PLACEMENT, PLACEMENT_KEY = "#placement", "__placement"
+"""The table and the key of the row that says which databases hold what."""
+DECISIONS = "#decisions"
+"""The table that records the outcomes of cross-shard transactions."""
+IDENTITY = "shard"
+"""The name in soma.meta of the identity by which the placement knows a database."""
 
 LAYOUTS = """select name, id, layout, indexes, complete,
     (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = id) from soma.tables"""
@@ -37,7 +47,7 @@ def install_schema(connection: Blocking, program: str) -> None:
             connection.execute((TABLES + FUNCTIONS + leadership.TABLES).encode())
             insert = "insert into soma.meta values ('format', %s), ('program', %s)"
             connection.execute(insert, (str(FORMAT), program))
-    meta: dict[str, str] = dict(connection.execute("select name, value from soma.meta").fetchall())
+    meta = read_meta(connection)
     if meta["format"] != str(FORMAT):
         raise SomaError(
             f"the database has format {meta['format']}, and this version of Soma reads {FORMAT}"
@@ -48,6 +58,25 @@ def install_schema(connection: Blocking, program: str) -> None:
             "give each program a database of its own or, if this one was renamed, set "
             f"name = \"{meta['program']}\" under [package] in soma.toml"
         )
+
+
+def is_sharded(connection: Blocking) -> bool:
+    """Return whether a database holds only a part of its program's data (decision 065)."""
+    placement = read_placement_row(connection)
+    if placement is None:
+        return False
+    is_first = read_meta(connection).get(IDENTITY) == placement["identities"][FIRST]
+    return not is_first or placement["current"]["databases"] != [FIRST] or bool(placement["target"])
+
+
+def read_placement_row(connection: Blocking) -> Any:
+    """Return the stored value of the placement, or None."""
+    row = connection.execute(
+        "select kind, value from soma.rows where key = %s "
+        "and table_id = (select id from soma.tables where name = %s)",
+        (PLACEMENT_KEY.encode(), PLACEMENT),
+    ).fetchone()
+    return None if row is None else decode(row[0], row[1].decode())
 
 
 def load_cipher(connection: Blocking, key_file: Path | None, table: str) -> Cipher:

@@ -14,18 +14,18 @@ import trio
 from ...base import limits
 from ...errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ...storage.interface import Conflict
-from .batch import CALL, Batch, Outdated, take_batch, turn_lock
-from .cache import Cache
+from .batch import Batch, Outdated, take_batch, turn_lock
 from .connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
-from .feed import encode_feed, notify_changes
+from .feed import notify_changes
 from .fetcher import Fetcher
-from .local_writes import LocalWrites
 from .member import Member
+from .node_state import NodeState
+from .queue_order import at_front, split_queue
 from .turns import Turn
 
 _LOCK = "select soma.lock($1, $2)"
 FENCE = "select soma.fence($1, $2)"
-_OUT_OF_LOCKS, _LOCK_TIMEOUT = "53200", "55P03"
+OUT_OF_MEMORY, LOCK_TIMEOUT = "53200", "55P03"
 
 _END_STALLED = Statement("""
 select pg_terminate_backend(pid) from pg_stat_activity
@@ -39,6 +39,11 @@ where datname = current_database() and usename = current_user and wait_event = '
 The server's own timeout for idle transactions applies only between requests.
 """
 
+_IN_DOUBT = (
+    "this data in {} is locked by a cross-shard transaction, which cannot end while another "
+    "database is unavailable"
+)
+
 Reload = Callable[[], Awaitable[None]]
 
 
@@ -49,32 +54,84 @@ class _InDoubt(Exception):
 class Committer:
     """Commits members in the order in which they are added, while `run` runs.
 
-    `reload` reads the tables' layouts again, after another node has changed one.
+    `reload` reads the tables' layouts again, after another node has changed one. `blocked` has the
+    locks of prepared transactions that nobody can decide now, and whether each is exclusive.
     """
 
     def __init__(
-        self, pool: Pool, fetcher: Fetcher, cache: Cache, local: LocalWrites, reload: Reload
+        self, name: str, pool: Pool, fetcher: Fetcher, node: NodeState, reload: Reload
     ) -> None:
         self.id = secrets.randbits(63)
+        self.blocked: dict[int, bool] = {}
+        self._name = name
         self._pool = pool
         self._fetcher = fetcher
-        self._cache = cache
-        self._local = local
+        self._cache = node.cache
+        self._local = node.local_writes
         self._reload = reload
         self._number = 0
         self._last_seconds = 0.0
         self._queue: list[Member] = []
         self._sending: Sequence[Member] = ()
+        self._has_held = False
         self._turns: deque[Turn] = deque()
         self._wake = trio.Event()
 
     def add(self, member: Member, first: bool = False) -> None:
-        """Queue a member, whose writes are pending from now on."""
-        self._queue.insert(0 if first else len(self._queue), member)
+        """Queue a member, whose writes are pending from now on.
+
+        One that goes `first` stays behind all parts: it could be waiting for their locks.
+        """
+        parts = (n + 1 for n, one in enumerate(self._queue) if one.is_part)
+        self._queue.insert(max(parts, default=0) if first else len(self._queue), member)
         for write in member.writes:
             write.table.pending[write.key] = write
         self._local.hold(member)
+        self._has_held |= member.is_held
+        if member.on_front is not None:
+            self._advance()
         self._wake.set()
+
+    def release(self, member: Member) -> None:
+        """Let a held member be sent like any other."""
+        member.is_held = False
+        self._wake.set()
+
+    def settle(self, member: Member, failure: Exception | None) -> None:
+        """Remove a held member, which has been committed in another way or has failed."""
+        if member not in self._queue:
+            return
+        self._queue.remove(member)
+        if failure is None:
+            self._succeed(Batch([member]))
+        else:
+            self._finish(member, failure)
+            lost = {member.version: Conflict(member.writes[0].table.name if member.writes else "")}
+            self._queue = self._survivors(self._queue, lost, Outdated(set(), set()))
+        self._advance()
+        self._wake.set()
+
+    def _advance(self) -> None:
+        """Tell the held members that have reached the front."""
+        for member in at_front(self._sending, self._queue) if self._has_held else ():
+            tell, member.on_front = member.on_front, None
+            assert tell is not None
+            tell()
+
+    def _take(self) -> list[Member]:
+        """Remove the next batch from the queue."""
+        if not self._has_held:
+            return take_batch(self._queue)
+        ready, waiting = split_queue(self._queue)
+        taken = take_batch(ready)
+        self._queue, self._has_held = ready + waiting, bool(waiting)
+        return taken
+
+    def check_unblocked(self, member: Member) -> None:
+        """Raise SomaError if a member would wait for one of the `blocked` locks."""
+        locks = Batch([member]).locks(True, limits.POSTGRES_KEY_LOCKS) if self.blocked else {}
+        if any(lock in self.blocked and (own or self.blocked[lock]) for lock, own in locks.items()):
+            raise SomaError(_IN_DOUBT.format(self._pool.url), UNAVAILABLE)
 
     def next_turn(self, alone: bool) -> Turn:
         """Return a turn that has not begun."""
@@ -95,26 +152,27 @@ class Committer:
             while True:
                 await self._wake.wait()
                 self._wake = trio.Event()
-                while self._queue or self._turns:
-                    await self._gather_and_commit()
+                while (self._queue and await self._gather_and_commit()) or self._turns:
                     if self._turns:
                         await self._take_turn(self._turns[0])
         finally:
             self._fail(self._sending, SomaError("the node stopped during the commit", UNKNOWN))
             self._fail_queue(SomaError("the node has stopped", UNAVAILABLE))
 
-    async def _gather_and_commit(self) -> None:
-        """Commit a batch, after a short wait for handlers that are still reading.
+    async def _gather_and_commit(self) -> bool:
+        """Commit a batch if there is one, after a short wait for handlers that are still reading.
 
         A round trip costs the node and the server as much as several transactions. The wait is no
         longer than the last one took, so it at most doubles the latency of a commit.
         """
-        if self._queue and not self._turns:
+        if not self._turns:
             with trio.move_on_after(min(self._last_seconds, limits.POSTGRES_GATHER_SECONDS)):
                 await self._fetcher.wait_idle()
         began = trio.current_time()
-        await self._commit(take_batch(self._queue))
-        self._last_seconds = trio.current_time() - began
+        if members := self._take():
+            await self._commit(members)
+            self._last_seconds = trio.current_time() - began
+        return bool(members)
 
     async def _take_turn(self, turn: Turn) -> None:
         try:
@@ -124,12 +182,20 @@ class Committer:
                 self._turns.popleft()  # calls that came during the wait for the locks have joined
                 await turn.run(self._cache.tick())
                 turn.end()
-                await self._commit(take_batch(self._queue), connection)
+                if turn.alone:
+                    await self._wait_for_held()
+                await self._commit(self._take(), connection)
                 if connection.in_transaction:
                     await connection.run(COMMIT)
         except SomaError:  # the calls run anyway, and report the failure themselves
             while self._turns:
                 self._turns.popleft().end()
+
+    async def _wait_for_held(self) -> None:
+        with trio.move_on_after(limits.POSTGRES_TURN_SECONDS):
+            while any(member.is_held for member in self._queue):
+                self._wake = trio.Event()
+                await self._wake.wait()
 
     # --- one batch --------------------------------------------------------------------------------
 
@@ -148,10 +214,10 @@ class Committer:
                 continue
             except SomaError as error:
                 state = error.state if isinstance(error, DatabaseError) else ""
-                if state == _OUT_OF_LOCKS and key_locks:
+                if state == OUT_OF_MEMORY and key_locks:
                     key_locks = 0
                     continue
-                if state == _LOCK_TIMEOUT and await self._end_stalled_sessions():
+                if state == LOCK_TIMEOUT and await self._may_get_locks(deadline):
                     continue
                 await self._on_rejected(members, error)
                 break
@@ -160,6 +226,13 @@ class Committer:
                 break
             members = await self._without_outdated(batch, outdated)
         self._sending = ()
+        self._advance()
+
+    async def _may_get_locks(self, deadline: float) -> bool:
+        """Return whether a batch that has waited in vain for its locks should be sent again."""
+        if self.blocked and trio.current_time() < deadline:
+            return True  # without the members that are blocked
+        return await self._end_stalled_sessions()
 
     async def _end_stalled_sessions(self) -> bool:
         """Return whether there were any."""
@@ -169,25 +242,30 @@ class Committer:
             return False
 
     def _batch_of(self, members: Sequence[Member]) -> Batch:
-        batch = Batch(members)
+        batch = Batch(filter(self._is_unblocked, members) if self.blocked else members)
         for member, conflict in batch.losers:
             self._finish(member, conflict)
         return batch
+
+    def _is_unblocked(self, member: Member) -> bool:
+        try:
+            self.check_unblocked(member)
+        except SomaError as error:
+            self._finish(member, error)
+            return False
+        return True
 
     async def _send(self, batch: Batch, turn: Connection | None, key_locks: int) -> list[int]:
         """Return the result of `soma.commit`. Raises SomaError if nothing was written."""
         self._number += 1
         number = self._number if batch.has_effects else 0
-        await self._local.prepare(batch.members, self.id, number)
+        await self._local.prepare(self._name, batch.members, self.id, number)
         has_turn = turn is not None and turn.in_transaction
-        locks = batch.locks(has_turn, key_locks)
-        arguments = *locks, *batch.reads.arguments(), *batch.effects(), *encode_feed(batch)
-        call = Statement(CALL, (self.id, number, *arguments))
-        seconds = limits.POSTGRES_SECONDS + batch.size / limits.POSTGRES_ROWS_PER_SECOND
+        call = batch.call(self.id, number, batch.locks(has_turn, key_locks))
         if turn is not None and has_turn:
-            return await _call(turn, call, seconds)
+            return await _call(turn, call, batch.seconds)
         async with self._pool.connection() as connection:
-            return await _call(connection, call, seconds)
+            return await _call(connection, call, batch.seconds)
 
     async def _without_outdated(self, batch: Batch, items: list[int]) -> list[Member]:
         if items == [0]:
@@ -240,7 +318,7 @@ class Committer:
                 if not applied and batch.has_effects:
                     ((applied,),) = await self._pool.execute(FENCE, self.id, self._number)
                 if applied:
-                    await self._local.finish(batch.members)
+                    await self._local.finish(self._name, batch.members)
                 break
             except SomaError as error:
                 self._fail_queue(error)

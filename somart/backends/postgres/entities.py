@@ -21,18 +21,18 @@ from ...storage.entities import (
     parse_history_row,
 )
 from ...storage.index_keys import index_key
-from ...storage.interface import NotFetched, Reader
+from ...storage.interface import NotFetched, Reader, TableHandle
 from ...storage.overlay import Overlay
 from ...storage.rows import Key, Move, TableEntry
 from ...txn.transaction import fetched
 from ..history.history_rows import HistoryRows, durations_by_state
 from ..history.state_counts import SAMPLE, typical_duration
-from .connection import BEGIN_SNAPSHOT, COMMIT, Rows, Statement
+from .connection import BEGIN_SNAPSHOT, COMMIT, Pool, Rows, Statement
 from .index_layout import END, VALUE, WRITTEN, encode_place
 from .table import PostgresTable
 
 if TYPE_CHECKING:
-    from .store import PostgresStore
+    from .store import DatabaseStore
 
 _FRESH_SECONDS = 1.0
 _REST_FACTOR = 20
@@ -45,7 +45,7 @@ _BY_INDEX = Statement(
 class PostgresEntities:
     """The `Entities` of one state machine. Statistics raise `NotFetched` when they are outdated."""
 
-    def __init__(self, store: PostgresStore, table: PostgresTable, layout: MachineLayout) -> None:
+    def __init__(self, store: DatabaseStore, table: TableHandle, layout: MachineLayout) -> None:
         self._store = store
         self._table = table
         self._layout = layout
@@ -81,7 +81,8 @@ class PostgresEntities:
         self._found = entity, exists and await fetched(hints.get, self._table, entity) is None
 
     def summaries(self) -> dict[str, StateSummary]:
-        if self._table.layout.position((VALUE, WRITTEN)) is None:
+        parts = self._store.parts(self._table)
+        if any(part.layout.position((VALUE, WRITTEN)) is None for _, part in parts):
             raise SomaError(f"the index of '{self._table.name}' is still being built")
         if self.loading:
             raise NotFetched(self._refresh)
@@ -97,25 +98,12 @@ class PostgresEntities:
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def _entities(self, state: str, limit: int, before: int = 0, newest: bool = False) -> str:
-        """Return the SQL for the first entities in a state, by the time at which they entered."""
-        layout = self._table.layout
-        place = f"places[{layout.indexes.index((VALUE, WRITTEN)) + 1}]"
-        low = layout.prefix + encode_place(index_key(state)[0])
-        high = low + (encode_place(before) if before else END)
-        order = " desc" if newest else ""
-        return (
-            f"(select key, written from soma.rows where {place} >= '\\x{low.hex()}' and "
-            f"{place} < '\\x{high.hex()}' order by {place}{order}, key{order} limit {limit}) e"
-        )
-
-    async def _query(self, *queries: str) -> list[Rows]:
-        statements = map(Statement, queries)
-        return (await self._store.pool.run(BEGIN_SNAPSHOT, _BY_INDEX, *statements, COMMIT))[2:-1]
-
     async def _count_overdue(self, state: str, before: int) -> None:
-        query = f"select count(*) from {self._entities(state, limits.LATE_COUNTED, before)}"
-        self._overdue[state] = (await self._query(query))[0][0][0]
+        count = 0
+        for pool, part in self._store.parts(self._table):
+            query = f"select count(*) from {_entities(part, state, limits.LATE_COUNTED, before)}"
+            count += (await _query(pool, query))[0][0][0]
+        self._overdue[state] = min(count, limits.LATE_COUNTED)
 
     async def _refresh(self) -> None:
         async with self._refreshing:
@@ -126,19 +114,34 @@ class PostgresEntities:
             rest = _REST_FACTOR * (trio.current_time() - started)
             self._fresh_until = trio.current_time() + max(_FRESH_SECONDS, rest)
 
+    async def _read_parts(self) -> tuple[int, list[Rows]]:
+        """Return the number of entities, and three results for each state, of all databases."""
+        layout, total = self._layout, 0
+        results: list[Rows] = [[] for _ in range(3 * len(layout.states))]
+        histories = dict(self._store.parts(self._rows.table))
+        for pool, part in self._store.parts(self._table):
+            history = histories[pool].id if pool in histories else 0
+            queries = [f"select sum(rows)::bigint from soma.counts where table_id = {part.id}"]
+            for state in layout.states:
+                shown = 0 if state in layout.final else limits.LATE_SHOWN
+                queries += (
+                    f"select count(*) from {_entities(part, state, limits.STATES_COUNTED)}",
+                    f"select written, key from {_entities(part, state, shown)} where written > 0",
+                    f"select (select value from soma.rows where table_id = {history} and "
+                    f"key = e.key) from {_entities(part, state, SAMPLE, newest=True)}",
+                )
+            ((count,),), *found = await _query(pool, *queries)
+            total += count or 0
+            results = [earlier + rows for earlier, rows in zip(results, found, strict=True)]
+        return total, results
+
     async def _read_statistics(self) -> None:
-        layout, history = self._layout, self._rows.table.id
-        queries = [f"select sum(rows)::bigint from soma.counts where table_id = {self._table.id}"]
-        for state in layout.states:
-            shown = 0 if state in layout.final else limits.LATE_SHOWN
-            queries += (
-                f"select count(*) from {self._entities(state, limits.STATES_COUNTED)}",
-                f"select key, written from {self._entities(state, shown)} where written > 0",
-                f"select (select value from soma.rows where table_id = {history} and key = e.key) "
-                f"from {self._entities(state, SAMPLE, newest=True)}",
-            )
-        ((total,),), *results = await self._query(*queries)
-        counts = {s: rows[0][0] for s, rows in zip(layout.states, results[::3], strict=True)}
+        layout = self._layout
+        total, results = await self._read_parts()
+        counts = {
+            state: sum(count for (count,) in rows)
+            for state, rows in zip(layout.states, results[::3], strict=True)
+        }
         capped = {state for state, count in counts.items() if count >= limits.STATES_COUNTED}
         if len(capped) == 1:  # it has all the remaining entities
             counts[capped.pop()] += total - sum(counts.values())
@@ -146,7 +149,7 @@ class PostgresEntities:
             capped.add(layout.initial)
         self._overdue = {}
         self._oldest = {
-            state: [(self._table.decode_key(key), since) for key, since in rows]
+            state: [(key.decode(), since) for since, key in sorted(rows)[: limits.LATE_SHOWN]]
             for state, rows in zip(layout.states, results[1::3], strict=True)
         }
         lines = (row.decode(errors="replace") for rows in results[2::3] for (row,) in rows if row)
@@ -160,3 +163,22 @@ class PostgresEntities:
             )
             for state, oldest in self._oldest.items()
         }
+
+
+def _entities(
+    table: PostgresTable, state: str, limit: int, before: int = 0, newest: bool = False
+) -> str:
+    """Return the SQL for the first entities in a state, by the time at which they entered."""
+    layout = table.layout
+    place = f"places[{layout.indexes.index((VALUE, WRITTEN)) + 1}]"
+    low = layout.prefix + encode_place(index_key(state)[0])
+    high = low + (encode_place(before) if before else END)
+    order = " desc" if newest else ""
+    return (
+        f"(select key, written from soma.rows where {place} >= '\\x{low.hex()}' and "
+        f"{place} < '\\x{high.hex()}' order by {place}{order}, key{order} limit {limit}) e"
+    )
+
+
+async def _query(pool: Pool, *queries: str) -> list[Rows]:
+    return (await pool.run(BEGIN_SNAPSHOT, _BY_INDEX, *map(Statement, queries), COMMIT))[2:-1]

@@ -86,16 +86,23 @@ class DatabaseClock:
 class Feed:
     """Follows the other nodes' commits from the snapshot `position`.
 
-    `problem` is why the database could not be read last time, or "".
+    `problem` is why the database could not be read last time, or "". Progress streams are in the
+    database that `is_first`.
     """
 
     def __init__(
-        self, pool: Pool, tables: Mapping[str, PostgresTable], clock: DatabaseClock, origin: int
+        self,
+        pool: Pool,
+        tables: Mapping[str, PostgresTable],
+        clock: DatabaseClock,
+        origin: int,
+        is_first: bool,
     ) -> None:
         self._pool = pool
         self._tables = tables
         self._clock = clock
         self._origin = origin
+        self._is_first = is_first
         self._polled = time.monotonic()
         self._busy = 0.0
         self._server: object = None
@@ -106,7 +113,8 @@ class Feed:
         """Poll until cancelled. `tell` is called when the database fails and when it is back."""
         while True:
             with trio.move_on_after(self._interval(hub)) as pause:
-                hub.on_urgent = pause.cancel
+                if self._is_first:
+                    hub.on_urgent = pause.cancel
                 await trio.sleep_forever()
             try:
                 await self._poll(hub)
@@ -122,7 +130,8 @@ class Feed:
     def _interval(self, hub: EventHub) -> float:
         if self.problem or not (hub.has_subscribers or time.monotonic() < self._busy):
             return limits.POSTGRES_IDLE_POLL_SECONDS
-        return limits.POSTGRES_URGENT_POLL_SECONDS if hub.urgent else limits.POSTGRES_POLL_SECONDS
+        is_urgent = hub.urgent and self._is_first
+        return limits.POSTGRES_URGENT_POLL_SECONDS if is_urgent else limits.POSTGRES_POLL_SECONDS
 
     def _check_server(self, started: object) -> None:
         """A server that has been restarted, promoted or recovered may lack the latest commits."""

@@ -23,6 +23,7 @@ from ..sqlite.engine import LocalCommit, StandaloneEngine
 from ..tables.read_set import ReadSet
 from ..tables.table import Table
 from .member import Member, Outcome
+from .url import FIRST
 
 _INTENT, _KEY = "#intent.postgres", "open"
 
@@ -78,33 +79,39 @@ class LocalWrites:
         if (released := self._holders.pop(member, None)) is not None:
             released.decide()
 
-    async def prepare(self, members: Sequence[Member], committer: int, number: int) -> None:
+    async def prepare(
+        self, database: str, members: Sequence[Member], committer: int, number: int
+    ) -> None:
         """Make durable what a batch has read locally, and its intent. Raises SomaError."""
         for ticket in {member.outcome.local_ticket for member in members} - {DURABLE}:
             await self._local.wait_durable(ticket)
         if number and (rows := encode_writes(_merged(members))):
-            await self._local.wait_durable(self._commit(self._intent([committer, number, rows])))
+            intent = self._intent(database, [committer, number, rows])
+            await self._local.wait_durable(self._commit(intent))
 
-    async def finish(self, members: Sequence[Member]) -> None:
+    async def finish(self, database: str, members: Sequence[Member]) -> None:
         """Apply the local writes of a committed batch. Raises SomaError, and can be repeated."""
         if writes := _merged(members):
             is_durable = any(table.durable for table in writes)
-            ticket = self._commit({**writes, **self._intent(None)} if is_durable else writes)
+            done = self._intent(database, None) if is_durable else {}
+            ticket = self._commit({**writes, **done})
             self.applied += 1
             await self._local.wait_durable(ticket)
 
-    def recover(self, fence: Callable[[int, int], bool]) -> None:
-        """Finish or drop the previous process's intent. `fence` tells if a batch was applied."""
-        entry = None if self._intents is None else self._local.hints().get(self._intents, _KEY)
-        if entry is not None:
+    def recover(self, fence: Callable[[str, int, int], bool]) -> None:
+        """Finish or drop the previous process's intents. `fence` tells if a batch was applied."""
+        for key, entry in [] if self._intents is None else self._local.hints().scan(self._intents):
             committer, number, rows = entry.value
-            writes = decode_writes(rows, self._local.known) if fence(committer, number) else {}
-            self._local.flush(self._commit({**writes, **self._intent(None)}))
+            database = key.removeprefix(_KEY) or FIRST
+            is_applied = fence(database, committer, number)
+            writes = decode_writes(rows, self._local.known) if is_applied else {}
+            self._local.flush(self._commit({**writes, **self._intent(database, None)}))
 
-    def _intent(self, value: list[Any] | None) -> Writes:
+    def _intent(self, database: str, value: list[Any] | None) -> Writes:
         assert self._intents is not None
         pending = TableWrites()
-        pending.put(_KEY, None if value is None else TableEntry(value))
+        key = _KEY if database == FIRST else _KEY + database
+        pending.put(key, None if value is None else TableEntry(value))
         return {self._intents: pending}
 
     def _commit(self, writes: Writes) -> int:

@@ -90,6 +90,8 @@ class Member:
 
     `version` is that of the rows that it writes. `uses` are the rows that move in their eviction
     order. The `local_` fields concern the tables that stay on the node (`local_writes.py`).
+    A member that `is_part` of a transaction on several databases keeps its place in the queue
+    while it `is_held`, and `on_front` is called when its turn has come (`queue_order.py`).
     """
 
     reads: dict[RowId, int]
@@ -101,6 +103,23 @@ class Member:
     events: Sequence[str] = ()
     local_reads: ReadSet | None = None
     local_writes: Mapping[Table, TableWrites] = field(default_factory=dict)
+    is_part: bool = False
+    is_held: bool = False
+    on_front: Callable[[], None] | None = None
+    _footprint: tuple[set[RowId], set[PostgresTable], set[PostgresTable]] | None = None
+
+    @property
+    def rows_read(self) -> int:
+        return len(self.reads) + sum(len(read.found) for read in self.ranges)
+
+    def footprint(self) -> tuple[set[RowId], set[PostgresTable], set[PostgresTable]]:
+        """Return the rows that it writes, the tables of its ranges, and all its tables."""
+        if self._footprint is None:
+            written = {(write.table, write.key) for write in self.writes}.union(self.uses)
+            ranged = {table for read in self.ranges for table in read.tables}
+            used = ranged.union(table for table, _ in (*self.reads, *written))
+            self._footprint = written, ranged, used
+        return self._footprint
 
     def range_conflict(self, writes: Callable[[PostgresTable], Iterator[Write]]) -> Busy | None:
         """Return the conflict if one of the `writes` to a table changes a range read."""

@@ -23,7 +23,7 @@ class Predictions:
 
     def learn(self, plan: RunPlan, reads: Iterable[RowId]) -> None:
         """Take note of the rows that a call has read."""
-        known, positions = self._known.setdefault(plan.name, set()), _keys_of(plan)
+        known, positions = self._known.setdefault(plan.name, set()), keys_of(plan)
         for table, key in reads:
             if len(known) < _MOST:
                 known.update((table, position) for position in positions.get(key, ()))
@@ -43,7 +43,8 @@ def _is_key(value: object) -> bool:
     return type(value) is int and value.bit_length() <= 64
 
 
-def _keys_of(plan: RunPlan) -> dict[str, list[int]]:
+def keys_of(plan: RunPlan) -> dict[str, list[int]]:
+    """Return the positions of a call's arguments, by the key that each would be."""
     found: dict[str, list[int]] = {}
     for position, value in enumerate(plan.args):
         if _is_key(value):

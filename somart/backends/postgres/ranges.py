@@ -6,7 +6,8 @@ SQL contains only numbers and hexadecimal strings besides its own text.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import operator
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ...model.query import EQUAL, Columns, field_columns, is_state
 from ...storage.index_keys import index_key
 from ...storage.interface import KeyRange, Query
-from ...storage.rows import Item, Key, is_reserved_key
+from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from .index_layout import END, GENERATION, VALUE, encode_place
 from .schema import VISIBLE
 from .table import PostgresTable
@@ -73,6 +74,30 @@ class RangeRead:
         """Return whether a write to one of `tables` may change the result."""
         return True
 
+    def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
+        """Return a fetched read without what follows a row in its order, wherever that row is."""
+        return self
+
+
+class _CutRead(RangeRead):
+    """The rows of `whole` for which `condition`, about the row `q`, and so `is_within` holds."""
+
+    def __init__(
+        self, whole: RangeRead, condition: str, is_within: Callable[[Key, Any], bool]
+    ) -> None:
+        super().__init__(whole.tables, f"select * from ({whole.sql}) q where {condition}")
+        self._whole, self._is_within = whole, is_within
+        entries, decode = dict(whole.rows), whole.tables[0].decode_key
+        keys = ((decode(one[0]), one) for one in whole.found)
+        self.found = [one for key, one in keys if is_within(key, entries.get(key))]
+        self.seen = {decode(key) for key, _ in self.found}
+
+    def is_changed_by(self, write: Write) -> bool:
+        is_outside = write.table is self.tables[0] and write.key not in self.seen
+        if is_outside and (write.entry is None or not self._is_within(write.key, write.entry)):
+            return False
+        return self._whole.is_changed_by(write)
+
 
 class KeyRead(RangeRead):
     """The keys of a range, with or without their values."""
@@ -109,6 +134,11 @@ class KeyRead(RangeRead):
             after, before = (self.keys[0], before) if last else (after, self.keys[-1])
         return bool((after is None or key > after) and (before is None or key < before))
 
+    def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
+        op, compare = (">=", operator.ge) if self._wanted.last else ("<=", operator.le)
+        condition = f"q.key {op} {_literal(self.tables[0].encode_key(key))}"
+        return _CutRead(self, condition, lambda other, _entry: bool(compare(other, key)))
+
 
 class CountRead(RangeRead):
     """The number of a table's rows."""
@@ -128,6 +158,14 @@ class CountRead(RangeRead):
         if write.table.rules.ttl is not None:  # the row may have expired in between
             return True
         return not is_reserved_key(write.key) and write.existed is not (write.entry is not None)
+
+
+class AnyRowRead(RangeRead):
+    """A table's first key, even if it is reserved or has expired."""
+
+    def __init__(self, table: PostgresTable) -> None:
+        rows = f"from soma.rows where table_id = {table.id} order by key limit 1"
+        super().__init__((table,), f"select key, 0::bigint, {_NO_VALUE} {rows}")
 
 
 class VictimRead(RangeRead):
@@ -231,6 +269,28 @@ class IndexRead(RangeRead):
         if self._last and place != self._last:
             return (place > self._last) == self._query.descending
         return bool(write.key < self.rows[-1][0])
+
+    def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
+        table, descending = self.tables[0], self._query.descending
+        by_key = f"q.key <= {_literal(table.encode_key(key))}"
+        if not self._query.order:
+            return _CutRead(self, by_key, lambda other, _entry: bool(other <= key))
+
+        def place_of(key: Key, entry: Any) -> bytes:
+            places = self._layout.index_row(key, entry)[1]
+            return places[self._position] if places else b""
+
+        def is_within(other: Key, entry: TableEntry) -> bool:
+            place = place_of(other, entry)
+            return bool(other <= key) if place == last else (place > last) == descending
+
+        last, place = place_of(key, entry), f"places[{self._position + 1}]"
+        condition = (
+            f"(select {place} {'>' if descending else '<'} {_literal(last)} or "
+            f"({place} = {_literal(last)} and {by_key}) from soma.rows "
+            f"where table_id = {table.id} and key = q.key)"
+        )
+        return _CutRead(self, condition, is_within)
 
 
 def _bounds(prefix: bytes, columns: Columns, query: Query) -> tuple[bytes, bytes]:

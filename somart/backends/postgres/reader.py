@@ -46,12 +46,17 @@ class PostgresReader:
     `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an `EARLIER`
     run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
     an `outage` the transaction fails, even if the program has caught the error.
+    Each fetch includes the rows `guards`. `root` is the reader that the transaction knows.
     """
 
     PENDING, EARLIER = "pending", "earlier"
 
-    def __init__(self, fetcher: Fetcher, local_commits: int = 0) -> None:
+    def __init__(
+        self, fetcher: Fetcher, local_commits: int = 0, guards: Sequence[RowId] = ()
+    ) -> None:
         self.fetcher = fetcher
+        self.guards = guards
+        self.root: object = None
         self.local: TableReader
         self.cache: Cache | None = None
         self.since = 0
@@ -96,7 +101,7 @@ class PostgresReader:
         if is_checked := self._is_unvalidated_handler():
             rows = [*rows, *self.reads]
             ranges = {name: copy(read) for name, read in self.ranges.items()} | ranges
-        found = await self._wait(self.fetcher.fetch(rows, list(ranges.values())))
+        found = await self._wait(self.fetcher.fetch([*rows, *self.guards], [*ranges.values()]))
         self.receive(found)
         self.fetched_ranges.update(ranges)
         if is_checked and not self._is_unchanged():
@@ -109,6 +114,10 @@ class PostgresReader:
         self.sources.add(found)
         self._fetched.update(found.entries)
 
+    def guard_entries(self) -> list[TableEntry]:
+        """Return the guards as the last fetch has found them."""
+        return [entry for row in self.guards if (entry := self._fetched.get(row)) is not None]
+
     def _is_unvalidated_handler(self) -> bool:
         """Return whether this serves an `[outside]` handler that can still be restarted.
 
@@ -117,7 +126,11 @@ class PostgresReader:
         if self.plan is not None or len(self.reads) + len(self.ranges) > _REPEATED_READS:
             return False
         running = CURRENT.get(None)
-        return type(running) is ReadOnlyTransaction and running.base is self and not running.final
+        return (
+            type(running) is ReadOnlyTransaction
+            and running.base is (self.root or self)
+            and not running.final
+        )
 
     def _is_unchanged(self) -> bool:
         rows, ranges = self._fetched, self.fetched_ranges

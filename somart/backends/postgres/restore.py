@@ -9,7 +9,8 @@ import json
 import random
 from base64 import b64decode
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from ...base.log_escaping import printable
 from ...base.timer_ticks import DUE, RUNS, TICKS
 from ...errors import SomaError
 from ...protocols.replica.id_blocks import first_id_after_restore
+from ...storage.rows import Key
 from ...txn.job_outbox import ATTEMPTS, OWN_ATTEMPTS
 from ..history.conversion import rows_of_bucket
 from ..history.history_rows import HISTORY
@@ -51,14 +53,9 @@ _JOINED = """select table_id, min(version), key, 'string', string_agg(value, '' 
 _NEWEST = f"select distinct on (key) {_COLUMNS} from staged order by key, expires desc"
 
 
-def restore_database(
-    url: DatabaseUrl, header: Mapping[str, Any], lines: Iterable[list[Any]], key_file: Path | None
-) -> Counter[str]:
-    """Load a backup, and return the number of omitted rows of each [local] slot.
-
-    Raises SomaError, and then leaves the database as it was.
-    """
-    cipher = RecordCipher(key_file, header["proof"])
+@contextmanager
+def restoring(url: DatabaseUrl, header: Mapping[str, Any]) -> Iterator[Blocking]:
+    """Hold an unused database in a transaction for the block. Raises SomaError."""
     with connect(url) as connection, connection.transaction():
         connection.execute("set local statement_timeout = 0")
         connection.execute("set local idle_in_transaction_session_timeout = 0")
@@ -66,11 +63,22 @@ def restore_database(
         install_schema(connection, header["program"])
         connection.execute("lock table soma.tables")
         _require_unused(connection, url)  # a node or another restore may have been first
-        loader = _Loader(connection, header, cipher)
-        for number, own in groupby(lines, lambda line: line[0]):
-            name, log, _, _ = header["tables"][number]
-            loader.load(name, log, _live_rows(own))
-        loader.finish()
+        yield connection
+
+
+def load_backup(
+    connection: Blocking,
+    header: Mapping[str, Any],
+    lines: Iterable[list[Any]],
+    key_file: Path | None,
+    is_held: Callable[[str, Key], bool],
+) -> Counter[str]:
+    """Load the rows that a database holds, and count the omitted ones of each [local] slot."""
+    loader = _Loader(connection, header, RecordCipher(key_file, header["proof"]), is_held)
+    for number, own in groupby(lines, lambda line: line[0]):
+        name, log, _, _ = header["tables"][number]
+        loader.load(name, log, _live_rows(own))
+    loader.finish()
     return loader.omitted
 
 
@@ -95,8 +103,13 @@ class _Loader:
     """Converts the tables of a backup to those of the database, and copies their rows."""
 
     def __init__(
-        self, connection: Blocking, header: Mapping[str, Any], cipher: RecordCipher
+        self,
+        connection: Blocking,
+        header: Mapping[str, Any],
+        cipher: RecordCipher,
+        is_held: Callable[[str, Key], bool],
     ) -> None:
+        self._is_held = is_held
         self._connection = connection
         self._header = header
         self._cipher = cipher
@@ -165,7 +178,7 @@ class _Loader:
         statement = f"copy {'staged' if merge else 'soma.rows'} ({_COLUMNS}) from stdin binary"
         with self._connection.cursor().copy(statement) as copy:
             copy.set_types(_TYPES)
-            for row in rows:
+            for row in (row for row in rows if self._is_held(name, row.key)):
                 version = self._random.getrandbits(63) or 1
                 copy.write_row((table, version, _stored_key(name, row.key), *row[1:]))
 

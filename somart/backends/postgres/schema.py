@@ -92,6 +92,27 @@ _PLANS = """set plan_cache_mode = force_generic_plan set enable_seqscan = off
     set enable_bitmapscan = off set jit = off set max_parallel_workers_per_gather = 0"""
 """Each statement is written for one index, and must use it whatever the statistics say."""
 
+COUNT = """
+-- Never waits for a stripe, since a prepared transaction may hold one for long.
+create or replace function soma.count(table_ids int[], changes int[]) returns void
+language plpgsql as $$
+declare
+    one record;
+begin
+    for one in select t, sum(n) as n from unnest(table_ids, changes) w(t, n)
+        group by t having sum(n) <> 0
+    loop
+        update soma.counts set rows = rows + one.n where table_id = one.t and stripe = (
+            select stripe from soma.counts where table_id = one.t limit 1 for update skip locked
+        );
+        if not found then
+            insert into soma.counts as c values (one.t, (random() * 2e9)::int, one.n)
+                on conflict (table_id, stripe) do update set rows = c.rows + excluded.rows;
+        end if;
+    end loop;
+end $$;
+"""
+
 FUNCTIONS = f"""
 create function soma.now() returns bigint language sql
 return (extract(epoch from clock_timestamp()) * 1000)::bigint;
@@ -177,14 +198,7 @@ begin
         from unnest(locks, exclusive) w(l, e);
 end $$;
 
-create function soma.count(table_ids int[], changes int[]) returns void language plpgsql as $$
-begin
-    insert into soma.counts as c
-        select t, pg_backend_pid() % 16, sum(n) from unnest(table_ids, changes) w(t, n)
-        group by t having sum(n) <> 0 order by t
-        on conflict (table_id, stripe) do update set rows = c.rows + excluded.rows;
-end $$;
-
+{COUNT}
 -- Applies a batch if none of its reads is outdated. Otherwise changes nothing and returns those
 -- reads, or a 0 if the layout of a table has changed. `batch.py` describes the arguments.
 create function soma.commit(

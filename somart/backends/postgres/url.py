@@ -3,27 +3,54 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 VARIABLE = "SOMA_DATABASE_URL"
 EXAMPLE = "postgresql://user:password@host:5432/database"
 
+FIRST = "1"
+"""The name of a program's first or only database."""
+
+_SEPARATOR = re.compile(r"[\s,]+(?=postgres(?:ql)?://)")
 _SCHEMES = ("postgresql://", "postgres://")
 _ADDRESS = re.compile(r"(?:(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class DatabaseUrl:
-    """A libpq connection URI. Raises ValueError, without quoting `secret`, if it is not one."""
+    """A libpq connection URI. Raises ValueError, without quoting `secret`, if it is not one.
+
+    The URL of a program's first database also has those of its `further` ones.
+    """
 
     secret: str
+    further: tuple[DatabaseUrl, ...] = ()
+
+    @classmethod
+    def of(cls, given: str | Sequence[str]) -> DatabaseUrl:
+        """Return the first of some URLs. In a string, spaces or commas separate them."""
+        strings = [given] if isinstance(given, str) else list(given) or [""]
+        first, *further = (one for string in strings for one in _SEPARATOR.split(string.strip()))
+        return cls(first, tuple(map(cls, further)))
+
+    @property
+    def all(self) -> tuple[DatabaseUrl, ...]:
+        """This URL by itself, followed by the further ones."""
+        return DatabaseUrl(self.secret), *self.further
+
+    def at(self, address: str) -> DatabaseUrl:
+        """Return the URL of another `address`, with the same credentials and parameters."""
+        scheme, _, rest = self.secret.partition("://")
+        credentials = self._location.removesuffix(self.address)
+        return DatabaseUrl(f"{scheme}://{credentials}{address}{rest[len(self._location) :]}")
 
     def __post_init__(self) -> None:
         if not self.secret.startswith(_SCHEMES):
             raise ValueError(f"the database URL must look like {EXAMPLE}")
         # libpq would take a part of such a password for the host, and quote it in its errors.
         credentials, _, _ = self._location.rpartition("@")
-        if re.search("[@/]", credentials) or not _ADDRESS.fullmatch(self._address):
+        if re.search("[@/]", credentials) or not _ADDRESS.fullmatch(self.address):
             raise ValueError(
                 f"the database URL must look like {EXAMPLE}; in a password, write @ as %40, "
                 "/ as %2F and ? as %3F"
@@ -35,8 +62,9 @@ class DatabaseUrl:
         return re.split(r"\?(?=\w+=|$)", self.secret.partition("://")[2], maxsplit=1)[0]
 
     @property
-    def _address(self) -> str:
+    def address(self) -> str:
+        """The hosts, their ports and the name of the database."""
         return self._location.rpartition("@")[2]
 
     def __repr__(self) -> str:
-        return f"postgresql://{self._address}"
+        return f"postgresql://{self.address}"

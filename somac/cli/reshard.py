@@ -1,0 +1,54 @@
+"""`soma reshard`: adds and drains the databases of a sharded service."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from .terminal import print_error, print_stderr, print_stdout, progress
+
+if TYPE_CHECKING:
+    from somart.backends.postgres.url import DatabaseUrl
+    from somart.backends.sharded.resharding import Resharding
+
+_RESUME = "nothing is lost, and the service keeps working: run the same command again to go on"
+
+
+class _Status:
+    def __init__(self, work: Resharding) -> None:
+        self._progress = work.progress
+
+    def __str__(self) -> str:
+        found = self._progress
+        if not found.total:
+            return "resharding"
+        percent = min(99, 100 * found.scanned // found.total)
+        return f"resharding: {percent}%, {found.moved:,} rows moved"
+
+
+def reshard(url: DatabaseUrl, added: Sequence[DatabaseUrl], drained: Sequence[str]) -> int:
+    """Change the databases, or finish an interrupted change. Return the exit code."""
+    import trio
+
+    from somart.errors import SomaError
+    from somart.node.database_checks import require_driver
+
+    work = None
+    try:
+        require_driver()
+        from somart.backends.sharded.resharding import Resharding
+
+        work = Resharding(url, added, print_stderr)
+        with progress(_Status(work)):
+            placement = trio.run(work.run, drained)
+    except (SomaError, ValueError) as error:
+        print_error(f"resharding stopped: {error}")
+        if work is not None and work.has_begun:
+            print_stderr(_RESUME)
+        return 1
+    print_stdout(f"moved {work.progress.moved:,} rows" if work.has_begun else "nothing to move")
+    for name, share in sorted(placement.current.ring.shares().items(), key=lambda one: int(one[0])):
+        print_stdout(f"shard {name}  {share:6.1%}  {work.databases.shards[name].url}")
+    if work.has_begun:
+        print_stdout("from now on, start nodes with exactly these databases, in this order")
+    return 0

@@ -1,0 +1,117 @@
+"""One database as a node uses it: its tables, its connections and the tasks that use them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import trio
+
+from ...base import limits
+from ...errors import SomaError
+from .admission import Admission
+from .catalog import LAYOUTS, load_cipher, register_tables, update_layouts
+from .committer import Committer
+from .connection import Blocking, Pool, Statement, connect
+from .feed import DatabaseClock, Feed
+from .fetcher import Fetcher
+from .maintenance import Maintenance
+from .snapshots import Snapshots
+from .url import FIRST
+from .views import publish_program
+
+if TYPE_CHECKING:
+    from ...txn.event_hub import EventHub
+    from ...txn.program import ProgramSpec
+    from .cache import RowId
+    from .node_state import NodeState
+    from .table import PostgresTable
+    from .url import DatabaseUrl
+
+
+class Database:
+    """A database with the `tables` that the caller declares before `open`.
+
+    `guards` are rows that reads which are never validated fetch as well.
+    """
+
+    def __init__(self, url: DatabaseUrl, node: NodeState, name: str = FIRST) -> None:
+        self.url = url
+        self.name = name
+        self.tables: dict[str, PostgresTable] = {}
+        self.guards: list[RowId] = []
+        self.pool = Pool(url, limits.POSTGRES_CONNECTIONS)
+        self.snapshot_pool = Pool(url, limits.POSTGRES_SNAPSHOTS)
+        self.fetcher = Fetcher(self.pool.run, node.cache)
+        self.committer = Committer(name, self.pool, self.fetcher, node, self.reload)
+        self.snapshots = Snapshots([self.snapshot_pool])
+        self.node = node
+        self._clock = node.clock if name == FIRST else DatabaseClock()
+        self.feed = Feed(self.pool, self.tables, self._clock, self.committer.id, name == FIRST)
+        self.admission = Admission(self)
+
+    def open(self, connection: Blocking) -> None:
+        """Register the tables in a database whose schema is installed. Raises SomaError."""
+        register_tables(connection, self._stored())
+        sent = time.monotonic()
+        start = "select soma.now(), pg_current_snapshot()::text"
+        ((now, self.feed.position),) = connection.execute(start)
+        self._clock.observe(sent, now)
+        if self.node.local_writes.has_intents:  # the next process may come much later
+            pin = (
+                "insert into soma.committers values (%s, 0, 0, now(), true) on conflict do nothing"
+            )
+            connection.execute(pin, (self.committer.id,))
+
+    def open_for(
+        self,
+        connection: Blocking,
+        spec: ProgramSpec,
+        key_file: Path | None,
+        tell: Callable[[str], None],
+    ) -> None:
+        """Like `open`, and load the key of encrypted tables and publish the program."""
+        self.open(connection)
+        if encrypted := [table for table in self._stored().values() if table.rules.encrypted]:
+            cipher = load_cipher(connection, key_file, encrypted[0].name)
+            for table in encrypted:
+                table.cipher = cipher
+        publish_program(connection, spec, self._stored(), tell)
+
+    def _stored(self) -> dict[str, PostgresTable]:
+        return {name: table for name, table in self.tables.items() if table.ids is None}
+
+    def fence(self, committer: int, number: int) -> bool:
+        """Return whether an earlier process's batch was applied; if not, it never will be."""
+        with connect(self.url) as connection, connection.transaction():
+            ((applied,),) = connection.execute("select soma.fence(%s, %s)", (committer, number))
+        return bool(applied)
+
+    def start(self, nursery: trio.Nursery, events: EventHub, tell: Callable[[str], None]) -> None:
+        """Start the tasks that read, commit and follow the other nodes."""
+        self.snapshots.nursery = nursery
+        self.fetcher.start(nursery)
+        nursery.start_soon(self.committer.run)
+        nursery.start_soon(self.feed.run, events, tell)
+        nursery.start_soon(self._refresh)
+
+    async def reload(self) -> None:
+        """Read the tables' sizes and indexes again. Raises SomaError."""
+        update_layouts(self.tables, (await self.pool.run(Statement(LAYOUTS)))[0])
+
+    async def _refresh(self) -> None:
+        while True:
+            await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+            with suppress(SomaError):  # the feed reports it
+                await self.reload()
+
+    async def maintain(self) -> None:
+        """Delete expired rows and build indexes, until cancelled."""
+        await Maintenance(self.pool, self.tables, self.node.clock).run()
+
+    def close(self) -> None:
+        self.pool.close()
+        self.snapshot_pool.close()

@@ -1,0 +1,94 @@
+"""What a node on PostgreSQL keeps for itself, however many databases it uses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+from random import Random, SystemRandom
+
+from ...errors import SomaError
+from ...storage.interface import DURABLE
+from ..intents import Writes
+from ..sqlite.engine import StandaloneEngine
+from ..tables.read_set import ReadSet
+from ..tables.reader import TableReader
+from .cache import Cache
+from .feed import DatabaseClock
+from .local_writes import LocalWrites
+from .member import Outcome
+
+
+class NodeState:
+    """A node's own tables, its row cache and its tickets. Those of a database are negative.
+
+    `data` is the directory of persistent local tables, and `cache` bounds the memory for rows.
+    """
+
+    def __init__(self, data: Path | None, cache: int) -> None:
+        self.clock = DatabaseClock()
+        local_cache = 0 if data is None else cache // 2
+        self.local = StandaloneEngine(data, clock=self.clock, cache=local_cache or cache)
+        self.local_writes = LocalWrites(self.local)
+        self.cache = Cache(cache - local_cache)
+        self._outcomes: dict[int, Outcome] = {}
+        self._tickets = count(-1, -1)
+        self._versions = Random(SystemRandom().getrandbits(128))
+
+    def open(self, fence: Callable[[str, int, int], bool]) -> None:
+        """Open the local tables. `fence` tells if a batch was applied in the named database."""
+        self.local.open()
+        try:
+            self.local_writes.recover(fence)
+        except BaseException:
+            self.local.close()
+            raise
+
+    def new_version(self) -> int:
+        """Return the version for the rows of one transaction."""
+        return self._versions.getrandbits(63) or 1
+
+    def local_reader(self) -> TableReader:
+        """Return the reader of local tables for a run."""
+        return TableReader(self.clock, ReadSet())
+
+    def check_local(self, reader: TableReader, writes: Writes) -> int:
+        """Validate the use of local tables, and return the ticket of what was read from them."""
+        if (reads := reader.reads) or writes:
+            self.local_writes.check(reads or ReadSet(), writes)
+        return self.local.confirm(reader)
+
+    # --- tickets ----------------------------------------------------------------------------------
+
+    def ticket(self, outcome: Outcome) -> int:
+        self._outcomes[ticket := next(self._tickets)] = outcome
+        return ticket
+
+    def failed_ticket(self, failure: SomaError) -> int:
+        (outcome := Outcome()).decide(failure)
+        return self.ticket(outcome)
+
+    async def wait_durable(self, ticket: int, /) -> None:
+        """See `Store.wait_durable`. A ticket of the database can be waited for once."""
+        if ticket < DURABLE:
+            outcome = self._outcomes.pop(ticket)
+            await outcome.wait()
+            if outcome.failure is not None:
+                raise outcome.failure
+            ticket = outcome.local_ticket
+        if ticket != DURABLE:
+            await self.local.wait_durable(ticket)
+
+    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+        """See `Store.when_decided`."""
+        outcome = self._outcomes.get(ticket)
+        if outcome is None or outcome.done:
+            return False
+        outcome.when_done(tell)
+        return True
+
+    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
+        """See `Store.flush`. Only an event loop can wait for the database."""
+        if ticket < DURABLE and not if_fast:
+            raise SomaError("a commit on PostgreSQL needs an event loop: call `invoke`, not `call`")
+        return not if_fast and self.local.flush(ticket)

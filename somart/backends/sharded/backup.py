@@ -1,0 +1,111 @@
+"""Backups of all databases of a service, be it one or several, and restores into new ones."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from ...errors import SomaError
+from ...storage.rows import Key
+from ..postgres.backup import DatabaseSnapshot, begin_snapshot
+from ..postgres.batch import table_lock
+from ..postgres.catalog import PLACEMENT
+from ..postgres.connection import Blocking, connect
+from ..postgres.restore import load_backup, restoring
+from ..postgres.url import FIRST, DatabaseUrl
+from .identity import (
+    check_identity,
+    first_placement,
+    match_urls,
+    new_identity,
+    read_placement,
+    require_prepared_transactions,
+    write_identity,
+)
+from .layout import Layout, Placement
+
+_PAUSE = "select soma.lock(array[%s | id], array[true]) from soma.tables where name = %s"
+
+
+@contextmanager
+def database_snapshot(url: DatabaseUrl, key_file: Path | None) -> Iterator[DatabaseSnapshot]:
+    """Open a snapshot of all shards. Errors in the block become SomaError."""
+    with connect(url) as first:
+        with first.transaction():
+            begin_snapshot(first)
+            placement = read_placement(first, url)
+            if placement is None or placement.members == (FIRST,):
+                yield DatabaseSnapshot(first, key_file, lambda _table: [first])
+                return
+        urls = match_urls(url.all, placement, lambda _line: None)
+        with _common_snapshot(urls, placement) as connections:
+
+            def holders(table: str) -> list[Blocking]:
+                names = (
+                    (FIRST,) if placement.is_reference(table) else placement.sources(table, None)
+                )
+                return [connections[name] for name in names]
+
+            yield DatabaseSnapshot(connections[FIRST], key_file, holders)
+
+
+@contextmanager
+def _common_snapshot(
+    urls: Mapping[str, DatabaseUrl], placement: Placement
+) -> Iterator[dict[str, Blocking]]:
+    """Begin a snapshot in each database while the commits of all pause."""
+    with ExitStack() as snapshots:
+        readers = {name: snapshots.enter_context(connect(url)) for name, url in urls.items()}
+        with ExitStack() as pause:
+            pausers = [pause.enter_context(connect(url)) for url in urls.values()]
+            for connection in pausers:
+                pause.enter_context(connection.transaction())
+                connection.execute(_PAUSE, (table_lock(None), PLACEMENT))
+            for connection in readers.values():
+                snapshots.enter_context(connection.transaction())
+                begin_snapshot(connection)
+        for name, connection in readers.items():
+            check_identity(connection, urls[name], placement, name)
+        if read_placement(readers[FIRST], urls[FIRST]) != placement:
+            raise SomaError("resharding has just begun or ended: try again")
+        yield readers
+
+
+def restore_databases(
+    url: DatabaseUrl,
+    header: Mapping[str, Any],
+    lines: Callable[[], Iterable[list[Any]]],
+    key_file: Path | None,
+) -> Counter[str]:
+    """Load a backup, and return the number of omitted rows of each [local] slot.
+
+    `lines` is called once for each database. Raises SomaError, and then leaves them as they were.
+    """
+    if not url.further:
+        with restoring(url, header) as connection:
+            return load_backup(connection, header, lines(), key_file, lambda _table, _key: True)
+    if "distribution" not in header:
+        raise SomaError(
+            "the backup does not say which slots are sharded: restore it into one database, start "
+            "a program with `shard` on that, and add the others with `soma reshard`"
+        )
+    if len({one.address for one in url.all}) < len(url.all):
+        raise SomaError("a database is given twice")
+    placement = first_placement(new_identity(), url.all, header["distribution"])
+    with ExitStack() as stack:  # the first database commits last
+        connections = [stack.enter_context(restoring(one, header)) for one in url.all]
+        for one, connection in zip(url.all, connections, strict=True):
+            require_prepared_transactions(connection, one)
+        for name, connection in zip(placement.members, connections, strict=True):
+            is_held = partial(_is_held, placement.current, name)
+            omitted = load_backup(connection, header, lines(), key_file, is_held)
+            write_identity(connection, placement, name)
+    return omitted
+
+
+def _is_held(layout: Layout, name: str, table: str, key: Key) -> bool:
+    return name in layout.holders(table, key)

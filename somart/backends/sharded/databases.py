@@ -1,0 +1,286 @@
+"""The databases of a sharded service as one process uses them, and its view of the placement."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+import trio
+
+from ...base import limits
+from ...errors import UNAVAILABLE, SomaError
+from ...model.slot_properties import SlotRules
+from ...storage.rows import TableEntry
+from ..postgres.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
+from ..postgres.connection import Blocking, Pool, connect
+from ..postgres.database import Database
+from ..postgres.member import Member, Outcome, Write
+from ..postgres.snapshots import Snapshots
+from ..postgres.table import PostgresTable
+from ..postgres.url import FIRST, DatabaseUrl
+from .identity import check_identity, match_urls, read_placement, require_prepared_transactions
+from .layout import Names, Placement, in_order
+from .participants import DatabasePart, DatabaseSite, paused_commits, run_parts
+from .two_phase import recover
+
+if TYPE_CHECKING:
+    from ...txn.event_hub import EventHub
+    from ..postgres.node_state import NodeState
+
+_DECISION_RULES = SlotRules(persistent=True, ttl=limits.SHARD_ABORT_MS, transient=True)
+
+
+class Shard(Database):
+    """A database among several. `trouble` is why it has not been opened yet."""
+
+    def __init__(self, url: DatabaseUrl, node: NodeState, name: str) -> None:
+        super().__init__(url, node, name)
+        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS)
+        self.trouble = f"the database {url} has not been opened"
+        self.drained = trio.Event()
+        self.tables[PLACEMENT] = PostgresTable(PLACEMENT, SlotRules(persistent=True), False)
+        self.tables[DECISIONS] = PostgresTable(DECISIONS, _DECISION_RULES, False)
+        self.placement_row = self.tables[PLACEMENT], PLACEMENT_KEY
+        self.guards.append(self.placement_row)
+        self.snapshots.pause = partial(paused_commits, [self])
+
+    @property
+    def problem(self) -> str:
+        """Why it cannot be used, or ""."""
+        return self.trouble or self.feed.problem
+
+    def close(self) -> None:
+        super().close()
+        self.part_pool.close()
+
+
+class Databases:
+    """The members of `placement`. `set_up` declares a shard's tables and opens it."""
+
+    def __init__(
+        self,
+        url: DatabaseUrl,
+        node: NodeState,
+        set_up: Callable[[Shard, Blocking], None],
+        tell: Callable[[str], None],
+    ) -> None:
+        self.node = node
+        self.placement: Placement
+        self.first = Shard(url, node, FIRST)
+        self.shards = {FIRST: self.first}
+        self._url = url
+        self._set_up = set_up
+        self._tell = tell
+        self._snapshots: dict[Names, Snapshots] = {}
+        self._former: dict[str, Pool] = {}
+        """Connections to databases that are no members, for the recovery of the last commits."""
+        self._changing = trio.Lock()
+        self._nursery: trio.Nursery | None = None
+        self._events: EventHub
+
+    def get(self, name: str) -> Shard:
+        """Return a database. Raises SomaError if it is known to be unavailable."""
+        shard = self.shards.get(name)
+        if shard is None or shard.problem:
+            raise SomaError(shard.problem if shard else f"shard {name} is gone", UNAVAILABLE)
+        return shard
+
+    def available(self, names: Iterable[str]) -> list[str]:
+        return [name for name in names if name in self.shards and not self.shards[name].problem]
+
+    # --- opening ----------------------------------------------------------------------------------
+
+    def open(self) -> None:
+        """Open all members. Raises SomaError, unless a later one is only unavailable."""
+        with connect(self._url) as connection:
+            placement = read_placement(connection, self._url)
+        if placement is None:
+            raise SomaError(f"no program with `shard` has run on the database {self._url}")
+        self.placement = placement
+        for name, url in match_urls(self._url.all, placement, self._tell).items():
+            shard = self.shards.setdefault(name, Shard(url, self.node, name))
+            try:
+                self._open(shard, placement)
+            except SomaError as error:
+                if name == FIRST or error.kind != UNAVAILABLE:
+                    raise
+                self._note_trouble(shard, error)
+            else:
+                shard.trouble = ""
+
+    def _open(self, shard: Shard, placement: Placement) -> None:
+        with connect(shard.url) as connection:
+            check_identity(connection, shard.url, placement, shard.name)
+            if len(placement.members) > 1:
+                require_prepared_transactions(connection, shard.url)
+            self._set_up(shard, connection)
+
+    def _note_trouble(self, shard: Shard, error: SomaError) -> None:
+        if shard.trouble != error.message:
+            self._tell(f"warning: {error.message}")
+        shard.trouble = error.message
+
+    async def attach(self, name: str, placement: Placement) -> None:
+        """Open and start a member that is new or was unavailable. A failure becomes its trouble."""
+        if name not in self.shards:
+            self.shards[name] = Shard(self._url_of(name, placement), self.node, name)
+        if (shard := self.shards[name]).trouble:
+            try:
+                await trio.to_thread.run_sync(self._open, shard, placement)
+            except SomaError as error:
+                self._note_trouble(shard, error)
+                return
+            shard.trouble = ""
+            self._tell(f"shard {name} is {shard.url}")
+            await self.nursery.start(self._run_shard, shard)
+            for table in shard.tables.values():
+                table.notify(None)
+
+    def _url_of(self, name: str, placement: Placement) -> DatabaseUrl:
+        """Return the URL of a database that was added after this process had started."""
+        address = placement.addresses[name]
+        return next((url for url in self._url.all if url.address == address), self._url.at(address))
+
+    # --- background work --------------------------------------------------------------------------
+
+    @property
+    def nursery(self) -> trio.Nursery:
+        if self._nursery is None:
+            raise SomaError("a commit on PostgreSQL needs an event loop: call `invoke`, not `call`")
+        return self._nursery
+
+    async def start(self, nursery: trio.Nursery, events: EventHub) -> None:
+        """Start the tasks of all databases, the recovery, and the watch on the placement."""
+        self._nursery, self._events = nursery, events
+        for name in self.available(self.shards):
+            await nursery.start(self._run_shard, self.shards[name])
+        nursery.start_soon(self._follow_placement)
+        nursery.start_soon(self._recover_forever)
+
+    async def _run_shard(
+        self, shard: Shard, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        """Run a database's tasks until it has been drained, and its last requests have ended."""
+        async with trio.open_nursery() as nursery:
+            shard.start(nursery, self._events, self._tell)
+            nursery.start_soon(shard.maintain)
+            task_status.started()
+            await shard.drained.wait()
+            await trio.sleep(limits.POSTGRES_SECONDS)
+            del self.shards[shard.name]
+            await trio.sleep(limits.POSTGRES_SCAN_SECONDS)
+            nursery.cancel_scope.cancel()
+        shard.close()
+
+    async def _follow_placement(self) -> None:
+        while True:
+            await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+            await self.refresh(self.available(self.placement.members)[:1])
+            for name in self.placement.members:
+                if self.shards[name].trouble:
+                    async with self._changing:
+                        await self.attach(name, self.placement)
+
+    async def refresh(self, names: Iterable[str]) -> None:
+        """Adopt the placement of any of some databases if it is newer."""
+        for name in names:
+            with suppress(SomaError):  # its feed reports it
+                shard = self.get(name)
+                found = await shard.fetcher.fetch([shard.placement_row])
+                await self.adopt(found.entries[shard.placement_row])
+
+    async def adopt(self, stored: TableEntry | None) -> None:
+        """Use a stored placement from now on, if it is newer."""
+        if stored is None or stored.revision <= self.placement.number:
+            return
+        async with self._changing:
+            if (placement := Placement.of(stored.value)).number > self.placement.number:
+                for name in set(placement.members).difference(self.shards):
+                    await self.attach(name, placement)
+                for name in set(self.placement.members).difference(placement.members):
+                    self.shards[name].drained.set()
+                self.placement = placement
+
+    async def _recover_forever(self) -> None:
+        while True:
+            if len(self.placement.addresses) > 1:
+                await self.recover()
+            await trio.sleep(limits.SHARD_RECOVERY_SECONDS)
+
+    async def recover(self) -> None:
+        """Finish what other processes have left in doubt, and note the locks of the rest."""
+        for name, stuck in (await recover(self.placement.members, self._site)).items():
+            if name in self.shards:
+                with suppress(SomaError):
+                    self.shards[name].committer.blocked = await self._site(name).locks_of(stuck)
+
+    def _site(self, name: str) -> DatabaseSite:
+        if name in self.shards or name not in self.placement.addresses:
+            return DatabaseSite(name, self.get(name).pool)
+        if name not in self._former:
+            self._former[name] = Pool(self._url_of(name, self.placement), 1)
+        return DatabaseSite(name, self._former[name])
+
+    async def drain(self) -> None:
+        """Wait until the commits that have been submitted are decided."""
+        for shard in list(self.shards.values()):
+            await shard.committer.drain()
+
+    def close(self) -> None:
+        for shard in self.shards.values():
+            shard.close()
+        for pool in self._former.values():
+            pool.close()
+
+    # --- transactions -----------------------------------------------------------------------------
+
+    def snapshots(self, names: Names) -> Snapshots:
+        """Return the source of common snapshots of some databases. Raises SomaError."""
+        shards = [self.get(name) for name in names]
+        if len(shards) == 1:
+            return shards[0].snapshots
+        if (found := self._snapshots.get(names)) is None:
+            found = self._snapshots[names] = Snapshots([one.snapshot_pool for one in shards])
+            found.pause, found.nursery = partial(paused_commits, shards), self.nursery
+        return found
+
+    def guard(self, members: Mapping[str, Member], placement: Placement) -> None:
+        """Make members fail unless their databases still have `placement`. Raises SomaError."""
+        for name, member in members.items():  # first, so that a conflict names it
+            member.reads = {self.get(name).placement_row: placement.number} | member.reads
+
+    def submit(self, members: Mapping[str, Member], first: Sequence[str] = ()) -> Outcome:
+        """Commit guarded members as one transaction. In `first`, they go before other commits."""
+        if len(members) == 1:
+            ((name, member),) = members.items()
+            self.shards[name].committer.add(member, name in first)
+            return member.outcome
+        nursery = self.nursery
+        parts = [DatabasePart(self.shards[name], members[name]) for name in in_order((*members,))]
+        for part in parts:
+            part.enqueue(part is parts[-1], part.name in first)
+        outcome = Outcome(parts[-1].member.outcome.local_ticket)
+        nursery.start_soon(run_parts, parts, outcome)
+        return outcome
+
+    async def commit(self, members: Mapping[str, Member], placement: Placement) -> None:
+        """Commit members that were made under `placement`. Raises Conflict or SomaError."""
+        self.guard(members, placement)
+        outcome = self.submit(members)
+        await outcome.wait()
+        if outcome.failure is not None:
+            raise outcome.failure
+
+    async def change(
+        self, old: Placement, new: Placement, members: Mapping[str, Member] | None = None
+    ) -> None:
+        """Replace the placement in all databases, in one transaction with `members`."""
+        stored = TableEntry(new.value(), 0, 0, new.number)
+        members = dict(members or {})
+        for name in in_order(old.members, new.members):
+            member = members.setdefault(name, Member({}, (), Outcome()))
+            member.writes.append(Write(*self.get(name).placement_row, stored, True))
+        await self.commit(members, old)
+        await self.adopt(stored)

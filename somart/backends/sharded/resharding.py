@@ -1,0 +1,303 @@
+"""Adds and drains databases while nodes serve, and needs no program for it (decision 065).
+
+One change of the placement names the target layout, transactions move the rows page by page, and a
+second change makes the target current. Nodes write moving rows to their target, so one pass is
+enough, and a pass can be repeated.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import NamedTuple
+
+import trio
+
+from ...base import limits
+from ...errors import UNAVAILABLE, UNKNOWN, SomaError
+from ...model.slot_properties import SlotRules
+from ...storage.interface import Conflict
+from ...storage.rows import Key, TableEntry
+from ...txn.event_hub import EventHub
+from ..placement import IN_FIRST, REFERENCE
+from ..postgres.cache import version_of
+from ..postgres.connection import Blocking, connect
+from ..postgres.member import Member, Outcome, Write
+from ..postgres.meta import read_meta
+from ..postgres.node_state import NodeState
+from ..postgres.table import PostgresTable
+from ..postgres.url import FIRST, DatabaseUrl
+from ..sqlite.encryption import SEALED
+from .databases import Databases, Shard
+from .identity import claim, new_identity, require_prepared_transactions
+from .layout import Layout, Names, Placement, in_order
+from .table_kinds import MOVABLE
+
+_KEYS = """select key, length(value) from soma.rows where table_id = $1 and key >= $2
+order by key limit $3"""
+
+
+@dataclass
+class Progress:
+    """The rows that have been `scanned` of about `total`, and those that were `moved`."""
+
+    total: int = 0
+    scanned: int = 0
+    moved: int = 0
+
+
+class _Sealed(NamedTuple):
+    content: bytes
+
+
+class _OpaqueTable(PostgresTable):
+    """A table whose encrypted rows are copied as they are. They are in no index."""
+
+    def decode(
+        self, key: Key, version: int, kind: str, content: bytes, written: int, expires: int
+    ) -> TableEntry:
+        if kind == SEALED:
+            return TableEntry(_Sealed(content), written, expires, version)
+        return super().decode(key, version, kind, content, written, expires)
+
+    def encode(self, key: Key, entry: TableEntry) -> tuple[str, bytes]:
+        value = entry.value
+        return (SEALED, value.content) if type(value) is _Sealed else super().encode(key, entry)
+
+
+class Resharding:
+    """Changes the databases of `url`. Its methods raise SomaError, and can then be repeated."""
+
+    def __init__(
+        self, url: DatabaseUrl, added: Sequence[DatabaseUrl], tell: Callable[[str], None]
+    ) -> None:
+        given = {one.address for one in url.all}
+        further = (*url.further, *(one for one in added if one.address not in given))
+        self.progress = Progress()
+        self.has_begun = False
+        self._added = added
+        self._tell = tell
+        self._indexes: dict[str, list[list[str]]] = {}
+        self._meta: dict[str, str] = {}
+        node = NodeState(None, limits.SHARD_MOVE_CACHE_BYTES)
+        self.databases = Databases(replace(url, further=further), node, self._set_up, _quiet)
+
+    def _set_up(self, shard: Shard, connection: Blocking) -> None:
+        if shard.name == FIRST:
+            self._meta = read_meta(connection)
+            tables = connection.execute("select name, indexes from soma.tables where not log")
+            self._indexes = dict(tables.fetchall())
+        for name in set(self._indexes).difference(shard.tables):
+            table = shard.tables[name] = _OpaqueTable(name, SlotRules(persistent=True), False)
+            table.declared = [tuple(columns) for columns in self._indexes[name]]
+        shard.open(connection)
+
+    async def run(self, drained: Sequence[str] = ()) -> Placement:
+        """Finish an interrupted change, then add databases and drain those with these names."""
+        databases, failure = self.databases, None
+        await trio.to_thread.run_sync(databases.open)
+        try:
+            async with trio.open_nursery() as nursery:
+                await databases.start(nursery, EventHub())
+                try:
+                    await self._reshard(drained)
+                except SomaError as error:  # not as a group of exceptions
+                    failure = error
+                nursery.cancel_scope.cancel()
+        finally:
+            databases.close()
+        if failure is not None:
+            raise failure
+        return databases.placement
+
+    async def _reshard(self, drained: Sequence[str]) -> None:
+        databases = self.databases
+        for name in databases.placement.members:
+            databases.get(name)
+        leaving = [self._name_of(one) for one in drained]
+        await self._retried(self._settle)
+        await self._finish_move()
+        await self._retried(partial(self._begin_move, leaving))
+        await self._finish_move()
+        await databases.recover()
+
+    async def _settle(self) -> None:
+        """Wait until an earlier attempt's change of the placement is decided everywhere."""
+        placement = self.databases.placement
+        await self.databases.commit({n: _member() for n in placement.members}, placement)
+
+    async def _retried(self, step: Callable[[], Awaitable[None]]) -> None:
+        deadline = trio.current_time() + limits.SHARD_MOVE_SECONDS
+        while True:
+            try:
+                return await step()
+            except Conflict:
+                failure = SomaError("the same rows keep changing", UNAVAILABLE)
+            except SomaError as error:
+                if error.kind not in (UNAVAILABLE, UNKNOWN):
+                    raise
+                failure = error
+                await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
+            if trio.current_time() > deadline:
+                raise failure
+            await self.databases.refresh(self.databases.placement.members)
+
+    # --- the target -------------------------------------------------------------------------------
+
+    def _name_of(self, given: str) -> str:
+        """Return the name of the database that has this name or URL."""
+        placement = self.databases.placement
+        address = DatabaseUrl(given).address if "://" in given else None
+        urls = {name: shard.url.address for name, shard in self.databases.shards.items()}
+        names = [
+            n for n, one in {**placement.addresses, **urls}.items() if given == n or one == address
+        ]
+        if not names:
+            members = ", ".join(placement.members)
+            raise SomaError(f"--drain takes the URL or the number of a shard: one of {members}")
+        if names[-1] == FIRST:
+            raise SomaError("the first database cannot be drained: it has the unsharded memory")
+        return names[-1]
+
+    def _kinds(self, layout: Layout) -> dict[str, str]:
+        """Return the changes of kind that the last started program waits for."""
+        wanted = json.loads(self._meta.get("facts", "{}")).get("distribution", layout.tables)
+        kinds = {name: wanted.get(name, IN_FIRST) for name in self._indexes}
+        return {name: kind for name, kind in kinds.items() if (layout.kind(name), kind) in MOVABLE}
+
+    async def _begin_move(self, leaving: Sequence[str]) -> None:
+        databases, old = self.databases, self.databases.placement
+        if old.target is not None:
+            return
+        known = {databases.shards[name].url.address for name in old.members}
+        fresh = {url.address: url for url in self._added if url.address not in known}
+        last = max(map(int, old.addresses))
+        added = {str(last + n): url for n, url in enumerate(fresh.values(), 1)}
+        names = tuple(name for name in (*old.members, *added) if name not in leaving)
+        target = Layout(names, old.current.tables).with_tables(self._kinds(old.current))
+        if target == old.current:
+            return
+        identities = {name: new_identity(old.identities[FIRST]) for name in added}
+        addresses = {name: url.address for name, url in added.items()}
+        joined = replace(
+            old,
+            identities={**old.identities, **identities},
+            addresses={**old.addresses, **addresses},
+        )
+        for name, url in added.items():
+            await trio.to_thread.run_sync(self._claim, url, joined, name)
+            await databases.attach(name, joined)
+        await databases.change(old, replace(joined, number=old.number + 1, target=target))
+
+    def _claim(self, url: DatabaseUrl, placement: Placement, name: str) -> None:
+        first = self.databases.first.url
+        with connect(first) as connection:
+            require_prepared_transactions(connection, first)
+        claim(url, self._meta["program"], placement, name)
+        try:
+            with connect(first.at(url.address)):
+                pass
+        except SomaError:
+            self._tell(
+                f"warning: the credentials of the first database do not work for {url}, so each "
+                "node needs that URL to use it"
+            )
+
+    # --- moving rows ------------------------------------------------------------------------------
+
+    async def _finish_move(self) -> None:
+        databases = self.databases
+        if (moving := databases.placement).target is None:
+            return
+        self.has_begun = True
+        tables = {*moving.current.tables, *moving.target.tables}
+        work = [(table, name) for table in sorted(tables) for name in _sources(moving, table)]
+        if unknown := tables.difference(self._indexes):
+            await self._require_unregistered(unknown)
+        work = [(table, name) for table, name in work if table in self._indexes]
+        self.progress.total += sum(databases.get(n).tables[table].estimate for table, n in work)
+        for table, name in work:
+            await self._move_table(table, name)
+        await self._retried(partial(self._end_move, moving.target.databases))
+
+    async def _require_unregistered(self, tables: set[str]) -> None:
+        query = "select from soma.tables where name = any($1::text[])"
+        if await self.databases.first.pool.execute(query, sorted(tables)):
+            raise SomaError("a new version of the program has started meanwhile")
+
+    async def _end_move(self, names: Names) -> None:
+        old = self.databases.placement
+        if old.target is not None and old.target.databases == names:
+            new = replace(old, number=old.number + 1, current=old.target, target=None)
+            await self.databases.change(old, new)
+
+    async def _move_table(self, table: str, source: str) -> None:
+        start: bytes | None = b""
+
+        async def step() -> None:
+            nonlocal start
+            assert start is not None
+            start = await self._move_page(table, source, start)
+
+        while start is not None:
+            await self._retried(step)
+
+    async def _move_page(self, table: str, source: str, start: bytes) -> bytes | None:
+        """Move some rows from the key `start` on. Return the next key, or None at the end."""
+        placement, shard = self.databases.placement, self.databases.get(source)
+        page = await shard.pool.execute(
+            _KEYS, shard.tables[table].id, start, limits.SHARD_MOVE_KEYS
+        )
+        keys, size, scanned = [], 0, 0
+        for stored, length in page:
+            scanned, start = scanned + 1, stored + b"\0"
+            if placement.destinations(table, key := stored.decode()) != (source,):
+                keys.append(key)
+                size += length
+            if len(keys) == limits.SHARD_MOVE_ROWS or size > limits.POSTGRES_BATCH_BYTES:
+                break
+        self.progress.moved += await self._move_rows(placement, table, source, keys)
+        self.progress.scanned += scanned
+        return start if page else None
+
+    async def _move_rows(
+        self, placement: Placement, table: str, source: str, keys: list[str]
+    ) -> int:
+        own = self.databases.get(source).tables[table]
+        found = await self.databases.get(source).fetcher.fetch([(own, key) for key in keys])
+        rows = {row: entry for row, entry in found.entries.items() if entry is not None}
+        members = {source: _member()}
+        for (_, key), entry in rows.items():
+            members[source].reads[own, key] = version_of(entry)
+            names = placement.destinations(table, key)
+            if source not in names:
+                members[source].writes.append(Write(own, key, None, True))
+            for name in set(names).difference(placement.current.holders(table, key)):
+                part = self.databases.get(name).tables[table]
+                members.setdefault(name, _member()).writes.append(Write(part, key, entry, None))
+        if len(members) > 1:
+            await self.databases.commit(members, placement)
+        return 0 if placement.final.kind(table) == REFERENCE else len(rows)
+
+
+def _sources(placement: Placement, table: str) -> Names:
+    """Return the databases from which rows of a table have to be moved or copied."""
+    current, final = placement.current, placement.final
+    is_growing = not set(final.databases).issubset(current.databases)
+    if current.kind(table) != final.kind(table):
+        return current.holders(table, None)
+    if current.kind(table) == REFERENCE:
+        return (FIRST,) if is_growing else ()
+    return (
+        current.databases if is_growing else in_order((*{*current.databases} - {*final.databases},))
+    )
+
+
+def _member() -> Member:
+    return Member({}, (), Outcome())
+
+
+def _quiet(_line: str) -> None:
+    """Ignore a log line: what matters to a command becomes its error."""

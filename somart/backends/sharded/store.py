@@ -1,0 +1,142 @@
+"""The `Store` of a node whose program has `shard`, on one or more databases (decision 065)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import trio
+
+from ...base import limits
+from ...errors import SomaError
+from ...model.slot_properties import SlotRules
+from ...storage.interface import TableHandle
+from ...txn.event_hub import EventHub
+from ...txn.job_outbox import OUTBOX
+from ...txn.program import ProgramSpec
+from ..placement import IN_FIRST, SHARDED, distribution_of
+from ..postgres.committer import Committer
+from ..postgres.connection import Blocking, Pool
+from ..postgres.store import DatabaseStore, EventCarrier
+from ..postgres.table import PostgresTable
+from ..postgres.url import DatabaseUrl
+from .admission import ShardedAdmission
+from .databases import Databases, Shard
+from .identity import create_placement
+from .table import ShardedOutbox, ShardedTable
+from .table_kinds import declare_kinds
+from .transactions import ShardedTransactions
+
+
+class ShardedStore(DatabaseStore):
+    """One node's view of the databases in `url.all`."""
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        url: DatabaseUrl,
+        data: Path | None = None,
+        key_file: Path | None = None,
+        cache: int = limits.CACHE_BYTES,
+    ) -> None:
+        super().__init__(spec, url, data, key_file, cache)
+        self._kinds = distribution_of(spec)
+        self._stored: dict[str, ShardedTable] = {}
+        self.databases = Databases(url, self.node, self._set_up, lambda line: self.tell(line))
+        self.first = self.databases.first
+        admission, self._runs = ShardedAdmission(self.databases), ShardedTransactions(
+            self.databases
+        )
+        self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
+        self.prefetch, self.hints, self.begin = admission.prefetch, admission.hints, admission.begin
+        self.commit, self.confirm = self._runs.commit, self._runs.confirm
+
+    def _new_table(self, name: str, rules: SlotRules, log: bool) -> TableHandle:
+        is_placed = name.endswith(OUTBOX) and name in self._kinds
+        table = (ShardedOutbox if is_placed else ShardedTable)(name, rules, log)
+        return self._stored.setdefault(name, table)
+
+    def parts(self, table: Any) -> Sequence[tuple[Pool, PostgresTable]]:
+        names = self.databases.placement.sources(table.name, None)
+        return [(self.databases.get(name).pool, table.parts[name]) for name in names]
+
+    # --- lifetime ---------------------------------------------------------------------------------
+
+    def open(self) -> None:
+        """See `Store.open`."""
+        self.node.local_writes.declare()
+        create_placement(self.url, self._program, self._kinds)
+        self.databases.open()
+        self.node.open(self._fence)
+
+    def _set_up(self, shard: Shard, connection: Blocking) -> None:
+        shard.tables.update((name, table.part(shard.name)) for name, table in self._stored.items())
+        shard.open_for(connection, self._spec, self._key_file, self.tell)
+
+    def _fence(self, name: str, committer: int, number: int) -> bool:
+        if name not in self.databases.shards:
+            raise SomaError(
+                f"the last commit to this node's [local] slots was decided in shard {name}, which "
+                "has been drained since: start the node with an empty --data directory"
+            )
+        return self.databases.shards[name].fence(committer, number)
+
+    @asynccontextmanager
+    async def running(self, events: EventHub) -> AsyncIterator[None]:
+        """Run the tasks that talk to the databases, and exchange `events` with the other nodes."""
+        events.attach(EventCarrier(self._any_committer), carries=True)
+        async with trio.open_nursery() as nursery:
+            await self.databases.start(nursery, events)
+            kinds = {name: self._kinds.get(name, IN_FIRST) for name in self._stored}
+            await declare_kinds(self.databases, kinds, self.tell)
+            yield
+            with trio.move_on_after(limits.POSTGRES_SECONDS):
+                await self.databases.drain()
+            nursery.cancel_scope.cancel()
+
+    def _any_committer(self) -> Committer:
+        names = self.databases.available(self.databases.placement.members)
+        return (self.databases.shards[names[0]] if names else self.first).committer
+
+    async def maintain(self) -> None:
+        """See `Store.maintain`. The databases are maintained as long as the store is running."""
+        await self.local.maintain()
+
+    def close(self) -> None:
+        """See `Store.close`."""
+        self.databases.close()
+        self.local.close()
+
+    # --- status -----------------------------------------------------------------------------------
+
+    def health_problem(self) -> str:
+        """Return why the node cannot serve any request, or "". One database is enough for some."""
+        is_cut_off = not self.databases.available(self.databases.placement.members)
+        return self.first.feed.problem if is_cut_off else self.local.health_problem()
+
+    def status(self) -> dict[str, object]:
+        """Return the shards, with their shares of the segments and their sharded rows."""
+        placement = self.databases.placement
+        current, final = placement.current.ring.shares(), placement.final.ring.shares()
+        slots = [t for t in self._stored.values() if "#" not in t.name]
+        slots = [t for t in slots if self._kinds.get(t.name) == SHARDED]
+        shards = [
+            {
+                "name": name,
+                "database": str(self.databases.shards[name].url),
+                "share": current.get(name, 0.0),
+                "target_share": final.get(name, 0.0),
+                "rows": sum(table.part(name).estimate for table in slots),
+                "problem": self.databases.shards[name].problem,
+            }
+            for name in placement.members
+        ]
+        return {
+            "shards": shards,
+            "placement": placement.number,
+            "resharding": placement.target is not None,
+            "commits": self._runs.commits,
+            "cross_shard_commits": self._runs.cross_shard_commits,
+        }

@@ -1,0 +1,49 @@
+"""The handle of a table that has a part in each database."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from sys import maxsize
+from typing import TYPE_CHECKING
+
+from ..postgres.table import PostgresTable
+from .layout import job_mark
+
+if TYPE_CHECKING:
+    from ...model.query import Columns
+    from ...model.slot_properties import SlotRules
+    from ...storage.rows import Key
+    from ...values import Value
+
+
+class ShardedTable:
+    """A `TableHandle`. The placement says which of its `parts` hold rows."""
+
+    strong = remote = durable = True
+    merges_increments = False
+    backend = PostgresTable.backend
+    ids = None
+
+    def __init__(self, name: str, rules: SlotRules, log: bool) -> None:
+        self.name = name
+        self.rules = rules
+        self.log = log
+        self.many = maxsize
+        self.on_many: Callable[[int], None] = lambda _count: None
+        self.declared: list[Columns] = []
+        self.listeners: list[Callable[[PostgresTable, Key | None], None]] = []
+        self.parts: dict[str, PostgresTable] = {}
+
+    def part(self, database: str) -> PostgresTable:
+        """Return its part in a database, which is created if it is new."""
+        if (found := self.parts.get(database)) is None:
+            found = self.parts[database] = PostgresTable(self.name, self.rules, self.log)
+            found.declared, found.listeners = self.declared, self.listeners
+        return found
+
+
+class ShardedOutbox(ShardedTable):
+    """The outbox of a cell with `shard`. See `Placing`."""
+
+    def placed(self, mark: str, beside: Value) -> str:
+        return job_mark(mark, str(beside) if type(beside) in (str, int) else mark)
