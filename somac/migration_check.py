@@ -1,85 +1,63 @@
-"""Compares two compiled versions of a program for their effect on data (`soma migrate --check`).
+"""Compares two compiled versions of a program for their effect on data (`soma migrate`).
 
-Each finding has a weight. "breaks" leaves stored data orphaned or misread. "stop" is safe as long
-as old and new nodes never run together. "adds" allows a rolling upgrade and rollback, which
-`somart.cluster.membership.program_fingerprint` enforces on the bus. This module does no I/O.
+Each finding has a weight. "breaks" leaves stored data orphaned or misread: `somart.schema` decides
+that, except for `scale`. "stop" is safe as long as old and new nodes never run together. "adds"
+allows a rolling upgrade and rollback, which `somart.cluster.membership.program_fingerprint` enforces
+on the bus. This module does no I/O.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
-from itertools import repeat, zip_longest
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
-from somart.executor.job_binding import bind_arguments
-from somart.model.retry_policy import DONE, FAILED
-from somart.model.slot_properties import rules_of
-from somart.txn.job_outbox import Job
-
-from .frontend import nodes as n
-from .frontend.program import Program, sections
-from .resolve.jobs import job_calls
+from somart.schema.comparison import REUSES_IDS, Difference, differences
+from somart.schema.job_changes import callbacks, positions
+from somart.schema.model import JOBS, Schema, schema_of
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import HandlerInfo
     from somart.txn.cell import Cell
+    from somart.txn.entity_state_machine import MachineDecl
     from somart.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
 
 _STRONG = "strong"
 _FRESH = "back up the old cluster, restore into a fresh one that runs the new version"
-_BOTH = "keep both for one version, and copy in `on init()`"
-_DRAIN = "stop enqueuing it in one version, and change it once `soma calls list` shows none"
 _STOP = "stop all nodes, then start them with the new version"
 
 
 @dataclass(frozen=True, slots=True)
 class MigrationFinding:
-    """One difference, with its severity, description and an optional hint."""
+    """One difference, with its severity, description and an optional hint.
+
+    `line` is the declaration that settles it, and `rows` the number of stored rows that it affects,
+    if data was examined.
+    """
 
     weight: Weight
     text: str
     hint: str = ""
+    line: str = ""
+    rows: int | None = None
 
 
-class EnqueuedJob(NamedTuple):
-    """A `later` in the cell `owner`. Cells are given by their paths."""
-
-    owner: str
-    cell: str
-    handler: str
-    argument_count: int
+def finding_of(found: Difference, rows: int | None = None) -> MigrationFinding:
+    """Return a difference of schemas as a finding."""
+    weight: Weight = "adds" if found.is_legacy and rows is None else "breaks"
+    return MigrationFinding(weight, found.text, found.way_out, found.line, rows)
 
 
-@dataclass(frozen=True, slots=True)
-class _ProgramPair:
-    old: ProgramSpec
-    new: ProgramSpec
-
-    def kept(self, slot: Any) -> bool:
-        """Return whether a slot's data outlives the process, on disk or on other nodes."""
-        return rules_of(slot.props).persistent or slot.shared
-
-    def has_disk(self) -> bool:
-        """Return whether the old version has a persistent slot, and so also persists states."""
-        slots = (slot for cell in _cells(self.old).values() for slot in cell.soma_slots.values())
-        return any(rules_of(slot.props).persistent for slot in slots)
-
-
-def compare(
-    old: ProgramSpec, new: ProgramSpec, jobs: Iterable[EnqueuedJob] = ()
-) -> tuple[MigrationFinding, ...]:
-    """Return the differences that affect data, sorted by severity and then by cell order.
-
-    `jobs` are those that the old version enqueues.
-    """
-    programs = _ProgramPair(old, new)
-    found = [*_compare_cells(programs), *_compare_variants(programs), *_first_log(programs)]
-    found += dict.fromkeys(one for job in jobs for one in _compare_job(programs, job))
+def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
+    """Return the differences that affect data, sorted by severity and then by cell order."""
+    before, after = schema_of(old), schema_of(new)
+    found = [*_schema_findings(before, after, _migrated(old, new)), *_first_log(old, new)]
+    found += _compare_cells(old, new, before, after)
+    found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
     refused = difference(digests_of(old), digests_of(new))
     if refused is not None and all(one.weight == "adds" for one in found):
         found.append(
@@ -89,42 +67,53 @@ def compare(
     return tuple(sorted(found, key=lambda one: order.index(one.weight)))
 
 
+def _migrated(old: ProgramSpec, new: ProgramSpec) -> dict[str, int]:
+    """Return the number of the new migration that covers each table."""
+    return {}
+
+
+def _schema_findings(
+    old: Schema, new: Schema, migrated: dict[str, int]
+) -> Iterator[MigrationFinding]:
+    for one in differences(old, new):
+        if one.table in migrated and one.harm != REUSES_IDS:
+            yield MigrationFinding("adds", f"{one.text}; migration {migrated[one.table]} covers it")
+        else:
+            yield finding_of(one)
+
+
 def _cells(spec: ProgramSpec) -> dict[str, type[Cell]]:
     return {cell.soma_path: cell for cell in spec.all_cells if cell.soma_kind != "test"}
 
 
-def _compare_cells(programs: _ProgramPair) -> Iterator[MigrationFinding]:
-    old, new = _cells(programs.old), _cells(programs.new)
-    for path, cell in old.items():
-        if path in new:
-            yield from _compare_scale(path, cell, new[path])
-            yield from _compare_slots(programs, path, cell, new[path])
-            yield from _compare_machines(programs, path, cell, new[path])
-        else:
-            yield from _removed_cell(programs, path, cell)
-    for path, cell in new.items():
-        if path not in old and (cell.soma_slots or cell.soma_machines):
-            yield MigrationFinding("adds", f"cell '{path}' is new")
-
-
-def _removed_cell(
-    programs: _ProgramPair, path: str, cell: type[Cell]
+def _compare_cells(
+    old: ProgramSpec, new: ProgramSpec, before: Schema, after: Schema
 ) -> Iterator[MigrationFinding]:
-    for slot in cell.soma_slots.values():
-        if programs.kept(slot):
-            yield MigrationFinding(
-                "breaks",
-                f"cell '{path}' is gone: what is in its slot '{slot.name}' would be orphaned",
-                f"to rename a cell {_BOTH}",
-            )
-    for machine in cell.soma_machines.values():
-        if machine.shared or programs.has_disk():
-            yield MigrationFinding(
-                "breaks",
-                f"cell '{path}' is gone: instances of its machine '{machine.name}' would be "
-                "orphaned",
-                "keep the cell until none is needed any more",
-            )
+    cells = _cells(new)
+    for path, cell in _cells(old).items():
+        if path in cells:
+            yield from _compare_scale(path, cell, cells[path])
+    declared = _declarations(new)
+    for name, (cell, was) in _declarations(old).items():
+        if name in declared and before.tables[name].kept and after.tables[name].kept:
+            owner, now = declared[name]
+            where = str(after.tables[name])
+            if owner.soma_path != cell.soma_path:
+                yield from _compare_scale(where, cell, owner)
+            if before.tables[name].states:
+                yield from _changed_machine(where, was, now)
+            else:
+                yield from _changed_properties(where, was, now)
+
+
+def _declarations(spec: ProgramSpec) -> dict[str, tuple[type[Cell], Any]]:
+    """Return the slots and state machines with their cells, by their stored names."""
+    return {
+        decl.table: (cell, decl)
+        for cell in _cells(spec).values()
+        for group in (cell.soma_slots, cell.soma_machines)
+        for decl in group.values()
+    }
 
 
 # --- scale ---------------------------------------------------------------------------------------
@@ -148,7 +137,7 @@ def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[Migr
         strong = _STRONG in (before.consistency, after.consistency)
         text = f"consistency of '{path}': {before.consistency} is {after.consistency} now"
         yield MigrationFinding("breaks" if strong else "stop", text, _FRESH if strong else _STOP)
-    if set(before.shards) != set(after.shards):
+    if _sharded(old, before.shards) != _sharded(new, after.shards):
         was, now = (", ".join(scale.shards) or "none" for scale in (before, after))
         text = f"shard of '{path}': {was} is {now} now"
         yield MigrationFinding("breaks", f"{text}: keys would lie on the wrong nodes", _FRESH)
@@ -158,11 +147,15 @@ def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[Migr
             yield MigrationFinding("stop", f"{name} of '{path}': {one} is {other} now", _STOP)
 
 
-def _first_log(programs: _ProgramPair) -> Iterator[MigrationFinding]:
+def _sharded(cell: type[Cell], names: Iterable[str]) -> set[str]:
+    return {cell.soma_slots[name].table if name in cell.soma_slots else name for name in names}
+
+
+def _first_log(before: ProgramSpec, after: ProgramSpec) -> Iterator[MigrationFinding]:
     """Report a first strong cell: the Raft log is only created with a cluster (decision 013)."""
     old, new = (
         {path: c.soma_scale for path, c in _cells(spec).items() if c.soma_scale is not None}
-        for spec in (programs.old, programs.new)
+        for spec in (before, after)
     )
     if not old or any(scale.consistency == _STRONG for scale in old.values()):
         return
@@ -173,53 +166,10 @@ def _first_log(programs: _ProgramPair) -> Iterator[MigrationFinding]:
             return
 
 
-# --- slots ---------------------------------------------------------------------------------------
+# --- slots and state machines --------------------------------------------------------------------
 
 
-def _compare_slots(
-    programs: _ProgramPair, path: str, old: type[Cell], new: type[Cell]
-) -> Iterator[MigrationFinding]:
-    added = [name for name in new.soma_slots if name not in old.soma_slots]
-    for name, slot in old.soma_slots.items():
-        if not programs.kept(slot):
-            continue
-        after = new.soma_slots.get(name)
-        if after is None:
-            yield _removed_slot(path, slot, [new.soma_slots[other] for other in added])
-        else:
-            yield from _changed_slot(programs, path, slot, after)
-    for name in added:
-        if programs.kept(new.soma_slots[name]):
-            yield MigrationFinding("adds", f"slot '{name}' of '{path}' is new")
-
-
-def _removed_slot(path: str, slot: Any, added: list[Any]) -> MigrationFinding:
-    alike = next((one.name for one in added if _same_type(one, slot)), None)
-    hint = "keep it until nothing in it is needed any more"
-    if alike is not None:
-        hint = f"if '{alike}' is its new name, {_BOTH}"
-    return MigrationFinding(
-        "breaks", f"slot '{slot.name}' of '{path}' is gone: what is in it would be orphaned", hint
-    )
-
-
-def _changed_slot(
-    programs: _ProgramPair, path: str, old: Any, new: Any
-) -> Iterator[MigrationFinding]:
-    where = f"slot '{old.name}' of '{path}'"
-    if not _same_type(old, new) and not _holds_any(old.type_text, new.type_text):
-        yield MigrationFinding(
-            "breaks",
-            f"{where}: {old.type_text} is {new.type_text} now, and what is stored stays as it is",
-            f"give the new type to a slot with another name; {_BOTH}",
-        )
-    if not programs.kept(new):
-        yield MigrationFinding(
-            "breaks",
-            f"{where} is no longer kept: what is in it would be orphaned",
-            "leave its properties, or empty it first",
-        )
-        return
+def _changed_properties(where: str, old: Any, new: Any) -> Iterator[MigrationFinding]:
     before, after = _properties(old), _properties(new)
     for prop in sorted(before ^ after):
         verb = "gone" if prop in before else "new"
@@ -233,165 +183,55 @@ def _properties(slot: Any) -> set[str]:
     }
 
 
-def _normalize_type(type_text: str) -> str:
-    return "".join(type_text.split())
-
-
-def _same_type(one: Any, other: Any) -> bool:
-    return _normalize_type(one.type_text) == _normalize_type(other.type_text)
-
-
-def _holds_any(old: str, new: str) -> bool:
-    """Return whether `new` is the same container type as `old` with `Any` as its value type."""
-    kind, _, rest = _normalize_type(new).partition("<")
-    before, _, inner = _normalize_type(old).partition("<")
-    key, comma, _ = inner.rpartition(",")
-    return kind == before and rest == f"{key}{comma}Any>"
-
-
-# --- state machines -------------------------------------------------------------------------------
-
-
-def _compare_machines(
-    programs: _ProgramPair, path: str, old: type[Cell], new: type[Cell]
-) -> Iterator[MigrationFinding]:
-    for name, machine in old.soma_machines.items():
-        if not (machine.shared or programs.has_disk()):
-            continue
-        after = new.soma_machines.get(name)
-        if after is None:
-            yield MigrationFinding(
-                "breaks",
-                f"machine '{name}' of '{path}' is gone: its instances would be orphaned",
-                "keep it until none is needed any more",
-            )
-        else:
-            yield from _changed_machine(f"machine '{name}' of '{path}'", machine, after)
-    for name in new.soma_machines:
-        if name not in old.soma_machines:
-            yield MigrationFinding("adds", f"machine '{name}' of '{path}' is new")
-
-
-def _changed_machine(where: str, old: Any, new: Any) -> Iterator[MigrationFinding]:
-    for state in old.states:
-        if state not in new.states:
-            yield MigrationFinding(
-                "breaks",
-                f"{where}: instances in state '{state}' would be orphaned",
-                f"keep '{state}' with an arrow out of it until no instance is left there",
-            )
-    if old.initial != new.initial:
-        text = f"{where}: instances begin in '{new.initial}' now, in '{old.initial}' before"
-        yield MigrationFinding("stop", text, _STOP)
+def _changed_machine(where: str, old: MachineDecl, new: MachineDecl) -> Iterator[MigrationFinding]:
+    known = set(map(old.stored, old.states))
     for state in new.states:
-        if state not in old.states:
+        if new.stored(state) not in known:
             yield MigrationFinding("adds", f"{where}: state '{state}' is new")
     before, after = (
-        {(arrow.source, arrow.target): None for arrow in machine.arrows} for machine in (old, new)
+        {(one.stored(a.source), one.stored(a.target)): f"{a.source} -> {a.target}" for a in one.arrows}
+        for one in (old, new)
     )
-    for source, target in before:
-        if (source, target) not in after and {source, target} <= {*new.states, "*"}:
+    for (source, target), arrow in before.items():
+        if (source, target) not in after and {source, target} <= {*map(new.stored, new.states), "*"}:
             stuck = not any(one in (source, "*") for one, _ in after) and source != "*"
             hint = f"instances in '{source}' would stay there for ever" if stuck else ""
-            yield MigrationFinding("stop", f"{where}: {source} -> {target} is gone", hint or _STOP)
-    for source, target in after:
-        if (source, target) not in before:
-            yield MigrationFinding("adds", f"{where}: {source} -> {target} is new")
+            yield MigrationFinding("stop", f"{where}: {arrow} is gone", hint or _STOP)
+    for ends, arrow in after.items():
+        if ends not in before:
+            yield MigrationFinding("adds", f"{where}: {arrow} is new")
 
 
-# --- jobs ----------------------------------------------------------------------------------------
+# --- additions -----------------------------------------------------------------------------------
 
 
-def enqueued_jobs(program: Program) -> Iterator[EnqueuedJob]:
-    """Yield the jobs that a program may enqueue."""
-    paths = {id(cell): cell.name for cell in program.all_cells}
-    for cell in program.all_cells:  # a cell precedes its interior
-        for interior in sections(cell, n.Interior):
-            paths |= {id(child): f"{paths[id(cell)]}.{child.name}" for child in interior.cells}
-    for call in job_calls(program):
-        if call.callee is not None and not call.cancels and call.caller.cell.kind != "test":
-            owner, cell_path = paths[id(call.caller.cell)], paths[id(call.callee.cell)]
-            yield EnqueuedJob(owner, cell_path, call.callee.name, len(call.node.args))
+def _additions(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
+    for name, table in new.tables.items():
+        was = old.tables.get(name)
+        if table.kind == JOBS:
+            continue
+        if was is None and table.cell not in old.cells:
+            yield MigrationFinding("adds", f"cell '{table.cell_name}' is new")
+        elif was is None and table.kept:
+            yield MigrationFinding("adds", f"{table} is new")
+        elif was is not None and str(was) != str(table):
+            yield MigrationFinding("adds", f"{was} is renamed to {table}")
 
 
-def _compare_job(programs: _ProgramPair, job: EnqueuedJob) -> Iterator[MigrationFinding]:
-    old, new = _cells(programs.old), _cells(programs.new)
-    if not (programs.has_disk() or old[job.owner].soma_scale):
-        return  # its jobs end with the process anyway
-    if job.owner not in new or not new[job.owner].soma_stores:
-        yield MigrationFinding(
-            "breaks",
-            f"cell '{job.owner}' no longer enqueues jobs: its pending jobs would never run",
-            "keep a `later` in it, even in an unused handler, until `soma calls list` shows none",
-        )
-    before = old[job.cell].soma_handlers
-    after = new[job.cell].soma_handlers if job.cell in new else {}
-    where = f"job '{job.handler}' of '{job.cell}'"
-    if job.handler not in after:
-        text = f"{where}: its handler is gone, so pending jobs would never run"
-        yield MigrationFinding("breaks", text, _DRAIN)
-        return
-    for name in (job.handler + DONE, job.handler + FAILED):
-        if name in before and name not in after:
-            text = f"{where}: its callback '{name}' is gone, so pending jobs would never run"
-            yield MigrationFinding("breaks", text, _DRAIN)
-        elif name in after and name not in before:
-            yield MigrationFinding("adds", f"{where}: its callback '{name}' is new")
-    was, now = before[job.handler], after[job.handler]
-    if was.outside and not now.outside and job.handler + DONE in before.keys() & after.keys():
-        text = f"{where} is no longer [outside], so '{job.handler}{DONE}' would not be called"
-        yield MigrationFinding("breaks", text, _DRAIN)
-    yield from _compare_parameters(where, was, now, job.argument_count)
-
-
-def _compare_parameters(
-    where: str, old: HandlerInfo, new: HandlerInfo, count: int
-) -> Iterator[MigrationFinding]:
-    """Bind a pending job's arguments as the runtime would. Each is its old name and type."""
-    args = [*zip(old.params, old.types or repeat(""), strict=False)][:count]
-    try:
-        bound = bind_arguments(new, Job("", old.name, args, 0, 0, params=old.params[:count]))
-    except SomaError as error:
-        text = f"{where}: pending jobs would never run, because {error.message}"
-        hint = "keep the old parameters and make new ones optional (`T?`), or add a new handler"
-        yield MigrationFinding("breaks", text, hint)
-        return
-    for name, declared, arg in zip_longest(new.params, new.types, bound):
-        if arg not in args:
-            if name not in old.params:
-                yield MigrationFinding("adds", f"{where}: its optional parameter '{name}' is new")
-        elif not _accepts(declared or "", arg[1]):
-            text = f"{where}: pending jobs would pass '{arg[0]}: {arg[1]}' to '{name}: {declared}'"
-            yield MigrationFinding("breaks", text, _DRAIN)
-        elif arg[0] != name:
-            text = f"{where}: pending jobs pass '{arg[0]}' to '{name}', which is in its position"
-            yield MigrationFinding("adds", text)
-
-
-def _accepts(new: str, old: str) -> bool:
-    """Return whether a parameter of type `new` takes every value of type `old`, if it is known."""
-    new, old = _normalize_type(new), _normalize_type(old)
-    if new.endswith("?"):
-        new, old = new[:-1], old.removesuffix("?")
-    is_wider = new == old.partition("<")[0] or (new, old) == ("Float", "Int")
-    return new in ("", "Any", old) or not old or is_wider or _holds_any(old, new)
-
-
-# --- variants ------------------------------------------------------------------------------------
-
-
-def _compare_variants(programs: _ProgramPair) -> Iterator[MigrationFinding]:
-    """Report removed variants, whose stored values would match no arm."""
-    stored = [
-        _normalize_type(slot.type_text)
-        for cell in _cells(programs.old).values()
-        for slot in cell.soma_slots.values()
-        if programs.kept(slot)
-    ]
-    for variant, kind in programs.old.variants.items():
-        if variant not in programs.new.variants and any(str(kind) in text for text in stored):
-            yield MigrationFinding(
-                "breaks",
-                f"variant '{variant}' of '{kind}' is gone: stored values of it match no arm",
-                "keep it until no value of it is stored any more",
-            )
+def _job_additions(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
+    calls = (call for table in old.tables.values() if table.kept for call in table.calls)
+    for stored, count in (call for call in calls if call[0] in new.handlers):
+        was, now = old.handlers[stored], new.handlers[stored]
+        texts = [
+            f"its callback '{now.name}{suffix}' is new"
+            for suffix in callbacks(new, now)
+            if suffix not in callbacks(old, was)
+        ]
+        with suppress(SomaError):  # it is among the differences
+            for name, at in zip(now.params, positions(was, now, count), strict=True):
+                if at is None and name not in was.params:
+                    texts.append(f"its optional parameter '{name}' is new")
+                elif at is not None and (given := was.params[at]) != name:
+                    texts.append(f"pending jobs pass '{given}' to '{name}', which is in its position")
+        for text in texts:
+            yield MigrationFinding("adds", f"job '{was.name}' of '{was.cell}': {text}")

@@ -41,7 +41,7 @@ class EmbeddedApp:
         from .validation.declared_types import records_of
 
         self._spec = spec
-        self._records = records_of(spec.records, spec.decimals)
+        self._records = records_of(spec.records, spec.decimals, spec.storage.field_defaults)
         self._contracts: dict[tuple[str, str], HandlerContract] = {}
         grace = spec.manifest.serve.grace
         try:

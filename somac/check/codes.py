@@ -11,6 +11,7 @@ from . import (
     codes_names,
     codes_python,
     codes_routes,
+    codes_schema,
     codes_state_machines,
     codes_time,
     codes_types,
@@ -27,5 +28,6 @@ TABLES = (
     codes_jobs.CODES,
     codes_python.CODES,
     codes_routes.CODES,
+    codes_schema.CODES,
 )
 CODES: dict[str, CodeInfo] = {info.code: info for table in TABLES for info in table}

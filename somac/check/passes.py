@@ -20,6 +20,7 @@ from .each_loops import check_steps
 from .face_contracts import check_faces
 from .failing_invariants import check_invariants
 from .foreign_operators import check_confusable_syntax
+from .former_names import check_former_names
 from .html_escaping import check_markup
 from .interior import check_interior
 from .interpolations import check_interpolations
@@ -93,6 +94,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_definitions,
     check_checkers,
     check_types,
+    check_former_names,
     check_decimals,
     check_values,
     check_native,

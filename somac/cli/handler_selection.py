@@ -155,7 +155,7 @@ def _checked(
         except InvalidJSON as error:
             wanted = f"{handler.name}() takes a {param.type.name} as '{param.name}'"
             return CallRejection(f"{wanted}, and this is no JSON: {word}", (str(error),))
-    cell = next(cell for cell in spec.all_cells if cell.soma_path == entry.cell)
+    cell = spec.cell_at(entry.cell)
     info = cell.soma_handlers[handler.name]
     if spec.decimals or not _has_untyped_arguments(program, entry, handler):
         try:

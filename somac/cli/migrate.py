@@ -27,14 +27,13 @@ def check_migration(old: str, new: str, check: bool, as_json: bool) -> int:
 
 
 def _check(old: str, new: str, as_json: bool) -> int:
-    from ..migration_check import compare, enqueued_jobs
+    from ..migration_check import compare
     from .compile_pipeline import compile_in_memory, read_runnable
 
     before, after = read_runnable(old), read_runnable(new)
     if before is None or after is None:
         return 1
-    jobs = enqueued_jobs(before.program)
-    found = compare(compile_in_memory(before), compile_in_memory(after), jobs)
+    found = compare(compile_in_memory(before), compile_in_memory(after))
     broken = any(one.weight == "breaks" for one in found)
     if as_json:
         rolling = all(one.weight == "adds" for one in found)

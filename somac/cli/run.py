@@ -179,10 +179,17 @@ def _open_app(spec: ProgramSpec) -> App:
     from somart.backends.postgres.url import VARIABLE
     from somart.backends.sqlite.engine import StandaloneEngine
     from somart.executor.app import App
+    from somart.schema.startup import check_schema_blocking
 
     if os.environ.get(VARIABLE):
         sys.stderr.write(f"warning: `soma run` ignores {VARIABLE}, and uses {DATA_DIR}\n")
-    return (spec.app_class or App)(spec, StandaloneEngine(DATA_DIR))
+    app: App = (spec.app_class or App)(spec, StandaloneEngine(DATA_DIR))
+    try:
+        check_schema_blocking(app, print_stderr)
+    except BaseException:
+        app.close()
+        raise
+    return app
 
 
 def fail(error: BaseException, spec: ProgramSpec) -> int:

@@ -22,6 +22,7 @@ from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
 from ..resolve.scale_settings import scale_of, shards_of
+from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
@@ -53,6 +54,7 @@ class Slot(NamedTuple):
     indexes: Sequence[Sequence[str]]
     unique: Sequence[Sequence[str]]
     tuple_key: Sequence[str]
+    table: str | None  # if it has a former name
 
 
 class Transition(NamedTuple):
@@ -70,6 +72,8 @@ class StateMachine(NamedTuple):
     transitions: list[Transition]
     properties: list[Property]
     shared: bool
+    table: str | None
+    renamed: dict[str, str]
 
 
 class Invariant(NamedTuple):
@@ -152,6 +156,7 @@ class CellClass(NamedTuple):
     children: list[str]
     awaits: list[str]
     enqueues_jobs: bool
+    counters: list[str]  # of the cells from which its handlers have moved
     has_unique_jobs: bool
     has_streams: bool
     loops: list[str]  # the methods of the handlers and timers that may compute for long
@@ -198,6 +203,7 @@ class CellLowering:
         self._routines = module.routines
         self._cell = cell
         self._names = module.routines.names.of(cell)
+        self._stored = stored_names(module.routines.program)
         self._continuations: dict[str, Method] = {}
         self._loops: list[str] = []
 
@@ -205,18 +211,20 @@ class CellLowering:
         cell = self._cell
         children = [child for section in sections(cell, n.Interior) for child in section.cells]
         declarations = [one for face in sections(cell, n.Face) for one in face.declarations]
+        enqueuing = list(self._laters())
         return CellClass(
             span=cell.span,
             class_name=self._names.class_name,
             name=cell.name,
-            path=".".join(self._names.path),
+            path=self._stored.path(cell),
             kind=cell.kind,
             children=[self._routines.names.of(child).class_name for child in children],
             awaits=[
                 d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
             ],
-            enqueues_jobs=any(isinstance(node, n.Later) for node in walk(cell, _in_cell)),
-            has_unique_jobs=any(map(is_unique, walk(cell, _in_cell))),
+            enqueues_jobs=bool(enqueuing),
+            counters=self._former_cells(),
+            has_unique_jobs=any(map(is_unique, enqueuing)),
             has_streams=any(stream_calls(self._routines.resolution, cell)),
             loops=self._loops,
             scale=self._scale(),
@@ -232,6 +240,25 @@ class CellLowering:
         )
 
     # --- declarations ---
+
+    def _laters(self) -> Iterator[n.Later]:
+        """Yield the cell's `later`s, and those of handlers that have left their jobs behind here."""
+        path, stored = self._stored.path(self._cell), self._stored
+        moved = [
+            handler
+            for cell in self._routines.program.all_cells
+            for handler in handlers_of(cell).values()
+            if handler.was is not None and stored.home(cell, handler) == path
+        ]
+        for root in (self._cell, *moved):
+            yield from (node for node in walk(root, _in_cell) if isinstance(node, n.Later))
+
+    def _former_cells(self) -> list[str]:
+        homes = {self._stored.home(self._cell, one) for one in handlers_of(self._cell).values()}
+        return sorted(homes - self._stored.cells.keys())
+
+    def _former(self, member: n.Slot | n.Machine | n.Handler) -> str | None:
+        return None if member.was is None else self._stored.of(self._cell, member)
 
     def _scale(self) -> dict[str, object] | None:
         scale = scale_of(self._cell)
@@ -268,6 +295,7 @@ class CellLowering:
                     with_unique(analyze_queries(program).indexes(slot), unique),
                     unique,
                     tuple_key(slot),
+                    self._former(slot),
                 )
 
     def _machines(self) -> Iterator[StateMachine]:
@@ -293,6 +321,8 @@ class CellLowering:
                     transitions,
                     [*map(_property, machine.properties)],
                     shared=bool(sections(self._cell, n.Scale)),
+                    table=self._former(machine),
+                    renamed={one.name: stored_name(one) for one in machine.renamed},
                 )
 
     # --- methods ---
@@ -368,6 +398,7 @@ class CellLowering:
             "record": "record" in handler.annotations,
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,
+            "was": self._former(handler),
             "python": function and ("process" if function.process else "thread"),
         }
 

@@ -20,6 +20,7 @@ from .nesting_limits import check_nesting
 from .parameters import ParameterWriter
 from .response_types import ResponseAnalysis
 from .routines import Routines
+from .storage_facts import storage_facts
 from .templates import LineTable, render, render_mapped
 from .type_inference import TypeInference
 
@@ -142,6 +143,8 @@ def _program_module(
             for name, record in program.records.items()
         },
         decimals=has_decimals(program),
+        edition=program.edition,
+        storage=storage_facts(program),
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},

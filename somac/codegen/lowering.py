@@ -37,6 +37,7 @@ from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
+from ..resolve.stored_names import stored_names
 from ..typecheck import infer
 from . import type_inference as k
 from .code_writer import CodeLine, CodeWriter, Method
@@ -680,7 +681,7 @@ class RoutineLowering:
         callee = self.routines.resolution.handler(self.routine.cell, node.name)
         if callee is None:
             return self.deliver(self.after(values, self.fail(_unknown(node))), DROP)
-        path = ".".join(self.routines.names.of(callee.cell).path)
+        path = stored_names(self.routines.program).path(callee.cell)
         args = [string(path), string(callee.name), *(v.text for v in values[: len(node.args)])]
         args += [f"{name}={value:_}" for name, value in policy_of(node, callee).items()]
         moments = [o.word for o in node.options if o.word in _WHEN]
@@ -1468,6 +1469,10 @@ class RoutineLowering:
         listed = ", ".join(v.text for v in kept)
         kinds = {"get_status": k.STRING, "valid_transitions": k.LIST, "next_id": k.INT}
         method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
+        if name == "next_id" and self.routine.source.handler is not None:
+            names = stored_names(self.routines.program)
+            home = names.counter(self.routine.source)
+            listed = "" if home == names.path(self.routine.cell) else string(home)
         if name in PROGRESS:  # the prefix leaves these names to the program's handlers
             method = f"self.soma_{name}"
         elif name == "job_status":

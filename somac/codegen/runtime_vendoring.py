@@ -120,7 +120,9 @@ FEATURES = (
     Feature(
         markers=("soma_stores",),
         boundary={
-            "executor.job_binding": ("missing_for",),
+            "executor.job_binding": ("find_handler", "missing_for"),
+            "executor.job_arguments": ("JobArguments",),
+            "schema.job_changes": ("job_differences",),
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
             "txn.job_status": ("is_key_taken", "status_of", "take_key", "unique_key"),
@@ -155,6 +157,14 @@ FEATURES = (
         markers=("bearer_tokens",),
         boundary={"http.auth.tokens": ("BearerTokens", "load_issuer", "load_tokens")},
         error="this package cannot use bearer tokens because its soma.toml configures none",
+    ),
+    Feature(
+        markers=("former_names", "field_defaults", "stored_states"),
+        boundary={
+            "txn.translation": ("RowTranslation", "Translator"),
+            "txn.renamed_states": ("RenamedEntities",),
+        },
+        error="this package cannot translate rows because its types have no `was` or default",
     ),
     Feature(
         markers=("slot_types",),

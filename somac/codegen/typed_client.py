@@ -198,7 +198,7 @@ class _ClientTypes:
 
     def _field(self, field: n.Param) -> str:
         kind = self.of(field.type)
-        if not field.type.optional:
+        if not field.may_be_missing:
             return kind
         self.used.add("NotRequired")
         return f"NotRequired[{kind}]"

@@ -16,6 +16,7 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..verify.declared_properties import final_states_of, has_properties
+from ..resolve.stored_names import without_former_names
 from .actions import ActionGenerator
 from .counterexample_report import FindingFormatter, TracedFinding
 from .external_stubs import sandboxed
@@ -98,7 +99,7 @@ class ProgramExplorer:
 
             runnable, self._parts = instrument_coverage(program)
             runnable, self._rules = as_handlers(runnable)
-        spec = load_in_memory(generate(runnable, manifest, runtime="somart"))
+        spec = load_in_memory(generate(without_former_names(runnable), manifest, runtime="somart"))
         forgetful = replace(spec.manifest, history={"keep": 0})  # History is not state.
         self._spec = replace(spec, manifest=forgetful)
         self.world = ModelWorld(self._spec)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from somart.executor.job_binding import find_handler
 from somart.jobs.state_timeouts import StateTimeout
 from somart.model.program_spec import TimerInfo
 from somart.model.retry_policy import FAILED
@@ -212,13 +213,13 @@ class TimeActions:
 
     def _job_action(self, table: TableHandle, key: Key, call: Job) -> Action:
         world = self._world
-        cell = world.app.cells[call.cell]
+        find = partial(find_handler, world.app, call)
 
         def put(row: Job | None) -> None:
             CURRENT.get().write(table, key, None if row is None else TableEntry(row.row()))
 
         def run() -> Any:
-            found = cell.soma_find(call.runs)
+            found = find(call.runs)
             put(None)
             record_end(world.app, (table, key), call)
             if found is None or call.is_cancelled:
@@ -228,16 +229,16 @@ class TimeActions:
             return _then(found[1](*call.args), partial(record_end, world.app, (table, key), call))
 
         def ask() -> Any:
-            found = cell.soma_find(call.runs)
+            found = find(call.runs)
             return None if found is None else found[1](*call.args)
 
         def failed(why: str) -> Callable[[], None]:
-            heard = cell.soma_find(call.handler + FAILED) is not None
+            heard = find(call.handler + FAILED) is not None
             last = replace(call, tried=max(call.policy.tries - 1, 0))
             return lambda: put(last.failed({"error": why}, world.now, 0.0, heard))
 
         def do(bad: bool, look: Look) -> ActionResult:
-            info = (cell.soma_find(call.runs) or (None,))[0]
+            info = (find(call.runs) or (None,))[0]
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
                 answers: list[Any] = []
                 asked = world.run(lambda: _then(ask(), answers.append), (), bad)

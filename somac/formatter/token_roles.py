@@ -70,6 +70,7 @@ class _RoleAssigner:
             n.TypeRef: self.type,
             n.Option: self.option,
             n.Route: self.route,
+            n.Was: self.head,
             n.Cell: self.cell,
             n.Protocol: self.protocol,
             n.Memory: self.memory,
@@ -235,7 +236,7 @@ class _RoleAssigner:
     def machine(self, node: n.Machine) -> None:
         words = self.words
         for index in self.inside(self.brace(node)):
-            if words[index - 1] not in ("->", ":") and words[index] not in ("->", ":", "{"):
+            if words[index - 1] not in ("->", ":") and words[index] not in ("->", ":", "{", "["):
                 self.marks.entries.add(index)
 
     def transition(self, node: n.Transition) -> None:

@@ -177,6 +177,14 @@ _ALL = (
         'cell Main { }\ntest "adds" { assert 1 + 1 == 2 }',
     ),
     CodeInfo(
+        "E028",
+        "invalid `was`",
+        "`[was old]` gives the name under which a declaration is stored. That stays the same"
+        " through further renames, so there is only one. A loop has none.",
+        "cell Main { memory { stars: Map<String, Int> [was likes, was favorites] } }",
+        "cell Main { memory { stars: Map<String, Int> [was favorites] } }",
+    ),
+    CodeInfo(
         "E040",
         "syntax from another language",
         "The code uses Python, JavaScript or SQL syntax. The message explains Soma's rule and"

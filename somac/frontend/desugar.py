@@ -1,7 +1,7 @@
 """Rewrites the syntax whose meaning depends on the whole program, so later phases never see it.
 
 Constants become their values, `Users.find(id)` becomes a call, and `slot[key]` becomes a slot
-operation. Test blocks get a cell.
+operation. Test blocks get a cell, and record literals the defaults of their omitted fields.
 The formatter works on single files before this step, and so keeps what was written.
 """
 
@@ -17,6 +17,7 @@ from .builtins import BUILTINS, TEST_REQUEST
 from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
 from .editions import bind_tightly
+from .field_defaults import with_defaults
 from .program import Program, handlers_of, slots_of
 from .regex_literals import with_literal_pattern
 from .source import Span
@@ -33,10 +34,10 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     qualified = re.compile(rf"\b(?:{cells})\s*[./]")
     sugared = any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources)
     if not sugared and program.edition is None:
-        return program, []
+        return with_defaults(program), []
     constants = Constants(program, tuple(c for module in modules for c in module.consts))
     rewritten = tuple(_cell(program, constants, cell) for cell in program.cells)
-    return program.with_cells(rewritten), constants.errors
+    return with_defaults(program.with_cells(rewritten)), constants.errors
 
 
 def _test_cell(program: Program, tests: tuple[n.Test, ...]) -> n.Cell:

@@ -535,12 +535,19 @@ class TypeRef(Node):
     optional: bool = False
 
 
+class Was(Node):
+    """`was old`: the name under which a declaration is stored. It may be qualified by a cell."""
+
+    name: str
+
+
 class Param(Node):
     """A parameter or field, `limit: Int = 20`. The default is a literal, never interpolated."""
 
     name: str
     type: TypeRef
-    default: Int | Float | Str | Bool | Percent | Duration | None = None
+    default: Expr | None = None
+    was: Was | None = None
 
     @property
     def may_be_missing(self) -> bool:
@@ -572,6 +579,7 @@ class Handler(Node):
     returns: TypeRef | None = None
     named: tuple[Annotation, ...] = ()
     routes: tuple[Route, ...] = ()
+    was: Was | None = None
 
     @property
     def least(self) -> int:
@@ -597,6 +605,7 @@ class Slot(Node):
     name: str
     type: TypeRef
     properties: tuple[Property, ...] = ()
+    was: Was | None = None
 
 
 class Memory(Node):
@@ -615,6 +624,13 @@ class Transition(Node):
     effect: Block | None = None
 
 
+class RenamedState(Node):
+    """`reported [was flagged]` in a state machine."""
+
+    name: str
+    was: Was
+
+
 class Machine(Node):
     name: str  # an anonymous machine is named after its cell
     type: str | None
@@ -622,6 +638,8 @@ class Machine(Node):
     initial: str
     transitions: tuple[Transition, ...]
     explicit_initial: bool = True
+    was: Was | None = None
+    renamed: tuple[RenamedState, ...] = ()
 
 
 LAST_DAY = -1
@@ -729,6 +747,7 @@ class VariantDecl(Node):
     shape: str
     types: tuple[TypeRef, ...] = ()
     fields: tuple[tuple[str, TypeRef], ...] = ()
+    was: Was | None = None
 
 
 class Variants(Node):
@@ -832,6 +851,7 @@ class Cell(Node):
     type_params: tuple[str, ...] = ()
     agent_options: tuple[tuple[str, str], ...] = ()
     name_span: Span = field(default=NOWHERE, compare=False, repr=False)
+    was: Was | None = None
 
 
 class Message(Node):

@@ -46,6 +46,9 @@ Wait = Callable[[int], Coroutine[Any, Any, None]]
 class Coordinator(Sequencer, IdSource, Protocol):
     """An external service (etcd) that orders transactions and allocates ids."""
 
+    def stored_rows(self, name: str) -> int:
+        """Return the number of rows that it holds of any table."""
+
 
 class CommitObserver(Protocol):
     """A wrapper around each commit, which the simulator uses to record a history."""
@@ -78,6 +81,7 @@ class ClusterEngine:
         cache: int = limits.CACHE_BYTES,
     ) -> None:
         clocks, config = clock or SystemClock(), config or ClusterConfig()
+        self._coordinator = coordinator
         self._strong_names = strong_tables_of(spec)
         self.local = StandaloneEngine(
             data_dir, clock=clocks.wall, cache=cache, disk=disk, alone=False
@@ -121,6 +125,11 @@ class ClusterEngine:
     def entities(self, table: Table, layout: MachineLayout) -> EntityRecords:
         """See `Store.entities`."""
         return EntityRecords(self, table, layout)
+
+    async def stored_rows(self, name: str) -> int:
+        """See `Store.stored_rows`. Of a sharded table, it counts this node's share."""
+        elsewhere = 0 if self._coordinator is None else self._coordinator.stored_rows(name)
+        return elsewhere or await self.local.stored_rows(name)
 
     def open(self) -> None:
         """See `Store.open`."""

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 STRONG = "strong"
 ANSWERS = "#answers"
 """The strong table of responses saved for idempotent retries (`http/idempotency.py`)."""
+SCHEMA = "#schema"
+"""The table of the stored schema (decision 066)."""
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
 
@@ -67,13 +69,13 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
         return frozenset()
     strong_revocations = revokes_sessions(spec) and REVOCATIONS not in placements_of(spec)
     return frozenset(
-        {*found, ANSWERS, ATTEMPTS, COMMITS, *([REVOCATIONS] if strong_revocations else [])}
+        {*found, ANSWERS, ATTEMPTS, COMMITS, SCHEMA, *([REVOCATIONS] if strong_revocations else [])}
     )
 
 
 def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
     """Return the tables that PostgreSQL holds: all that any consistency level replicates."""
-    found = {ANSWERS, ATTEMPTS, REVOCATIONS, *counters_of(spec)}
+    found = {ANSWERS, ATTEMPTS, REVOCATIONS, SCHEMA, *counters_of(spec)}
     for cell in spec.all_cells:
         if cell.soma_scale is not None:
             found.update(_placements_of(cell, replace(cell.soma_scale, consistency=STRONG)))
@@ -94,7 +96,7 @@ def distribution_of(spec: ProgramSpec) -> dict[str, str]:
 
 def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, str]]:
     for slot in cell.soma_slots.values():
-        props, name = {prop.name for prop in slot.props}, f"{cell.soma_path}.{slot.name}"
+        props, name = {prop.name for prop in slot.props}, slot.table
         if not slot.shared or "evict" in props:  # an order of eviction is one over all rows
             continue
         if slot.name in scale.shards:
@@ -111,7 +113,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
     for slot in cell.soma_slots.values():
         if slot.shared:
             copies = _copies(scale) if slot.name in scale.shards else None
-            base = f"{cell.soma_path}.{slot.name}"
+            base = slot.table
             found[base] = Placement(cell.soma_path, scale.consistency, copies)
             log = found[base]._replace(stamped=True)
             found[f"{base}#log"] = log
@@ -119,7 +121,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
                 found[f"{base}#versions"] = log
     for machine in cell.soma_machines.values():
         if machine.shared:
-            name = f"{cell.soma_path}.#machine.{machine.name}"
+            name = machine.table
             found[name] = Placement(cell.soma_path, scale.consistency)
             if scale.consistency == STRONG:  # for etcd; otherwise sent with the state
                 found[name + HISTORY] = found[name]
@@ -148,4 +150,6 @@ def _copies(scale: ScaleSpec) -> int | None:
 
 def counters_of(spec: ProgramSpec) -> list[str]:
     """Return the tables of the cluster-wide `next_id` counters: those of cells with `scale`."""
-    return [f"{cell.soma_path}.#next_id" for cell in spec.all_cells if cell.soma_scale is not None]
+    scaled = [cell for cell in spec.all_cells if cell.soma_scale is not None]
+    paths = (path for cell in scaled for path in (cell.soma_path, *cell.soma_counters))
+    return [f"{path}.#next_id" for path in dict.fromkeys(paths)]

@@ -22,7 +22,7 @@ with `shard` has the last.
 def facts_of(spec: ProgramSpec) -> dict[str, Any]:
     """Return the facts of a program, as JSON values."""
     slots = {
-        f"{cell.soma_path}.{slot.name}": slot
+        slot.table: slot
         for cell in spec.all_cells
         for slot in cell.soma_slots.values()
     }

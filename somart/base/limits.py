@@ -714,3 +714,12 @@ SHARD_MOVE_ROWS = 200
 SHARD_MOVE_SECONDS = 60
 SHARD_MOVE_CACHE_BYTES = 1024 * 1024
 """How long resharding retries one step, and its row cache, of which it makes no use."""
+
+SCHEMAS_KEPT = 50
+"""The earlier programs that the stored schema remembers, for rollbacks and unsettled tables."""
+
+SCHEMA_RECHECK_SECONDS = 1.0
+"""How long an unchanged program waits for the rows of its warnings to be counted again."""
+
+SCHEMA_RETRY_SECONDS = 1.0
+"""The pause before the stored schema is read again, after the store has failed."""

@@ -42,6 +42,7 @@ from .node_events import NodeEvents
 from .operator_actions import OperatorActions
 from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
+from .schema_tables import declare_schema_tables
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, TransactionLoop
 
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     import trio
 
     from ..validation.slot_types import SlotTypes
+    from .job_arguments import JobArguments
     from .time_slicer import TimeSlicer
 
 T = TypeVar("T")
@@ -117,7 +119,10 @@ class App:
         self.node = ""
         """The node's id, in a cluster."""
         self.new_key: Callable[[], str] = lambda: secrets.token_hex(16)
-        self._counters: dict[Cell, TableHandle | None] = {}
+        self.counters: dict[str, TableHandle] = {}
+        """The tables of `next_id` by cell path; none in a program without slots and machines."""
+        self.former_handlers: dict[str, tuple[Cell, str]] = {}
+        """The cell and name of each renamed handler, by its former name `Cell.handler`."""
         self._resolved: dict[tuple[str, str], BoundHandler] = {}
         self.news = NodeEvents(self)
         self._start()
@@ -129,6 +134,13 @@ class App:
 
         return SlotTypes(self.spec)
 
+    @cached_property
+    def job_arguments(self) -> JobArguments:
+        """The translation of the arguments of jobs, for a program whose types have any."""
+        from .job_arguments import JobArguments
+
+        return JobArguments(self.spec.types)
+
     def _start(self) -> None:
         cells = (*self.top_level, *self.tests)
         for cell in cells:
@@ -136,7 +148,9 @@ class App:
         for cell in self._every_cell(cells):
             setattr(self, type(cell).__name__, cell)
             self.cells.setdefault(cell.soma_path, cell)
-            self.counter(cell)
+            renamed = (info for info in cell.soma_handlers.values() if info.was)
+            self.former_handlers.update((info.was, (cell, info.name)) for info in renamed)
+            self._declare_counters(cell)
             if cell.soma_stores or cell.soma_timers:
                 self.operator_actions.add(cell)
             if cell.soma_stores:
@@ -154,6 +168,7 @@ class App:
         if len(machines) == 1:
             self.only_machine = machines
         create_timer_tables(self)
+        self.schema_tables = declare_schema_tables(self)
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
             self.progress = ProgressStreams(self, streaming)
         self.engine.open()
@@ -206,18 +221,22 @@ class App:
                         return found
         raise no_handler(handler, cell)
 
-    def counter(self, cell: Cell) -> TableHandle | None:
-        """Return the table of a cell's `next_id`, or None in a program without slots and
-        machines."""
-        if cell not in self._counters:
-            self._counters[cell] = self._make_counter(cell)
-        return self._counters[cell]
+    def stored_call(
+        self, cell: str, handler: str, args: list[Value]
+    ) -> tuple[str, str, list[Value]]:
+        """Return the cell, handler and arguments of a job as they are stored."""
+        info = self.cells[cell].soma_handlers[handler]
+        if info.was:
+            cell, _, handler = info.was.rpartition(".")
+        if self.spec.is_translated:
+            args = self.job_arguments.stored(info, args)
+        return cell, handler, args
 
-    def _make_counter(self, cell: Cell) -> TableHandle | None:
-        if not any(kind.soma_slots or kind.soma_machines for kind in self.spec.all_cells):
-            return None
-        rules = SlotRules(persistent=self.is_persistent(cell))
-        return self.engine.table(f"{cell.soma_path}.#next_id", rules)
+    def _declare_counters(self, cell: Cell) -> None:
+        if any(kind.soma_slots or kind.soma_machines for kind in self.spec.all_cells):
+            own = {cell.soma_path: self.is_persistent(cell)}
+            for path, kept in (own | dict.fromkeys(cell.soma_counters, self.persistent)).items():
+                self.counters[path] = self.engine.table(f"{path}.#next_id", SlotRules(kept))
 
     def is_persistent(self, cell: Cell) -> bool:
         """Return whether a cell stores anything. One without slots follows its program."""

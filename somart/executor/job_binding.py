@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 def find_handler(app: App, job: Job, name: str) -> Handler | None:
-    """Return a handler of the job's cell."""
+    """Return the job's handler or one of its callbacks, given its stored name."""
+    if (renamed := app.former_handlers.get(job.queue)) is not None:
+        return renamed[0].soma_find(renamed[1] + name.removeprefix(job.handler))
     cell = app.cells.get(job.cell)
     return None if cell is None else cell.soma_find(name)
 
@@ -46,7 +48,7 @@ def arguments_for(app: App, job: Job, info: HandlerInfo) -> list[Value]:
         args += [own.defaults.get(name) for name in own.params[len(args) : len(info.params) - 1]]
         args.append(job.told)
     info.check_count(len(args))
-    return args
+    return app.job_arguments.read(info, args) if app.spec.is_translated else args
 
 
 def _own_info(app: App, job: Job) -> HandlerInfo:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
-from ..executor.job_binding import missing_for
+from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
 from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_entry, job_id_of
@@ -162,8 +162,7 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
 
 def _arguments(app: App, job: Job) -> Iterator[str]:
     """Yield a job's arguments for display, masking those that are named like secrets."""
-    cell = app.cells.get(job.cell)
-    found = None if cell is None else cell.soma_find(job.handler)
+    found = find_handler(app, job, job.handler)
     names = job.params or (found[0].params if found is not None else ())
     for at, value in enumerate(job.args):
         secret = at < len(names) and SECRET_NAME.search(names[at])

@@ -59,6 +59,7 @@ class StateTimeout:
         self._info = info
         self._key = key
         self._machine: Machine = next(m for m in cell.soma_bound if info.state in m.decl.states)
+        self._stored_state = self._machine.decl.stored(info.state)
         assert self._machine.since is not None
         self.arrivals: TableHandle = self._machine.since
         self._cursor = 0
@@ -163,7 +164,7 @@ class StateTimeout:
 
     def _due(self, entry: TableEntry) -> int:
         """Return when the block is due for an arrival, or 0 if it is not to run."""
-        return self._attempt_state(entry)[1] if entry.value["state"] == self._info.state else 0
+        return self._attempt_state(entry)[1] if entry.value["state"] == self._stored_state else 0
 
     def _attempt_state(self, entry: TableEntry) -> tuple[int, int]:
         """Return an entity's number of failed attempts and its due time (0 if the block ran)."""
@@ -181,7 +182,7 @@ class StateTimeout:
                 await transact(self._app, self._cell, partial(self._record_arrivals, some))
 
     def _without_arrival(self, states: list[Item], reader: Reader) -> list[str]:
-        inside = [instance for instance, entry in states if entry.value == self._info.state]
+        inside = [instance for instance, entry in states if entry.value == self._stored_state]
         if self.arrivals.remote and len(inside) > 2:  # one range instead of a round trip for each
             first, *between, last = inside
             known = set(reader.keys(self.arrivals, KeyRange(first, last)))
@@ -248,7 +249,7 @@ class StateTimeout:
     def _entry(self, instance: str) -> TableEntry | None:
         """Return an entity's arrival record, or None if it is not in the state."""
         entry = CURRENT.get().get(self.arrivals, arrival_key(instance))
-        if entry is None or entry.value["state"] != self._info.state:
+        if entry is None or entry.value["state"] != self._stored_state:
             return None
         return entry if self._machine.status(instance) == self._info.state else None
 

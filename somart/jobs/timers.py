@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -152,6 +152,13 @@ def _on_arrival(stays: list[StateTimeout], _table: TableHandle, key: Key | None)
         stay.changed(key)
 
 
+def _stored_title(cell: Cell, info: TimerInfo) -> str:
+    """Return a timer's title with the stored name of its state, so that it does not run again."""
+    owners = (decl for decl in cell.soma_machines.values() if info.state in decl.stored_states)
+    owner = next(owners, None)
+    return info.title if owner is None else replace(info, state=owner.stored(info.state)).title
+
+
 def _timers_of(app: App, cell: Cell, log: Log, gate: TimerGate | None) -> Iterator[Timer]:
     """Yield the timers of a cell's blocks, and then its recovery timer."""
     path = cell.soma_path
@@ -168,7 +175,7 @@ def _timers_of(app: App, cell: Cell, log: Log, gate: TimerGate | None) -> Iterat
     alike: Counter[str] = Counter()
     for info in (*cell.soma_timers, RECOVERY):
         alike[info.title] += 1
-        key = f"{path}: {info.title} #{alike[info.title]}"
+        key = f"{path}: {_stored_title(cell, info)} #{alike[info.title]}"
         timer = Timer(cell, info, timer_name(path, info), key)
         timer.due_times, timer.runs = due_times, runs
         if info.state:

@@ -181,6 +181,7 @@ class HandlerInfo:
     * `python`: for a handler that is a Python function, `thread` or `process`.
     * `route`: the method and path at which it is served, instead of at its name.
     * `error_handler`: whether it shapes the program's error responses.
+    * `was`: its former name `Cell.handler`, which its jobs still have.
     """
 
     name: str
@@ -202,6 +203,7 @@ class HandlerInfo:
     python: str = ""
     route: HttpRoute | None = None
     error_handler: bool = False
+    was: str = ""
 
     @property
     def capacity(self) -> int | None:
@@ -474,6 +476,26 @@ class ManifestSpec:
     history: Mapping[str, Any] = field(default_factory=dict)  # the `[history]` keys: keep, days
     settings: Mapping[str, Any] = field(default_factory=dict)  # any further keys, as parsed
     bearer_tokens: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)  # jwt, oidc
+
+
+@dataclass(frozen=True, slots=True)
+class StorageFacts:
+    """What the stored schema holds beyond the declarations of the cells (decision 066).
+
+    * `former_names`: the stored names of renamed types, and of their members (`User.about`).
+    * `field_defaults`: the encoded defaults of fields, by `Record.field`.
+    * `payloads`: the fields of the variants that have any, with their types.
+    * `enqueued`: for each `later`, the path of its cell, the stored name of the job's handler and
+      the number of arguments.
+    * `id_sources`: by table, the cells whose `next_id` gives its keys, each with a handler that
+      draws them.
+    """
+
+    former_names: Mapping[str, str] = field(default_factory=dict)
+    field_defaults: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    payloads: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
+    enqueued: tuple[tuple[str, str, int], ...] = ()
+    id_sources: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -23,6 +23,7 @@ from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.maintenance import sweep
 from ..jobs.timers import run_timers
+from ..schema.check import SchemaCheck
 from ..txn.program import served_cell
 from .options import database_of, key_file_of
 
@@ -78,6 +79,7 @@ async def app_lifespan(
     policy = None if isinstance(storage, StandaloneEngine) else storage.policy
     async with _open_app(spec, storage, timers) as app:
         app.enable_time_slicing()
+        await SchemaCheck(app, _log_line).run()
         await _initialise(app)
         async with trio.open_nursery() as beside:
             if timers and app.has_timers:

@@ -30,6 +30,7 @@ from ..jobs.timers import run_timers
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
+from ..schema.startup import check_schema
 from ..storage.interface import Store
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
@@ -276,7 +277,7 @@ class ServerNode:
                 async with trio.open_nursery() as clients:  # the backend must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
                     stop_calls = stop_sockets = _noop_stop
-                    if await backend.start(site, servers):
+                    if await backend.start(site, servers) and await self._fits(app, serving, stopper):
                         if self._worker is not None:
                             site.exposed_metrics = self._worker.metrics.combined
                             serving.start_soon(self._worker.run, site.metrics)
@@ -295,6 +296,20 @@ class ServerNode:
                     app.events.close()
                 await backend.stop()
             serving.cancel_scope.cancel()
+
+    async def _fits(self, app: App, nursery: trio.Nursery, stopper: ShutdownController) -> bool:
+        """Wait for the check of the stored schema. Return False if the node is to stop instead."""
+        async with trio.open_nursery() as waiting:
+
+            async def give_up() -> None:
+                await stopper.wait(1)
+                waiting.cancel_scope.cancel()
+
+            waiting.start_soon(give_up)
+            await check_schema(app, self._log.line, nursery)
+            waiting.cancel_scope.cancel()
+            return True
+        return False
 
     async def _open(self, app: App, site: Site, stopper: ShutdownController) -> None:
         """Run timers and accept requests until shutdown is requested."""

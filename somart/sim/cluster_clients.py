@@ -114,17 +114,17 @@ def _record_ids(cell: Cell) -> None:
     plain, plain_async = cell.next_id, cell.next_id_async
     name = cell.soma_path
 
-    def note(number: int) -> int:
+    def note(home: str, number: int) -> int:
         operation = RUNNING.get()
         if operation is not None:
-            operation.ids.append((name, number, CURRENT.get()))
+            operation.ids.append((home or name, number, CURRENT.get()))
         return number
 
-    def next_id() -> int:
-        return note(plain())
+    def next_id(home: str = "") -> int:
+        return note(home, plain(home))
 
-    async def next_id_async() -> int:
-        return note(await plain_async())
+    async def next_id_async(home: str = "") -> int:
+        return note(home, await plain_async(home))
 
     cell.next_id = next_id  # type: ignore[method-assign]  # of this object, in a simulation
     cell.next_id_async = next_id_async  # type: ignore[method-assign]

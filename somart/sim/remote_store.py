@@ -245,6 +245,9 @@ class RemoteStore:
     def entities(self, table: RemoteTable, layout: MachineLayout) -> RemoteEntities:
         return RemoteEntities(self.database, table, layout)
 
+    async def stored_rows(self, name: str) -> int:
+        return len(self.database.tables.get(name, ()))
+
     def open(self) -> None:
         self.database.listeners.append(self._on_change)
 

@@ -55,7 +55,7 @@ class StateObserver:
         self._touched[id(app)] = {}
         for cell in all_cells(app.top_level):
             for lifecycle in cell.soma_bound:
-                name = f"{cell.soma_path}.#machine.{lifecycle.decl.name}"
+                name = lifecycle.decl.table
                 self._watch_state_machine(machine, app.engine.table(name, PLAIN), app, report)
             for declared in cell.soma_slots.values():
                 if any(declared.name in info.slots for info in cell.soma_invariants.values()):

@@ -287,6 +287,9 @@ class Store(Protocol):
     def entities(self, table: Any, layout: MachineLayout) -> Entities:
         """Declare that a table holds the states of a state machine's entities."""
 
+    async def stored_rows(self, name: str) -> int:
+        """Count the rows that are stored under a name, also if the program lacks that table."""
+
     def open(self) -> None:
         """Make the declared tables usable. Raises SomaError if the data cannot be used."""
 

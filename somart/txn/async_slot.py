@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from ..model.query import Asked
 from ..values import Lambda, Value
 from .slot import Keys, SlotDecl, Values
-from .transaction import fetched
+from .transaction import Transaction, fetched
 
 if TYPE_CHECKING:
     from .cell import Cell
@@ -42,6 +42,14 @@ class SharedSlot:
     def index(self, machine: Machine | None) -> None:
         """Create the slot's indexes; see `Slot.index`."""
         self.local.index(machine)
+
+    def view(self) -> Transaction:
+        """See `Slot.view`."""
+        return self.local.view()
+
+    def read(self, stored: Value) -> Value:
+        """See `Slot.read`."""
+        return self.local.read(stored)
 
     def get(self, key: Value) -> Awaitable[Value]:
         return fetched(self.local.get, key)

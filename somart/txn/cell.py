@@ -80,6 +80,7 @@ def handler(
     status: int = 200,
     embed: bool = False,
     error_handler: bool = False,
+    was: str = "",
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
@@ -118,6 +119,7 @@ def handler(
         python=python,
         route=HttpRoute(method, path, status, embed) if http_route else None,
         error_handler=error_handler,
+        was=was,
     )
     return _declare(info)
 
@@ -171,10 +173,13 @@ class Cell:
 
     soma_name: ClassVar[str] = ""
     soma_path: ClassVar[str] = ""
+    """The path under which the cell is stored, which a rename with `[was]` does not change."""
     soma_kind: ClassVar[str] = "cell"
     soma_scale: ClassVar[ScaleSpec | None] = None
     soma_awaits: ClassVar[tuple[str, ...]] = ()
     soma_stores: ClassVar[bool] = False
+    soma_counters: ClassVar[tuple[str, ...]] = ()
+    """The paths of removed cells whose ids its handlers continue."""
     soma_streams: ClassVar[bool] = False
     soma_loops: ClassVar[tuple[str, ...]] = ()
     """The methods of the handlers and timers that may reach a poll (see `preempt.py`)."""
@@ -212,6 +217,10 @@ class Cell:
         members = list(cls.__dict__.values())
         cls.soma_slots = {m.name: m for m in members if isinstance(m, SlotDecl)}
         cls.soma_machines = {m.name: m for m in members if isinstance(m, MachineDecl)}
+        for slot in cls.soma_slots.values():
+            slot.table = slot.table or f"{cls.soma_path}.{slot.name}"
+        for machine in cls.soma_machines.values():
+            machine.table = machine.table or f"{cls.soma_path}.#machine.{machine.name}"
 
     def __init__(self, app: Host, parent: Cell | None = None) -> None:
         self.app = app
@@ -322,14 +331,13 @@ class Cell:
         """
         now, how, outbox = self.app.engine.clock(), RetryPolicy(**policy), self.app.outboxes[self]
         handlers = self.app.cells[cell].soma_handlers
+        stored = self.app.stored_call(cell, handler, [storable(arg) for arg in args])
         call = Job(
-            cell,
-            handler,
-            [storable(arg) for arg in args],
+            *stored,
             made=now,
             due=due_at(now, after, at),
             policy=how,
-            by=f"{cell}.{handler}" if by is None else text(by),
+            by=".".join(stored[:2]) if by is None else text(by),
             node="" if how.counted or outbox.remote else self.app.node,
             trace=trace_context.outgoing_traceparent() or "",
             unique="" if unique is _NOT_UNIQUE else unique_key(unique, "later: `unique`"),
@@ -357,7 +365,7 @@ class Cell:
 
     def soma_cancel(self, cell: str, handler: str, *args: Value) -> None:
         """Cancel the jobs with this handler and these arguments, whichever cell enqueued them."""
-        call = (cell, handler, [storable(arg) for arg in args])
+        call = self.app.stored_call(cell, handler, [storable(arg) for arg in args])
         for table in self.app.outboxes.values():
             cancel(CURRENT.get(), table, call, self.app.calls_running)
 
@@ -414,9 +422,12 @@ class Cell:
 
     # --- id allocation ----------------------------------------------------------------------------
 
-    def next_id(self) -> int:
-        """Return the cell's next id, from 1; always 1 if the program has no slot or machine."""
-        table = self.app.counter(self)
+    def next_id(self, home: str = "") -> int:
+        """Return the cell's next id, from 1; always 1 if the program has no slot or machine.
+
+        `home` is the path of the cell whose counter a moved handler keeps.
+        """
+        table = self.app.counters.get(home or self.soma_path)
         if table is None:
             return 1
         transaction = CURRENT.get()
@@ -425,8 +436,8 @@ class Cell:
         transaction.write(table, "next_id", TableEntry(number))
         return number
 
-    async def next_id_async(self) -> int:
-        return await fetched(self.next_id)
+    async def next_id_async(self, home: str = "") -> int:
+        return await fetched(self.next_id, home)
 
 
 def handler_info(body: Callable[..., Any]) -> HandlerInfo | None:

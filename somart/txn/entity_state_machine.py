@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any, overload
+from typing import TYPE_CHECKING, Any, cast, overload
 
 from ..context.call_context import CallContext
 from ..errors import illegal_transition, type_error
 from ..model.program_spec import Arrow, Prop
 from ..model.slot_properties import SlotRules
-from ..storage.entities import MachineLayout
+from ..storage.entities import Entities, MachineLayout
 from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..values import Value, operand_type_name, text
@@ -37,24 +37,30 @@ class Machine:
         self.cell = cell
         engine = cell.app.engine
         rules = SlotRules(persistent=cell.app.persistent)
-        name = f"{cell.soma_path}.#machine.{decl.name}"
+        name = decl.table
         self.table = engine.table(name, rules)
         self._timed = timed_states(type(cell), decl)
         self.since = engine.table(name + SINCE, rules) if self._timed else None
         """When entities entered states that have a state timeout (`jobs/state_timeouts.py`)."""
         if self.since is not None:
             engine.index(self.since, ARRIVAL_INDEXES)
-        history, home = cell.app.spec.manifest.history, _entity_table(cell)
-        layout = MachineLayout(cell.soma_path, decl.initial, decl.states, decl.final, home, history)
+        self.home = home = _entity_table(cell)
+        """The table of the slot that holds the entities, if there is one."""
+        history = cell.app.spec.manifest.history
+        states, final = tuple(map(decl.stored, decl.states)), frozenset(map(decl.stored, decl.final))
+        layout = MachineLayout(cell.soma_path, states[0], states, final, home, history)
         self.entities = engine.entities(self.table, layout)
+        if decl.stored_states:
+            from .renamed_states import RenamedEntities
+
+            self.entities = cast("Entities", RenamedEntities(self.entities, decl.stored_states))
         self._limit = _max_instances(decl.props)
 
     def status(self, instance: Value) -> str:
         """Return an entity's current state, which is the initial state if it is unknown."""
         transaction, name = CURRENT.get(), text(instance)
         transaction.entity = name
-        entry = transaction.get(self.table, name)
-        return self.decl.initial if entry is None else str(entry.value)
+        return self.decl.state_of(transaction.get(self.table, name))
 
     def targets(self, instance: Value) -> list[Value]:
         """Return the valid targets from the entity's current state, in declaration order."""
@@ -125,7 +131,7 @@ class Machine:
                 f'transition("{instance}") refused'
             )
         app, cause = self.cell.app, transaction.cause or _NOBODY
-        move = instance, names["_to"], app.engine.clock(), cause, app.node
+        move = instance, self.decl.stored(names["_to"]), app.engine.clock(), cause, app.node
         transaction.write(self.table, instance, self.entities.entry(transaction, move))
         if names["_to"] in self._timed:
             self.arrived(instance, names["_to"])
@@ -135,7 +141,8 @@ class Machine:
     def arrived(self, instance: str, state: str) -> None:
         """Record that an entity entered `state` now, which starts its state timeouts."""
         assert self.since is not None
-        stay = {"state": state, "since": self.cell.app.engine.clock(), "runs": {}}
+        now = self.cell.app.engine.clock()
+        stay = {"state": self.decl.stored(state), "since": now, "runs": {}}
         CURRENT.get().write(self.since, arrival_key(instance), TableEntry(stay))
 
     def _targets(self, current: str) -> list[Value]:
@@ -175,8 +182,8 @@ def volatile_machines(app: Host) -> tuple[str, ...]:
     return tuple(
         name
         for cell in app.spec.all_cells
-        for name in cell.soma_machines
-        if f"{cell.soma_path}.#machine.{name}" not in stored
+        for name, decl in cell.soma_machines.items()
+        if decl.table not in stored
     )
 
 
@@ -201,18 +208,35 @@ class MachineDecl:
         arrows: Sequence[Arrow] = (),
         props: Sequence[Prop] = (),
         shared: bool = False,
+        table: str = "",
+        stored_states: Mapping[str, str] | None = None,
     ) -> None:
         self.name = name
         self.initial = initial
         self.arrows = tuple(arrows)
         self.props = tuple(props)
         self.shared = shared
+        self.table = table
+        """The stored name; see `SlotDecl.table`."""
+        self.stored_states = dict(stored_states or {})
+        """The stored names of the renamed states."""
+        self._current = {old: new for new, old in self.stored_states.items()}
         self.attribute = name
         named = (state for arrow in self.arrows for state in (arrow.source, arrow.target))
         self.states = tuple(dict.fromkeys((initial, *(s for s in named if s != "*"))))
         left = {arrow.source for arrow in self.arrows}
         self.final = frozenset(s for s in self.states if s not in left)
         """The states with no outgoing transition, ignoring `*` transitions."""
+
+    def stored(self, state: str) -> str:
+        """Return the name under which a state is stored."""
+        return self.stored_states.get(state, state)
+
+    def state_of(self, entry: TableEntry | None) -> str:
+        """Return the state of an entity, given its row."""
+        if entry is None:
+            return self.initial
+        return self._current.get(entry.value) or str(entry.value)
 
     def __set_name__(self, owner: type[Cell], attribute: str) -> None:
         self.attribute = attribute

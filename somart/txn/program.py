@@ -9,7 +9,15 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..model.program_spec import LIVE_KINDS, PYTHON_FOLDER, CellEvidence, ManifestSpec, SourceMap
+from ..model.program_spec import (
+    LIVE_KINDS,
+    PYTHON_FOLDER,
+    CellEvidence,
+    ManifestSpec,
+    SourceMap,
+    StorageFacts,
+)
+from ..model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes
 
 if TYPE_CHECKING:
     from .cell import Cell
@@ -35,6 +43,38 @@ class ProgramSpec:
 
     modules: str = ""
     """The directory of the Python modules of a program that was compiled in memory."""
+
+    edition: str | None = None
+    storage: StorageFacts = field(default_factory=StorageFacts)
+
+    @cached_property
+    def types(self) -> StoredTypes:
+        """The record and sum types, with their stored names and defaults."""
+        former = self.storage.former_names
+        variants: dict[str, list[StoredRecord]] = {}
+        for name, owner in self.variants.items():
+            fields = self.storage.payloads.get(name, ())
+            stored = former.get(f"{owner}.{name}", name)
+            variant = StoredRecord(name, stored, self._fields("", fields))
+            variants.setdefault(owner, []).append(variant)
+        records = {
+            name: StoredRecord(name, former.get(name, name), self._fields(name, fields))
+            for name, fields in self.records.items()
+        }
+        sums = {name: StoredSum(former.get(name, name), (*own,)) for name, own in variants.items()}
+        return StoredTypes(records, sums, self.decimals)
+
+    def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:
+        former, defaults = self.storage.former_names, self.storage.field_defaults
+        return tuple(
+            StoredField(name, former.get(key := f"{record}.{name}", name), kind, defaults.get(key))
+            for name, kind in fields
+        )
+
+    @property
+    def is_translated(self) -> bool:
+        """Whether any type has a former name or a default."""
+        return bool(self.storage.former_names or self.storage.field_defaults)
 
     @property
     def python_folder(self) -> str:
@@ -72,6 +112,14 @@ class ProgramSpec:
         works.
         """
         return any(cell.soma_children or cell.soma_runtime is not None for cell in self.live)
+
+    def cell_at(self, path: str) -> type[Cell]:
+        """Return the cell with a path as the source writes it, such as "Shop.Till"."""
+        *above, name = path.split(".")
+        cells = (*self.cells, *self.tests)
+        for step in above:
+            cells = tuple(one for c in cells if c.soma_name == step for one in c.soma_children)
+        return next(cell for cell in cells if cell.soma_name == name)
 
     def cell(self, name: str) -> type[Cell] | None:
         """Return the first top-level cell with this Soma name, or None."""

@@ -20,6 +20,7 @@ from ..errors import (
 from ..model.program_spec import Prop
 from ..model.query import Asked, Columns, QueryCondition, is_state
 from ..model.slot_properties import rules_of
+from ..model.stored_types import parse_type
 from ..storage.interface import ALL, KeyRange, NotFetched, Query, TableHandle
 from ..storage.rows import IncrementEntry, TableEntry
 from ..storage.value_codec import encode, storable
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
     from .async_slot import SharedSlot
     from .cell import Cell
     from .entity_state_machine import Machine
+    from .translation import RowTranslation
 
 S = TypeVar("S", "Slot", "SharedSlot")
 _UNDONE: tuple[type[BaseException], ...] = (*FAILURES, NotFetched)
@@ -54,7 +56,7 @@ class Slot:
 
     def __init__(self, decl: SlotDecl[Any], cell: Cell) -> None:
         engine = self._engine = cell.app.engine
-        base = f"{cell.soma_path}.{decl.name}"
+        base = decl.table
         self.name = decl.name
         self.rules = rules_of(decl.props)
         self._table = engine.table(base, self.rules)
@@ -73,6 +75,10 @@ class Slot:
         # Counting conflicts with every insertion and deletion, so it is done only where needed.
         self._counts = any(_uses_slot_length(invariant) for invariant in self._invariants)
         self._asked = decl.indexes
+        self._spec, self._type = cell.app.spec, decl.type_text
+        self._translation: RowTranslation | None = None
+        self.view: Callable[[], Transaction] = CURRENT.get
+        """Returns the current transaction, with this slot's rows as the program sees them."""
         self._queries: SlotQueries | None = None
         self._parses = not _holds_strings(decl.type_text)
         self._timed = self.rules.timed
@@ -88,14 +94,27 @@ class Slot:
         )
 
     def index(self, machine: Machine | None) -> None:
-        """Create the indexes that the program's queries need. `machine` supplies state columns."""
-        if not self._asked:
-            return
-        states, initial = None, ""
-        if machine is not None and any(map(is_state, chain.from_iterable(self._asked))):
-            states, initial = machine.table, machine.decl.initial
-        self._engine.index(self._table, self._asked, states, initial)
-        self._queries = SlotQueries(self._table, states, initial)
+        """Set up the slot's indexes and its translation. `machine` supplies state columns."""
+        if machine is None or not any(map(is_state, chain.from_iterable(self._asked))):
+            states, initial, renamed = None, "", {}
+        else:
+            decl = machine.decl
+            states, initial, renamed = machine.table, decl.stored(decl.initial), decl.stored_states
+        types, indexes = self._spec.is_translated and self._spec.types, self._asked
+        if renamed or (types and types.is_translated(parse_type(self._type))):
+            from .translation import RowTranslation
+
+            found = RowTranslation(self._spec.types, parse_type(self._type).row, renamed)
+            self._translation, self.view = found, found.view
+            indexes = tuple(map(found.columns, indexes))
+            self._unique = [unique.translated(found) for unique in self._unique]
+        if indexes:
+            self._engine.index(self._table, indexes, states, initial)
+            self._queries = SlotQueries(self._table, states, initial)
+
+    def read(self, stored: Value) -> Value:
+        """Return a stored value as the program sees it."""
+        return stored if self._translation is None else self._translation.read(stored)
 
     @property
     def table(self) -> TableHandle:
@@ -117,7 +136,7 @@ class Slot:
         """
         if key.__class__ is not str:
             key = text(key)
-        entry = CURRENT.get().get(self._table, key)
+        entry = self.view().get(self._table, key)
         if entry is None:
             return None
         if self._evicts:
@@ -179,7 +198,7 @@ class Slot:
 
     def values(self, most: Value = None, last: bool = False) -> Values:
         """Return the values as stored, in the order of `keys`."""
-        return [entry.value for _, entry in CURRENT.get().scan(self._table, _page(most, last))]
+        return [entry.value for _, entry in self.view().scan(self._table, _page(most, last))]
 
     def among(self, *conditions: Asked, few: bool = False) -> Iterable[Any]:
         """Return the values that may satisfy all conditions, using an index to skip the others.
@@ -188,12 +207,12 @@ class Slot:
         """
         if self._queries is None:
             return self.values()
-        return self._queries.among(CURRENT.get(), conditions, few)
+        return self._queries.among(self.view(), conditions, few)
 
     def containing(self, condition: Asked) -> Iterable[Any]:
         """Return the values whose List field may contain an item, in the order of their keys."""
         conditions = None if self._table.remote else evaluated([condition])
-        found = None if conditions is None else CURRENT.get().query(self._table, Query(conditions))
+        found = None if conditions is None else self.view().query(self._table, Query(conditions))
         return self.values() if found is None else [entry.value for _, entry in found.rows]
 
     def first(
@@ -210,24 +229,24 @@ class Slot:
         """
         number, passes = as_int(most), None if test is None else test.fn
         if self._queries is None:
-            return first_by_scan(CURRENT.get(), self._table, number, (by, descending), passes)
-        return self._queries.first(CURRENT.get(), number, (by, descending), passes, conditions)
+            return first_by_scan(self.view(), self._table, number, (by, descending), passes)
+        return self._queries.first(self.view(), number, (by, descending), passes, conditions)
 
     def counted(self, column: str) -> Values | None:
         """Return the result of a count-only `agg` by `column`, or None without a usable index."""
-        found = CURRENT.get().tally(self._table, column)
+        found = self.view().tally(self._table, column)
         if found is None:
             return None
         return [{column: value, "count": n, f"{column}_count": n} for value, n in found]
 
     def list(self, most: Value = None, last: bool = False) -> Values:
         """Return the log's records in order, or the values if the log is empty."""
-        log = CURRENT.get().scan(self._log, _page(most, last))
+        log = self.view().scan(self._log, _page(most, last))
         return [entry.value for _, entry in log] if log else self.values(most, last)
 
     def as_map(self) -> dict[str, Any]:
         """Return the slot as a Map, which is what a bare slot name means in a guard."""
-        return {key: entry.value for key, entry in CURRENT.get().scan(self._table)}
+        return {key: entry.value for key, entry in self.view().scan(self._table)}
 
     def backend(self) -> str:
         """Return the name of the storage backend, `memory`, `sqlite` or `postgresql`."""
@@ -240,7 +259,7 @@ class Slot:
         if key.__class__ is not str:
             key = key_for_write(key, value)
         if self._free:
-            CURRENT.get().write(self._table, key, TableEntry(storable(value)))
+            self.view().write(self._table, key, TableEntry(storable(value)))
         else:
             self._put(key, storable(value), TableEntry)
         return None
@@ -285,6 +304,8 @@ class Slot:
 
     def _put(self, key: str, value: Value, make: Make) -> None:
         transaction = CURRENT.get()
+        if self._translation is not None:
+            value = self._translation.store(value)
         if self._free:
             transaction.write(self._table, key, make(value, 0, 0))
             return
@@ -326,6 +347,8 @@ class Slot:
         mark = transaction.guard()
         try:
             stored = storable(value)
+            if self._translation is not None:
+                stored = self._translation.store(stored)
             self._limit_element(stored)
             for unique in self._unique:
                 unique.check(transaction, self._log, key, stored)
@@ -473,6 +496,7 @@ class SlotDecl(Generic[S]):
         indexes: Sequence[Columns] = (),
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
+        table: str = "",
     ) -> None: ...
 
     @overload
@@ -486,6 +510,7 @@ class SlotDecl(Generic[S]):
         indexes: Sequence[Columns] = (),
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
+        table: str = "",
     ) -> None: ...
 
     def __init__(
@@ -497,6 +522,7 @@ class SlotDecl(Generic[S]):
         indexes: Sequence[Columns] = (),
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
+        table: str = "",
     ) -> None:
         self.name = name
         self.type_text = type_text
@@ -505,6 +531,8 @@ class SlotDecl(Generic[S]):
         self.indexes = tuple(indexes)
         self.unique = tuple(unique)
         self.tuple_key = tuple(tuple_key)
+        self.table = table
+        """The stored name, which the cell's class supplies unless the slot has a former name."""
         self.attribute = name
 
     def bind(self, cell: Cell) -> Slot:

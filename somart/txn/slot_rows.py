@@ -52,7 +52,7 @@ class SlotRows:
 
     def values(self, keys: list[Value]) -> list[Value]:
         """Return the current values for the result of `keys_of`, without the deleted rows."""
-        transaction, found = CURRENT.get(), []
+        transaction, found = self._slot.view(), []
         for key in keys:
             if type(key) is list:
                 found += key
@@ -85,19 +85,19 @@ class _RowRecorder:
         return getattr(self._base, name)
 
     def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
-        return self._record(table, self._base.scan(table, wanted))
+        return self.record_rows(table, self._base.scan(table, wanted))
 
     def stream(self, table: TableHandle) -> Iterable[Item]:
         rows = self._base.stream(table)
-        return self._record(table, list(rows)) if table is self._table else rows
+        return self.record_rows(table, list(rows)) if table is self._table else rows
 
     def query(self, table: TableHandle, query: Query) -> QueryResult | None:
         found = self._base.query(table, query)
         if found is not None:
-            self._record(table, found.rows)
+            self.record_rows(table, found.rows)
         return found
 
-    def _record(self, table: TableHandle, rows: list[Item]) -> list[Item]:
+    def record_rows(self, table: TableHandle, rows: list[Item]) -> list[Item]:
         if table is self._table:
             self._seen += rows
         return rows

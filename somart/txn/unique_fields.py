@@ -7,6 +7,7 @@ read is validated at commit like any other, so of two concurrent writers one run
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from typing import TYPE_CHECKING
 
 from ..errors import require_failed
 from ..model.query import EQUAL, Columns, QueryCondition, field_columns
@@ -17,13 +18,23 @@ from ..values import Value, Variant, equal
 from ..values.json_codec import looks_like_json
 from .transaction import Transaction
 
+if TYPE_CHECKING:
+    from .translation import RowTranslation
+
 
 class UniqueFields:
     """Fields whose combination of values may occur in only one row of a slot."""
 
-    def __init__(self, slot: str, fields: Columns) -> None:
+    def __init__(
+        self, slot: str, fields: Columns, translation: RowTranslation | None = None
+    ) -> None:
         self._slot = slot
         self._fields = fields
+        self._translation = translation
+
+    def translated(self, translation: RowTranslation) -> UniqueFields:
+        """Return this constraint for rows that are stored otherwise than the program sees them."""
+        return UniqueFields(self._slot, self._fields, translation)
 
     def check(self, transaction: Transaction, table: TableHandle, key: Key, row: Value) -> None:
         """Raise SomaError if writing `row` under `key` would add a duplicate."""
@@ -43,6 +54,8 @@ class UniqueFields:
                 raise error
 
     def _values(self, row: Value) -> list[Value]:
+        if self._translation is not None:
+            row = self._translation.read(row)
         if type(row) is str:
             row = looks_like_json(row)
         elif type(row) is Variant:
@@ -59,6 +72,9 @@ class UniqueFields:
         """
         by_field = dict(zip(self._fields, values, strict=True))
         conditions = [QueryCondition(c, EQUAL, by_field[c]) for c in field_columns(self._fields)]
+        if self._translation is not None:
+            stored = self._translation.query(Query(conditions))
+            conditions = [] if stored is None else list(stored.conditions)
         pending = transaction.writes.get(table)
         own: dict[Key, TableEntry | None] = {} if pending is None else pending.data
         indexed = bool(conditions) and not table.log

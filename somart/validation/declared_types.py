@@ -16,6 +16,7 @@ from decimal import Decimal
 from itertools import takewhile
 from typing import Any
 
+from ..storage.value_codec import decode
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
 from ..values.decimals import PATTERN, parse_decimal
@@ -314,6 +315,7 @@ class RecordType(Type):
     def __init__(self, name: str, fields: Mapping[str, Type]) -> None:
         super().__init__(name)
         self.fields = fields
+        self.defaults: dict[str, Value] = {}
 
     def schema(self) -> Schema:
         return {"$ref": f"#/components/schemas/{self.name}"}
@@ -322,10 +324,12 @@ class RecordType(Type):
         """Return the schema definition that `schema` refers to."""
         fields = {name: kind.schema() for name, kind in self.fields.items()}
         needed = [name for name, kind in self.fields.items() if not kind.optional]
+        for name, value in self.defaults.items():
+            fields[name] = {**fields[name], "default": parse_json(to_json(value))}
         return {
             "type": "object",
             "properties": {**fields, RECORD_MARK: {"const": self.name}},
-            "required": needed,
+            "required": [name for name in needed if name not in self.defaults],
             "additionalProperties": False,
         }
 
@@ -345,8 +349,8 @@ class RecordType(Type):
                 found[key] = (
                     item if type(item) is wanted.exact else _accept_nested(wanted, key, item)
                 )
-            elif wanted.optional:
-                found[key] = None
+            elif wanted.optional or key in self.defaults:
+                found[key] = self.defaults.get(key)
             else:
                 raise TypeMismatch(wanted.name, "nothing", (key,))
         return found
@@ -398,10 +402,21 @@ Records = Mapping[str, Type]
 """The types that depend on the program: its records, and `Decimal` unless that is documentation."""
 
 
-def records_of(declared: Mapping[str, Fields], decimals: bool = False) -> Records:
-    """Build the record types of a program, which may be recursive or mutually recursive."""
+def records_of(
+    declared: Mapping[str, Fields],
+    decimals: bool = False,
+    defaults: Mapping[str, tuple[str, str]] | None = None,
+) -> Records:
+    """Build the record types of a program, which may be recursive or mutually recursive.
+
+    `defaults` is as in `StorageFacts.field_defaults`.
+    """
     fields: dict[str, dict[str, Type]] = {name: {} for name in declared}
-    records: dict[str, Type] = {name: RecordType(name, fields[name]) for name in declared}
+    own = {name: RecordType(name, fields[name]) for name in declared}
+    for qualified, encoded in (defaults or {}).items():
+        record, _, member = qualified.partition(".")
+        own[record].defaults[member] = decode(*encoded)
+    records: dict[str, Type] = dict(own)
     if decimals:
         records["Decimal"] = DecimalType("Decimal")
     for name, listed in declared.items():

@@ -175,7 +175,7 @@ class ContractRegistry:
     """The contracts of a program's handlers, each created on first use."""
 
     def __init__(self, spec: ProgramSpec) -> None:
-        self.records = records_of(spec.records, spec.decimals)
+        self.records = records_of(spec.records, spec.decimals, spec.storage.field_defaults)
         self.loose = spec.manifest.serve.types == LOOSE
         self._made: dict[int, tuple[HandlerInfo, HandlerContract]] = {}
 

@@ -80,7 +80,7 @@ def _check_record(wanted: RecordType, value: dict[str, Value]) -> None:
     for name, field in wanted.fields.items():
         if name in value:
             _check_part(field, name, value[name])
-        elif not field.optional:
+        elif not (field.optional or name in wanted.defaults):
             raise TypeMismatch(field.name, "nothing", (name,))
 
 

@@ -105,33 +105,31 @@ def test_handlers_and_local_slots_do_not_matter(old: ProgramSpec, tmp_path: Path
 BREAKS = [
     (
         ("accounts: Map<String, Int>", "accounts: Map<String, String>"),
-        "slot 'accounts' of 'Bank': Map<String, Int> is Map<String, String> now, "
-        "and what is stored stays as it is",
+        "slot 'accounts' of 'Bank': Map<String, Int> is Map<String, String> now",
     ),
     (
         ("accounts: Map<String, Int>", "accounts: List<Int>"),
-        "slot 'accounts' of 'Bank': Map<String, Int> is List<Int> now, "
-        "and what is stored stays as it is",
+        "slot 'accounts' of 'Bank': Map<String, Int> is List<Int> now",
     ),
     (
         ("notes: Map<String, Level> [persistent]", ""),
-        "slot 'notes' of 'Jobs' is gone: what is in it would be orphaned",
+        "slot 'notes' of 'Jobs' is gone",
     ),
     (
         ("accounts: Map<String, Int> [persistent]", "accounts: Map<String, Int> [ephemeral]"),
-        "slot 'accounts' of 'Bank' is no longer kept: what is in it would be orphaned",
+        "slot 'accounts' of 'Bank' would no longer be kept",
     ),
     (
         ("running -> failed\n        failed -> queued", "running -> queued"),
-        "machine 'life' of 'Jobs': instances in state 'failed' would be orphaned",
+        "machine 'life' of 'Jobs': state 'failed' is gone",
     ),
     (
         ("state life", "state course"),
-        "machine 'life' of 'Jobs' is gone: its instances would be orphaned",
+        "machine 'life' of 'Jobs' is gone",
     ),
     (
         ("cell Bank", "cell Vault"),
-        "cell 'Bank' is gone: what is in its slot 'accounts' would be orphaned",
+        "cell 'Bank' is gone, and with it slot 'accounts' of 'Bank'",
     ),
     (
         ("consistency: eventual", "consistency: strong"),
@@ -147,7 +145,12 @@ BREAKS = [
     ),
     (
         ("High(Int)", "Top(Int)"),
-        "variant 'High' of 'Level' is gone: stored values of it match no arm",
+        "slot 'notes' of 'Jobs': variant 'High' of 'Level' is gone",
+    ),
+    (
+        ("initial: queued", "initial: running"),
+        "machine 'life' of 'Jobs': entities that have made no transition were in 'queued', "
+        "not in 'running'",
     ),
 ]
 
@@ -165,7 +168,6 @@ STOPS = [
     (("replicas: 3, consistency: strong", "replicas: 5, consistency: strong"), "of 'Bank': 3 is 5"),
     (("tolerance: 1", "tolerance: 2"), "tolerance of 'Jobs': 1 is 2 now"),
     (("consistency: eventual", "consistency: causal"), "eventual is causal now"),
-    (("initial: queued", "initial: running"), "instances begin in 'running' now"),
     (
         ("Map<String, Int> [persistent]", "Map<String, Int> [persistent, ttl(1h)]"),
         "slot 'accounts' of 'Bank': [ttl(3600000)] is new",
@@ -222,9 +224,9 @@ def test_what_it_prints(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
     words = files(tmp_path, ("accounts:", "balances:"))
     assert run_command(words) == 1
     assert capsys.readouterr().out.splitlines() == [
-        "breaks: slot 'accounts' of 'Bank' is gone: what is in it would be orphaned",
-        "  = hint: if 'balances' is its new name, keep both for one version, "
-        "and copy in `on init()`",
+        "breaks: slot 'accounts' of 'Bank' is gone",
+        "  = hint: write `balances: Map<String, Int> […, was accounts]`, "
+        "or delete its rows by `migrate N { drop accounts }`",
         "adds: slot 'balances' of 'Bank' is new",
         "not compatible: 1 change breaks data",
     ]

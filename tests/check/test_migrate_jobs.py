@@ -50,6 +50,7 @@ def findings(tmp_path, capsys):
         ({"later charge(id, 5)": "id"}, "breaks", "'Shop' no longer enqueues jobs"),
         ({"cents: Int": "cents: Int, note: String?"}, "adds", "optional parameter 'note'"),
         ({"cents": "amount"}, "adds", "pass 'cents' to 'amount'"),
+        ({"id: String, cents: Int": "cents: Int, id: String"}, "adds", "of version 0.1 would"),
         ({"on unused": FAILED}, "adds", "its callback 'charge_failed' is new"),
     ],
 )
@@ -64,7 +65,6 @@ def test_a_change_of_a_job_is_reported(findings, changes, weight, text):
     [
         {"unused": "other"},
         {"cents: Int": "cents: Float?"},
-        {"id: String, cents: Int": "cents: Int, id: String", "(id, 5)": "(5, id)"},
     ],
 )
 def test_harmless_changes_are_not_reported(findings, changes):

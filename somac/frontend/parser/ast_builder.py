@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from itertools import pairwise
-from typing import Any
+from typing import Any, NoReturn
 
 from .. import limits
 from .. import nodes as n
@@ -106,18 +106,34 @@ class AstBuilder:
     # --- cells ---
 
     def visit_record_type(self, tree: ParseTree) -> n.Cell:
-        name, *fields = tree.kids
+        name, *fields = _without_was(tree)
         inside = self.place(fields[0].start, fields[-1].end)
         section = n.RecordFields(self.all(fields), span=inside)
         span, name_span = self.span(tree), self.span(name)
-        return n.Cell("type", word(name), (section,), name_span=name_span, span=span)
+        was = self._was(tree)
+        return n.Cell("type", word(name), (section,), name_span=name_span, was=was, span=span)
+
+    def visit_record_member(self, tree: ParseTree) -> n.Param:
+        name, type_, *default = _without_was(tree)
+        value = self.only(default[0]) if default else None
+        return n.Param(word(name), self.build(type_), value, self._was(tree), span=self.span(tree))
+
+    def _was(self, tree: ParseTree) -> n.Was | None:
+        """Return the `was` of a declaration, which is in brackets of its own or in a list."""
+        lists = [part for part in tree.kids if part.name in _WAS_LISTS]
+        words = [one.kids[0] if one.name == "python_word" else one for p in lists for one in p.kids]
+        found = [one for one in words if one.name == "was"]
+        if found[1:]:
+            message = "a declaration has one `was`: the name under which it was first stored"
+            raise self.reject("E028", message, found[1])
+        return n.Was(word(found[0].kids[0]), span=self.span(found[0])) if found else None
 
     def visit_field(self, tree: ParseTree) -> n.Param:
         name, type_ = tree.kids
         return n.Param(word(name), self.build(type_), span=self.span(tree))
 
     def visit_plain_cell(self, tree: ParseTree) -> n.Cell:
-        parts = list(tree.kids)
+        parts = _without_was(tree)
         kind = word(parts.pop(0)) if parts[0].name == "cell_kind" else "cell"
         name = parts.pop(0)
         params: tuple[str, ...] = ()
@@ -134,7 +150,8 @@ class AstBuilder:
                 message = "a test belongs at the top level of a file, or in a `cell test`"
                 raise self.reject("E027", message, part.kids[0])
         span, name_span = self.span(tree), self.span(name)
-        return n.Cell(kind, word(name), sections, params, options, name_span, span=span)
+        was = self._was(tree)
+        return n.Cell(kind, word(name), sections, params, options, name_span, was, span=span)
 
     def visit_agent_option(self, tree: ParseTree) -> tuple[str, str]:
         key, value = tree.kids
@@ -161,8 +178,10 @@ class AstBuilder:
             block = self._in_python(body, params)
         else:
             block = self.build(body)
-        span = self.span(tree)
-        return n.Handler(word(name), params, annotations, block, returns, named, routes, span=span)
+        span, was = self.span(tree), self._was(tree)
+        return n.Handler(
+            word(name), params, annotations, block, returns, named, routes, was, span=span
+        )
 
     def _annotations(
         self, tree: ParseTree
@@ -172,6 +191,8 @@ class AstBuilder:
         for part in tree.kids:
             if part.name == "python_word":
                 part = part.kids[0]
+            if part.name == "was":
+                continue
             if part.name == "route":
                 method, path = part.kids
                 texts.append(f"{word(method)} {word(path)}")
@@ -242,8 +263,8 @@ class AstBuilder:
 
     def visit_slot(self, tree: ParseTree) -> n.Slot:
         name, type_, *properties = tree.kids
-        props = self.build(properties[0]) if properties else ()
-        return n.Slot(word(name), self.build(type_), props, span=self.span(tree))
+        props = self.all(_without_was(properties[0])) if properties else ()
+        return n.Slot(word(name), self.build(type_), props, self._was(tree), span=self.span(tree))
 
     # --- faces ---
 
@@ -290,6 +311,7 @@ class AstBuilder:
         name, type_, properties = self.cell_name, None, ()
         initial: str | None = None
         arrows: list[n.Transition] = []
+        renamed: list[n.RenamedState] = []
         for part in tree.kids:
             match part.name:
                 case "any_name":
@@ -297,7 +319,9 @@ class AstBuilder:
                 case "machine_type":
                     type_ = word(part.kids[0])
                 case "properties":
-                    properties = self.build(part)
+                    properties = self.all(_without_was(part))
+                case "renamed_state":
+                    renamed.append(self.build(part))
                 case "initial":
                     initial = word(part.kids[0])
                 case _:
@@ -308,9 +332,15 @@ class AstBuilder:
                 message = "expected an 'initial:' declaration or a non-wildcard first transition"
                 raise self.reject("E014", message, tree)
             initial = arrows[0].source
+        span, former = self.span(tree), (self._was(tree), tuple(renamed))
         return n.Machine(
-            name, type_, properties, initial, tuple(arrows), explicit, span=self.span(tree)
+            name, type_, properties, initial, tuple(arrows), explicit, *former, span=span
         )
+
+    def visit_renamed_state(self, tree: ParseTree) -> n.RenamedState:
+        was = self._was(tree)
+        assert was is not None
+        return n.RenamedState(word(tree.kids[0]), was, span=self.span(tree))
 
     def visit_transition(self, tree: ParseTree) -> list[n.Transition]:
         """Split a chain into single transitions. The guard and effect belong to the first."""
@@ -410,15 +440,15 @@ class AstBuilder:
         return n.Variants(self.all(tree.kids), span=self.span(tree))
 
     def visit_variant_decl(self, tree: ParseTree) -> n.VariantDecl:
-        name, *payload = tree.kids
-        span = self.span(tree)
+        name, *payload = _without_was(tree)
+        span, was = self.span(tree), self._was(tree)
         if not payload:
-            return n.VariantDecl(word(name), "unit", span=span)
+            return n.VariantDecl(word(name), "unit", was=was, span=span)
         items = self.all(payload[0].kids)
         if payload[0].name == "variant_types":
-            return n.VariantDecl(word(name), "tuple", items, span=span)
+            return n.VariantDecl(word(name), "tuple", items, was=was, span=span)
         fields = tuple((p.name, p.type) for p in items)
-        return n.VariantDecl(word(name), "struct", fields=fields, span=span)
+        return n.VariantDecl(word(name), "struct", fields=fields, was=was, span=span)
 
     # --- interior and runtime ---
 
@@ -657,6 +687,9 @@ class AstBuilder:
         return n.Not(self.only(tree), span=self.span(tree))
 
     # --- properties of slots, state machines and loops --------------------------------------------
+
+    def visit_was(self, tree: ParseTree) -> NoReturn:
+        raise self.reject("E028", "a loop stores nothing, so it has no `was`", tree)
 
     def visit_properties(self, tree: ParseTree) -> tuple[n.Property, ...]:
         return self.all(tree.kids)
@@ -1119,3 +1152,10 @@ def _path(source: Source, text: str, offsets: Sequence[int]) -> n.Expr | None:
         position += 1 + len(name)
         expr = n.Field(expr, name, span=Span(source, start, offsets[position]))
     return expr
+
+
+_WAS_LISTS = ("was_note", "properties", "annotations", "python")
+
+
+def _without_was(tree: ParseTree) -> list[ParseTree]:
+    return [part for part in tree.kids if part.name not in ("was", "was_note")]

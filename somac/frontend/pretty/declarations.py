@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from .. import nodes as n
 from ..program import python_of
 from .expressions import ExpressionPrinter, number_text, quoted
-from .signatures import param_text, params_text, type_text
+from .signatures import params_text, type_text
 
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 _BARE_OPTION = re.compile(r"\[[^\[\]\"]*\]|[A-Za-z0-9_.%-]+")
@@ -33,10 +33,21 @@ def cell_text(cell: n.Cell, indent: int = 0) -> str:
     kind = "" if cell.kind == "cell" else f"{cell.kind} "
     params = f"<{', '.join(cell.type_params)}>" if cell.type_params else ""
     options = ", ".join(f"{key}: {_option(value)}" for key, value in cell.agent_options)
-    head = f"cell {kind}{cell.name}{params}{f' [{options}]' if options else ''}"
+    head = f"cell {kind}{cell.name}{params}{_notes((), cell.was)}"
+    head += f" [{options}]" if options else ""
     if len(cell.sections) == 1 and isinstance(fields := cell.sections[0], n.RecordFields):
-        return _braces(head, map(param_text, fields.fields), indent)
+        return _braces(head, map(_field, fields.fields), indent)
     return _braces(head, [_section(s, indent + 1) for s in cell.sections], indent)
+
+
+def _notes(notes: Iterable[str], was: n.Was | None) -> str:
+    listed = ", ".join([*notes, *([] if was is None else [f"was {was.name}"])])
+    return f" [{listed}]" if listed else ""
+
+
+def _field(field: n.Param) -> str:
+    default = "" if field.default is None else f" = {_expr(field.default, 0)}"
+    return f"{field.name}: {type_text(field.type)}{_notes((), field.was)}{default}"
 
 
 def _option(value: str) -> str:
@@ -92,7 +103,7 @@ def _plain_section(section: n.Section, indent: int) -> str:
         case n.DataRule(name, value):
             return f"rule {quoted(name)} {_expr(value, indent)}"
         case n.Variants(variants):
-            return _braces("variants", [_variant(v) for v in variants], indent)
+            return _braces("variants", [_variant(v) + _notes((), v.was) for v in variants], indent)
     raise AssertionError(f"not a section: {type(section).__name__}")
 
 
@@ -102,7 +113,7 @@ def _expr(expr: n.Expr, indent: int) -> str:
 
 def _handler(handler: n.Handler, indent: int) -> str:
     returns = f" -> {type_text(handler.returns)}" if handler.returns else ""
-    notes = f" [{', '.join(handler.annotations)}]" if handler.annotations else ""
+    notes = _notes(handler.annotations, handler.was)
     head = f"on {handler.name}({params_text(handler.params)}){returns}{notes}"
     body = handler.body
     if python_of(handler) is not None:
@@ -112,11 +123,7 @@ def _handler(handler: n.Handler, indent: int) -> str:
 
 
 def _slot(slot: n.Slot) -> str:
-    return f"{slot.name}: {type_text(slot.type)}{_properties(slot.properties)}"
-
-
-def _properties(properties: tuple[n.Property, ...]) -> str:
-    return f" [{', '.join(_property(p) for p in properties)}]" if properties else ""
+    return f"{slot.name}: {type_text(slot.type)}{_notes(map(_property, slot.properties), slot.was)}"
 
 
 def _property(prop: n.Property) -> str:
@@ -126,8 +133,9 @@ def _property(prop: n.Property) -> str:
 
 def _machine(machine: n.Machine, indent: int) -> str:
     type_ = f": {machine.type}" if machine.type else ""
-    head = f"state {machine.name}{type_}{_properties(machine.properties)}"
+    head = f"state {machine.name}{type_}{_notes(map(_property, machine.properties), machine.was)}"
     entries = [f"initial: {machine.initial}"] if machine.explicit_initial else []
+    entries += [one.name + _notes((), one.was) for one in machine.renamed]
     entries += [_transition(t, indent + 1) for t in machine.transitions]
     return _braces(head, entries, indent)
 

@@ -111,6 +111,10 @@ class EtcdBackend:
         self.tables.add(table)
         return table
 
+    def stored_rows(self, name: str) -> int:
+        """See `Coordinator.stored_rows`."""
+        return self.mirror.size(name)
+
     def open(self) -> None:
         """Do nothing: no rows are stored in the data directory."""
 

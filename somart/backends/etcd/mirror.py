@@ -197,6 +197,10 @@ class EtcdMirror:
     def _etcd_key(self, table: str, key: Key) -> str:
         return self._names.get((table, key)) or f"{table}/{key}"
 
+    def size(self, table: str) -> int:
+        """Return the number of rows of a table, also if this program lacks it."""
+        return len(self._rows.get(table, ()))
+
     def overdue(self, table: str, now: int) -> list[Key]:
         """Return the expired keys, after a grace period that allows for clock skew."""
         late = self._expiry.get(table, {})

@@ -32,6 +32,9 @@ IDENTITY = "shard"
 LAYOUTS = """select name, id, layout, indexes, complete,
     (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = id) from soma.tables"""
 
+STORED_ROWS = """select count(*) from soma.rows where (expires = 0 or expires > soma.now())
+    and table_id = (select id from soma.tables where name = $1)"""
+
 _SCHEMA_LOCK = 0x534E << 48
 
 

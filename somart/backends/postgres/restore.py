@@ -35,7 +35,7 @@ from .meta import write_meta
 from .schema import VISIBLE
 from .url import DatabaseUrl
 
-_NODE_TABLES = (ATTEMPTS, OWN_ATTEMPTS, COMMITS, "#intent", "#news")
+_NODE_TABLES = (ATTEMPTS, OWN_ATTEMPTS, COMMITS, "#intent", "#news", "#own_schema")
 """The tables that describe only the nodes that wrote the backup."""
 _DAY_MS = 86_400_000
 

@@ -26,7 +26,7 @@ from ...txn.event_hub import Event, EventHub
 from ...txn.program import ProgramSpec
 from ...txn.transaction import CURRENT
 from ..placement import database_tables_of
-from .catalog import install_schema, is_sharded
+from .catalog import STORED_ROWS, install_schema, is_sharded
 from .committer import Committer
 from .connection import Pool, connect
 from .database import Database
@@ -119,6 +119,11 @@ class DatabaseStore(ABC):
         if table.remote:
             return PostgresEntities(self, table, layout)
         return self.local.entities(table, layout)
+
+    async def stored_rows(self, name: str) -> int:
+        """See `Store.stored_rows`."""
+        ((count,),) = await self.pool.execute(STORED_ROWS, name)
+        return int(count) + await self.local.stored_rows(name)
 
     def watch(self, table: Any, listener: Callable[[Any, Key | None], None]) -> None:
         """See `Store.watch`."""

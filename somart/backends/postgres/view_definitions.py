@@ -7,12 +7,15 @@ does not fit its column is null there.
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping
 from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 
 from psycopg.sql import Identifier, Literal
 
+from ...model.stored_types import StoredRecord
+from ...storage.value_codec import decode
+from ...values.json_codec import to_json
 from ..history.history_rows import HISTORY
 from .schema import VISIBLE
 
@@ -130,7 +133,7 @@ _UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()
 _KEY = f"{SCHEMA}._text(key)"
 _POSITION = "('x' || encode(key, 'hex'))::bit(64)::bigint"
 
-Records = Mapping[str, Sequence[tuple[str, str]]]
+Records = Mapping[str, StoredRecord]
 
 
 class View(NamedTuple):
@@ -147,18 +150,19 @@ def views_of(spec: ProgramSpec, tables: Mapping[str, PostgresTable]) -> list[Vie
     for cell in spec.all_cells:
         prefix = cell.soma_path.replace(".", "_")
         for slot in cell.soma_slots.values():
-            name, base = f"{prefix}_{slot.name}".lower(), f"{cell.soma_path}.{slot.name}"
+            name, base = f"{prefix}_{slot.name}".lower(), slot.table
             if (table := tables.get(base)) is not None:
                 log = tables[f"{base}#log"]
-                main.append(View(base, name, _slot_query(table, slot.type_text, spec.records)))
-                query = _slot_query(log, slot.type_text, spec.records)
+                main.append(View(base, name, _slot_query(table, slot.type_text, spec.types.records)))
+                query = _slot_query(log, slot.type_text, spec.types.records)
                 derived.append(View(log.name, f"{name}_log", query))
-        for machine in cell.soma_machines:
-            name, base = f"{prefix}_{machine}".lower(), f"{cell.soma_path}.#machine.{machine}"
+        for machine in cell.soma_machines.values():
+            name, base = f"{prefix}_{machine.name}".lower(), machine.table
+            renamed = machine.stored_states
             if (table := tables.get(base)) is not None:
-                main.append(View(base, name, _state_query(table)))
+                main.append(View(base, name, _state_query(table, renamed)))
             if (table := tables.get(base + HISTORY)) is not None:
-                derived.append(View(table.name, f"{name}_history", _history_query(table)))
+                derived.append(View(table.name, f"{name}_history", _history_query(table, renamed)))
     return main + derived
 
 
@@ -204,8 +208,14 @@ def _value_columns(kind: str, records: Records) -> Iterator[tuple[str, str]]:
     yield "json", "item"
     if kind not in records:
         yield "value", _typed("item", kind, records)
-    for field, declared in records.get(kind, ()):
-        yield field, _typed(f"item -> {Literal(field).as_string()}", declared, records)
+        return
+    for field in records[kind].fields:
+        item = f"item -> {Literal(field.stored).as_string()}"
+        if field.default is not None:
+            default = Literal(to_json(decode(*field.default))).as_string()
+            stored = item if field.type.endswith("?") else f"nullif({item}, 'null')"
+            item = f"coalesce({stored}, {default}::jsonb)"
+        yield field.name, _typed(item, field.type, records)
 
 
 def _typed(item: str, declared: str, records: Records) -> str:
@@ -215,12 +225,20 @@ def _typed(item: str, declared: str, records: Records) -> str:
     return f"nullif({item}, 'null')"
 
 
-def _state_query(table: PostgresTable) -> str:
-    columns = {"id": _KEY, "state": "state", "since": f"{SCHEMA}._time(written)"}
+def _current_state(stored: str, renamed: Mapping[str, str]) -> str:
+    """Return an expression for the current name of a stored state."""
+    cases = (Literal(name).as_string() for new, old in renamed.items() for name in (old, new))
+    listed = "".join(f" when {old} then {new}" for old, new in zip(cases, cases, strict=True))
+    return f"case {stored}{listed} else {stored} end" if renamed else stored
+
+
+def _state_query(table: PostgresTable, renamed: Mapping[str, str]) -> str:
+    state = _current_state("state", renamed)
+    columns = {"id": _KEY, "state": state, "since": f"{SCHEMA}._time(written)"}
     return _select(table, columns, f"(select {SCHEMA}._text(value)) parsed(state)", "true")
 
 
-def _history_query(table: PostgresTable) -> str:
+def _history_query(table: PostgresTable, renamed: Mapping[str, str]) -> str:
     columns = {
         "id": _KEY,
         "position": "position",
@@ -228,5 +246,6 @@ def _history_query(table: PostgresTable) -> str:
     }
     for number, name in enumerate(("state", "handler", "caller", "node"), 2):
         columns[name] = f"nullif(split_part(line, chr(9), {number}), '')"
+    columns["state"] = _current_state(columns["state"], renamed)
     lines = f"string_to_table({SCHEMA}._text(value), chr(10)) with ordinality lines(line, position)"
     return _select(table, columns, lines, r"line ~ '^[0-9]{1,18}\t'")

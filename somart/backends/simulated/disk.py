@@ -139,6 +139,10 @@ class SimulatedDatabase:
         """Return a table's rows in their stored form."""
         return [row for row in self.disk.tables.get(table.name, {}).values() if row is not None]
 
+    def count(self, name: str, now: int) -> int:
+        rows = self.disk.tables.get(name, {}).values()
+        return sum(row is not None and not 0 < row[4] <= now for row in rows)
+
     def has_integer_keys(self, table: Table) -> bool:
         """Return whether a table's stored keys are integers."""
         return not any(isinstance(key, str) for key in self.disk.tables.get(table.name, {}))

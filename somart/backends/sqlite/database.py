@@ -23,6 +23,7 @@ import apsw
 from ...base import limits
 from ...base.atomic_files import make_folder, make_private, private_opener
 from ...errors import UNKNOWN, SomaError
+from ...model.slot_properties import PLAIN
 from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import decode, decode_batch, encode
 from ..tables.durable_table import StoredTable
@@ -105,6 +106,8 @@ class Storage(Protocol):
     def has_integer_keys(self, table: Table) -> bool: ...
 
     def rows(self, table: Table) -> list[tuple[Any, ...]]: ...
+
+    def count(self, name: str, now: int) -> int: ...
 
     def rewrite(self, table: Table, rows: Iterable[Row]) -> None: ...
 
@@ -430,6 +433,13 @@ class Database:
     def rows(self, table: Table) -> list[tuple[Any, ...]]:
         """Return the rows of a prepared table in their stored form, in order of first insertion."""
         return [row[:-1] for page in self._pages(table) for row in page]
+
+    def count(self, name: str, now: int) -> int:
+        """Return the number of unexpired rows of a table that need not be prepared."""
+        if name not in self._sql:
+            return 0
+        sql = f'SELECT count(*) FROM "{self._sql[name]}" WHERE expires = 0 OR expires > ?'
+        return int(self.select(Table(name, PLAIN), sql, (now,))[0][0])
 
     def _pages(self, table: Table) -> Iterator[list[Any]]:
         name = self._sql.get(table.name)

@@ -192,6 +192,14 @@ class StandaloneEngine:
         """Return the named table if it has been declared."""
         return self._tables.get(name)
 
+    async def stored_rows(self, name: str) -> int:
+        """See `Store.stored_rows`."""
+        table = self._tables.get(name)
+        if table is not None and (table.durable or table.strong) and not table.remote:
+            with suppress(SomaError):  # an encrypted table of another build can only be counted
+                return self.hints().count(table)
+        return 0 if self.database is None else self.database.count(name, self.clock())
+
     def internal_table(self, name: str) -> Table:
         """Return a durable table for the runtime's own use.
 

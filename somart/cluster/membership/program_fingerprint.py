@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -38,7 +39,7 @@ def digests_of(spec: ProgramSpec) -> dict[str, str]:
     found: dict[str, str] = {}
     for cell in spec.all_cells:
         if cell.soma_scale is not None:
-            found.update(_digests_of_cell(cell))
+            found.update(_digests_of_cell(cell, spec.storage.former_names))
             if cell.soma_scale.consistency == STRONG:
                 found[CONSENSUS] = ""
     if len(found) > DIGESTS_MAX:
@@ -46,10 +47,12 @@ def digests_of(spec: ProgramSpec) -> dict[str, str]:
     return found
 
 
-def _digests_of_cell(cell: type[Cell]) -> dict[str, str]:
+def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[str, str]:
+    """Return the digests of a cell. They use stored names, so that a rename changes none."""
     path = cell.soma_path or cell.soma_name
     scale: Any = cell.soma_scale
-    shards = ",".join(sorted(scale.shards)) or None
+    stored = {name: slot.table.rpartition(".")[2] for name, slot in cell.soma_slots.items()}
+    shards = ",".join(sorted(stored.get(name, name) for name in scale.shards)) or None
     found = {
         f"scale of {path}": _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
@@ -58,12 +61,16 @@ def _digests_of_cell(cell: type[Cell]) -> dict[str, str]:
         names = {prop[0] for prop in props}
         if not names & _NODE_LOCAL:
             sealed = ENCRYPTED if "encrypted" in names else ""
-            found[f"{sealed}slot {slot.name} of {path}"] = _digest([slot.type_text, props])
+            home, _, name = slot.table.rpartition(".")
+            declared = re.sub(r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text)
+            found[f"{sealed}slot {name} of {home}"] = _digest([declared, props])
     for machine in cell.soma_machines.values():
-        lifecycle = f"lifecycle {machine.name} of {path}"
-        found[lifecycle] = _digest([machine.initial])
+        home, _, name = machine.table.partition(".#machine.")
+        lifecycle = f"lifecycle {name} of {home}"
+        found[lifecycle] = _digest([machine.stored(machine.initial)])
         for arrow in machine.arrows:
-            found[_shorten_name(f"arrow {arrow.source} -> {arrow.target} of {lifecycle}")] = ""
+            source, target = machine.stored(arrow.source), machine.stored(arrow.target)
+            found[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
     return found
 
 

@@ -11,7 +11,7 @@ from ...storage.entities import HistoryRecord
 from ...storage.interface import Reader
 from ...storage.rows import TableEntry
 from ...txn.entity_state_machine import Machine
-from ...txn.transaction import CURRENT, fetched
+from ...txn.transaction import fetched
 from ...values import text
 from ...values.json_codec import to_json
 from .node_overview import machines_of
@@ -34,7 +34,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
         entry, history = await fetched(_state_and_history, machine, entity, app.engine.hints())
         if entry is None and not await fetched(machine.entities.is_new, entity):
             continue
-        state = machine.decl.initial if entry is None else entry.value
+        state = machine.decl.state_of(entry)
         told.append(cell)
         found.append(
             {
@@ -68,12 +68,12 @@ async def _data(app: App, cell: Cell, entity: str) -> Json:
     """Return the entity's value in each slot as a string, omitting encrypted and secret slots."""
     found: Json = {}
     for decl in cell.soma_slots.values():
-        table = getattr(cell, decl.attribute).table
-        if table.rules.encrypted or SECRET_NAME.search(decl.name):
+        slot = getattr(cell, decl.attribute)
+        if slot.rules.encrypted or SECRET_NAME.search(decl.name):
             continue
 
-        def read(table: Any = table) -> Any:
-            entry = CURRENT.get().get(table, entity)
+        def read(slot: Any = slot) -> Any:
+            entry = slot.view().get(slot.table, entity)
             return None if entry is None else entry.value
 
         try:

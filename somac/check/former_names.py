@@ -1,0 +1,86 @@
+"""Checks `[was old]` and the defaults of record fields (decision 066)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..resolve.constant_values import NotConstant, default_of
+from ..resolve.stored_names import Named, stored_name, stored_names
+from .context import CheckContext, error
+from .literal_types import type_mismatches
+
+Group = Iterable[tuple[Named, str]]
+"""Declarations, each with a stored name that no other of them may have."""
+
+
+def check_former_names(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report former names that are in use or misplaced, and defaults that are no literals."""
+    return former_name_errors(context.program)
+
+
+def former_name_errors(program: Program) -> Iterator[Diagnostic]:
+    """Yield the errors of `check_former_names`, which also keep a program from running."""
+    names, cells = stored_names(program), program.all_cells
+    yield from _clashes((cell, names.path(cell)) for cell in cells)
+    yield from _clashes((s, names.of(c, s)) for c in cells for s in slots_of(c).values())
+    yield from _clashes((h, names.of(c, h)) for c in cells for h in handlers_of(c).values())
+    yield from _clashes((m, names.of(c, m)) for c in cells for m in sections(c, n.Machine))
+    yield from _qualified(cells)
+    for cell in cells:
+        for machine in sections(cell, n.Machine):
+            yield from _states(machine)
+        variants = [one for block in sections(cell, n.Variants) for one in block.variants]
+        fields = [one for record in sections(cell, n.RecordFields) for one in record.fields]
+        yield from _clashes((one, stored_name(one)) for one in (*variants, *fields))
+        yield from _qualified((*variants, *fields))
+        for field in fields:
+            yield from _default(field, program)
+
+
+def _clashes(group: Group) -> Iterator[Diagnostic]:
+    seen: dict[str, Named] = {}
+    for node, stored in group:
+        other = seen.setdefault(stored, node)
+        if other is not node and (was := node.was or other.was) is not None:
+            message = f"'{other.name}' and '{node.name}' would both be stored as '{was.name}'"
+            fix = f"remove the old declaration, or give the other one a new `[was {was.name}_2]`"
+            yield error("E380", "other", message, was, fix)
+
+
+def _qualified(nodes: Iterable[Named]) -> Iterator[Diagnostic]:
+    for node in nodes:
+        if node.was is not None and "." in node.was.name:
+            message = "only a slot, a state machine or a handler can come from another cell"
+            yield error("E381", "other", message, node.was, f"write `[was {stored_name(node)}]`")
+
+
+def _states(machine: n.Machine) -> Iterator[Diagnostic]:
+    ends = (state for one in machine.transitions for state in (one.source, one.target))
+    states = {machine.initial, *ends}
+    plain = states - {one.name for one in machine.renamed}
+    yield from _qualified(machine.renamed)
+    yield from _clashes((one, stored_name(one)) for one in machine.renamed)
+    for one in machine.renamed:
+        if one.name not in states:
+            message = f"state machine '{machine.name}' has no state '{one.name}'"
+            yield error("E381", "other", message, one, "use the new name in the transitions")
+        elif stored_name(one) in plain:
+            message = f"'{one.was.name}' and '{one.name}' would both be stored as '{one.was.name}'"
+            yield error("E380", "other", message, one.was, "use the new name in the transitions")
+
+
+def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
+    if field.default is None:
+        return
+    try:
+        default_of(field, program)
+    except NotConstant:
+        message = f"the default of '{field.name}' is not a literal"
+        fix = "write a number, a string, a Bool, a variant without fields, or a List or Map of them"
+        yield error("E382", "other", message, field.default, fix)
+    for found in type_mismatches(field.type, field.default, program):
+        message = f"the default of '{field.name}' does not fit: {found.message}"
+        yield error("E187", "other", message, field, found.fix)

@@ -1,0 +1,104 @@
+"""Finds the slots and state machines whose keys come from `next_id()`, and from whose counter.
+
+An id is followed through variables, arguments and results, regardless of the order of statements.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.program import Program, sections
+from .bodies import Body
+from .call_syntax import calls
+from .callgraph import CallGraph
+from .name_resolution import BuiltinCall
+from .stored_names import stored_names
+
+Origins = set[tuple[str, str]]
+"""The counters from which a value may come, each with the name of the body that draws from it."""
+
+_RESULT = ""
+
+
+def id_sources(program: Program) -> dict[str, dict[str, str]]:
+    """Return, by table, the counters of its keys, each with a handler that draws from it."""
+    if not any("next_id" in source.text for source in program.sources):
+        return {}
+    found = _IdFlow(program).tables()
+    return {table: dict(sorted(origins)) for table, origins in sorted(found.items()) if origins}
+
+
+class _IdFlow:
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self._graph = CallGraph(program)
+        self._resolution = self._graph.resolution
+        self._names = stored_names(program)
+        self._bodies = [body for body in self._graph.bodies if body.cell.kind != "test"]
+        self._held: defaultdict[tuple[int, str], Origins] = defaultdict(set)
+        """The origins of each body's variables and of its result."""
+
+    def tables(self) -> dict[str, Origins]:
+        size = -1
+        while size != (size := sum(map(len, self._held.values()))):
+            for body in self._bodies:
+                self._spread(body)
+        found: defaultdict[str, Origins] = defaultdict(set)
+        for body in self._bodies:
+            for table, key in self._keys(body):
+                found[table] |= self._origins(body, key)
+        return found
+
+    def _spread(self, body: Body) -> None:
+        own = id(body.root)
+        for node in self._resolution.nodes(body):
+            if isinstance(node, n.Let | n.Assign):
+                self._held[own, node.name] |= self._origins(body, node.value)
+            elif isinstance(node, n.Return):
+                self._held[own, _RESULT] |= self._origins(body, node.value)
+            for callee, args in self._callees(body, node):
+                for param, arg in zip(callee.params, args, strict=False):
+                    self._held[id(callee.root), param] |= self._origins(body, arg)
+        if isinstance(body.root, n.Block) and body.root.statements:
+            last = body.root.statements[-1]
+            if not (isinstance(last, n.ExprStmt) and self._is_slot_operation(body, last.value)):
+                self._held[own, _RESULT] |= self._origins(body, last)
+
+    def _callees(self, body: Body, node: n.Node) -> Iterator[tuple[Body, Sequence[n.Node]]]:
+        yield from ((edge.callee, edge.args) for edge in self._graph.edges_at(body, node))
+        if isinstance(node, n.Later) and (job := self._resolution.handler(body.cell, node.name)):
+            yield job, node.args
+
+    def _origins(self, body: Body, value: n.Node) -> Origins:
+        found: Origins = set()
+        # What is read from a slot by an id is no new id.
+        for node in walk(value, lambda inner: not self._is_slot_operation(body, inner)):
+            if isinstance(node, n.Name):
+                found |= self._held.get((id(body.root), node.name), set())
+            elif isinstance(node, n.Call) and node.name == "next_id":
+                if isinstance(self._resolution.call(body, node, node.name, node.args), BuiltinCall):
+                    found.add((self._names.counter(body), body.name))
+            if isinstance(node, n.Call | n.Pipe):
+                for edge in self._graph.edges_at(body, node):
+                    found |= self._held.get((id(edge.callee.root), _RESULT), set())
+        return found
+
+    def _is_slot_operation(self, body: Body, node: n.Node) -> bool:
+        return isinstance(node, n.Method) and self._resolution.slot(body, node.target) is not None
+
+    def _keys(self, body: Body) -> Iterator[tuple[str, n.Node]]:
+        """Yield the table and the key of each write in a body."""
+        nodes = self._resolution.nodes(body)
+        for node in nodes:
+            if isinstance(node, n.Method) and node.name in ("set", "put") and node.args:
+                if (slot := self._resolution.slot(body, node.target)) is not None:
+                    yield self._names.of(*slot), node.args[0]
+        for name, args, _ in calls(nodes):
+            if name == "transition" and args:
+                owners = [body.cell] if sections(body.cell, n.Machine) else self._program.live
+                for cell in owners:
+                    for machine in sections(cell, n.Machine):
+                        yield self._names.of(cell, machine), args[0]

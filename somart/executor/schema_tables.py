@@ -1,0 +1,26 @@
+"""Declares the tables of the stored schema (decision 066)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..backends.placement import SCHEMA
+from ..model.slot_properties import SlotRules
+
+if TYPE_CHECKING:
+    from ..storage.interface import TableHandle
+    from .app import App
+
+OWN_SCHEMA = "#own_schema"
+
+
+def is_shared(table: TableHandle) -> bool:
+    """Return whether all nodes see the same rows of a table."""
+    return table.strong or (table.remote and not table.merges_increments)
+
+
+def declare_schema_tables(app: App) -> list[TableHandle]:
+    """Return the table of the schema and, if all nodes share that, one for this node's own data."""
+    rules = SlotRules(persistent=app.persistent)
+    first = app.engine.table(SCHEMA, rules)
+    return [first, app.engine.table(OWN_SCHEMA, rules)] if is_shared(first) else [first]

@@ -1,0 +1,1 @@
+"""The schema that is stored with the data, and its comparison with a program (decision 066)."""

@@ -1,0 +1,169 @@
+"""Compares the stored schema with a program at its start, and records the program's schema."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from ..errors import SomaError
+from ..executor.schema_tables import is_shared
+from ..jobs.transactions import transact
+from ..storage.interface import NotFetched, TableHandle
+from ..storage.rows import TableEntry
+from ..txn.transaction import CURRENT, fetched
+from .model import digest_of, schema_of, to_json
+from .record import DIGEST, KEY, SchemaRecord, decode_record
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from .judge import Verdict
+    from .survey import Finding
+
+Log = Callable[[str], None]
+T = TypeVar("T")
+
+_UNSETTLED = "?"
+"""Ends the stored digest as long as the record has earlier schemas, which each start examines."""
+
+
+class SchemaMismatch(SomaError):
+    """The program would lose or misread stored data, and must not start."""
+
+    def __init__(self, findings: list[Finding]) -> None:
+        lines = "".join(f"\n  {finding}" for finding in findings)
+        afresh = "nothing was changed; in development, --fresh sets the stored data aside"
+        super().__init__(f"the stored data does not fit this program:{lines}\n{afresh}")
+
+
+class SchemaCheck:
+    """The check of one app. `log` receives its warnings."""
+
+    def __init__(self, app: App, log: Log) -> None:
+        self._app = app
+        self._log = log
+        self._schema = schema_of(app.spec)
+        self._digest = digest_of(self._schema, app.spec.edition)
+        self._tables = [table for table in app.schema_tables if table.durable or table.strong]
+        self._warned: set[str] = set()
+
+    async def covered(self) -> Collection[str]:
+        """Return the tables that a pending migration converts or drops."""
+        return ()
+
+    def _hinted(self, key: str) -> list[str | None]:
+        """Return this node's latest value of a key in each table, or None if it knows none."""
+        try:
+            entries = [self._app.engine.hints().get(table, key) for table in self._tables]
+        except (NotFetched, SomaError):
+            return [None]
+        return [None if entry is None else entry.value for entry in entries]
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the data is known to fit, so that there is nothing to check."""
+        is_own = not any(map(is_shared, self._tables))
+        return is_own and all(found == self._digest for found in self._hinted(DIGEST))
+
+    @property
+    def ran_last(self) -> bool:
+        """Whether this node knows the program as the last one that has started."""
+        return all((found or "").startswith(self._digest) for found in self._hinted(DIGEST))
+
+    @property
+    def has_warnings(self) -> bool:
+        """Whether the last start has left differences unsettled."""
+        return any((found or "").endswith(_UNSETTLED) for found in self._hinted(DIGEST))
+
+    def adopt(self) -> bool:
+        """Record the schema without an event loop if there is none yet, and return whether so."""
+        if any(self._hinted(KEY)):
+            return False
+        record = SchemaRecord().followed_by(self._schema, self._digest, [], [])
+        with self._app.transaction():
+            for table in self._tables:
+                self._write(table, record)
+        return True
+
+    def repeat_warnings(self) -> None:
+        """Log the warnings of the last start, for a caller that does not wait for `run`."""
+        for stored in filter(None, self._hinted(KEY)):
+            self._warn(decode_record(stored).warnings)
+
+    async def run(self) -> None:
+        """Check and record the schema. Raises SchemaMismatch, or SomaError if the store fails."""
+        while not await self._attempt():
+            pass  # another node has recorded its schema meanwhile
+
+    async def findings(self) -> list[Finding] | None:
+        """Return all that does not fit, or None if no schema is stored. Nothing is recorded."""
+        stored = await self._transact(partial(self._read, KEY))
+        if not any(stored):
+            return None
+        verdicts = await self._verdicts(stored, advances=False)
+        return [one for _, verdict in verdicts for one in (*verdict.fatal, *verdict.tolerated)]
+
+    async def _attempt(self) -> bool:
+        if set(await self._transact(partial(self._read, DIGEST))) <= {self._digest}:
+            return True
+        stored = await self._transact(partial(self._read, KEY))
+        verdicts = await self._verdicts(stored, advances=True)
+        if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
+            raise SchemaMismatch(fatal)
+        records = []
+        for record, verdict in verdicts:
+            warnings = list(dict.fromkeys(map(str, verdict.tolerated)))
+            self._warn(warnings)
+            kept = verdict.unsettled
+            records.append(record.followed_by(self._schema, self._digest, kept, warnings))
+
+        def store() -> bool:
+            if self._read(KEY) != stored:
+                return False
+            for table, before, record in zip(self._tables, stored, records, strict=True):
+                if to_json(record) != before:
+                    self._write(table, record)
+            for pair in (pair for _, verdict in verdicts for pair in verdict.overtaken):
+                self._advance(*pair)
+            return True
+
+        return bool(await self._transact(store))
+
+    def _warn(self, warnings: Collection[str]) -> None:
+        for text in warnings:
+            if text not in self._warned:
+                self._warned.add(text)
+                self._log(f"warning: the stored data does not fit this program: {text}")
+
+    async def _transact(self, body: Callable[[], T]) -> T:
+        found: T = await transact(self._app, self._app.top_level[0], partial(fetched, body))
+        return found
+
+    def _read(self, key: str) -> list[str | None]:
+        entries = [CURRENT.get().get(table, key) for table in self._tables]
+        return [None if entry is None else entry.value for entry in entries]
+
+    def _write(self, table: TableHandle, record: SchemaRecord) -> None:
+        digest = self._digest + _UNSETTLED * bool(record.schemas[1:])
+        CURRENT.get().write(table, KEY, TableEntry(to_json(record)))
+        CURRENT.get().write(table, DIGEST, TableEntry(digest))
+
+    def _advance(self, behind: str, ahead: str) -> None:
+        transaction, tables = CURRENT.get(), self._app.counters
+        entries = [transaction.get(tables[path], "next_id") for path in (behind, ahead)]
+        highest = max((entry.value for entry in entries if entry is not None), default=0)
+        transaction.write(tables[behind], "next_id", TableEntry(highest))
+
+    async def _verdicts(
+        self, stored: list[str | None], advances: bool
+    ) -> list[tuple[SchemaRecord, Verdict]]:
+        from .judge import Judge
+
+        judge = Judge(self._app, self._schema, await self.covered(), advances)
+        found = []
+        for table, text in zip(self._tables, stored, strict=True):
+            text = text or stored[0]  # a node without a record of its own has new or restored data
+            record = SchemaRecord() if text is None else decode_record(text)
+            scope = is_shared(table) if self._tables[1:] else None
+            found.append((record, await judge.verdict(record, self._digest, scope)))
+        return found

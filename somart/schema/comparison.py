@@ -1,0 +1,182 @@
+"""Compares two schemas, for the start of a program and for `soma migrate`. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+
+from ..model.stored_types import TypeName, parse_type
+from ..storage.rows import Key
+from ..values import Value
+from ..values.json_codec import looks_like_json
+from .model import JOBS, MACHINE, SLOT, Schema, Table
+from .type_changes import EVERY_VALUE, TypeChange, TypeChanges
+
+ORPHANS, MISREADS, REUSES_IDS, MOVES_ENTITIES = "orphans", "misreads", "ids", "initial"
+
+RowTest = Callable[[Key, Value], bool]
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A way in which a program would lose or misread the rows of a stored table.
+
+    `line` is the source line that settles it, and `advice` the way out if there is no such line.
+    `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
+    that concerns only rows of version 0.1.
+    """
+
+    table: str
+    harm: str
+    text: str
+    line: str = ""
+    advice: str = ""
+    affects: RowTest | None = field(default=None, compare=False)
+    is_legacy: bool = False
+
+    @property
+    def way_out(self) -> str:
+        """What to do about it."""
+        return ", or ".join(filter(None, [self.line and f"write `{self.line}`", self.advice]))
+
+
+def differences(old: Schema, new: Schema) -> list[Difference]:
+    """Return everything that `new` would lose or misread of data that `old` has stored."""
+    found: list[Difference] = []
+    for name, before in old.tables.items():
+        if before.kept:
+            found += _of_table(old, new, name, before)
+    return list(dict.fromkeys(found))
+
+
+def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Difference]:
+    after = new.tables.get(name)
+    if after is None:
+        yield _gone(old, new, name, before)
+        return
+    if not after.kept:
+        advice = "keep it [persistent]" if after.kind == SLOT else "keep a [persistent] slot"
+        yield Difference(name, ORPHANS, f"{after} would no longer be kept", advice=advice)
+        return
+    if before.kind == SLOT:
+        yield from _of_slot(TypeChanges(old.types, new.types), name, before, after)
+    elif before.kind == MACHINE:
+        yield from _of_machine(name, before, after)
+    else:
+        from .job_changes import job_differences
+
+        yield from job_differences(old, new, name)
+    yield from _of_counters(name, before, after)
+
+
+def migration_line(slot: str, old_type: str | None) -> str:
+    """Return the draft of a migration that converts a slot's rows or, without a type, drops it."""
+    step = f"drop {slot}" if old_type is None else f"convert {slot}(old: {old_type}) {{ … }}"
+    return f"migrate N {{ {step} }}"
+
+
+# --- tables that are gone -------------------------------------------------------------------------
+
+
+def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
+    stored = name.rpartition(".")[2]
+    added = [table for key, table in new.tables.items() if key not in old.tables]
+    heirs = [table for table in added if table.kind == before.kind]
+    heir = max(heirs, key=partial(_likeness, before), default=None)
+    line, text = "", f"{before} is gone"
+    if before.kind == JOBS:
+        text = f"cell '{before.cell_name}' no longer enqueues jobs"
+        advice = "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
+    elif before.kind == SLOT:
+        advice = f"delete its rows by `{migration_line(stored, None)}`"
+    else:
+        advice = "keep it"
+    if heir is not None and before.cell not in new.cells and heir.cell not in old.cells:
+        text = f"cell '{before.cell_name}' is gone, and with it {before}"
+        line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
+    elif heir is not None and before.kind != JOBS and any(_likeness(before, heir)[:2]):
+        home = name.removesuffix(f".{stored}").removesuffix(".#machine")
+        former = stored if home == heir.cell else f"{home}.{stored}"
+        head = f"{heir.name}: {heir.type} […, " if heir.kind == SLOT else f"state {heir.name} ["
+        line = f"{head}was {former}]"
+    return Difference(name, ORPHANS, text, line, advice)
+
+
+def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
+    return one.name == other.name, one.type == other.type, one.cell == other.cell
+
+
+# --- slots ----------------------------------------------------------------------------------------
+
+
+def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> Iterator[Difference]:
+    old, new = parse_type(before.type), parse_type(after.type)
+    whole = TypeChange(f"{before.type} is {after.type} now")
+    old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
+    advice = f"convert the rows by `{migration_line(after.name, old_row)}`"
+    if _layout(old) != _layout(new):
+        copy = "give the new type to a slot with another name, and copy the rows"
+        fits = partial(_has_other_key, _layout(old), _layout(new))
+        yield Difference(name, MISREADS, f"{after}: {whole.text}", advice=copy, affects=fits)
+
+    def affects(change: TypeChange, _key: Key, value: Value) -> bool:
+        if type(value) is str and old.row.name != "String" != new.row.name:
+            value = looks_like_json(value)  # as `get` does
+        return change.text in [one.text for one in changes.between(old.row, new.row, whole, value)]
+
+    for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
+        harm, text = ORPHANS if change.orphans else MISREADS, f"{after}: {change.text}"
+        yield Difference(name, harm, text, change.line, advice, partial(affects, change))
+
+
+def _layout(declared: TypeName) -> str:
+    """Return the type of a slot's keys, or "List" for one that is appended to."""
+    if declared.name == "List":
+        return declared.name
+    return str(declared.args[0]) if declared.args[1:] else "String"
+
+
+def _has_other_key(old: str, new: str, key: Key, _value: Value) -> bool:
+    if "List" in (old, new) or "(" in old + new:
+        return True
+    return new == "Int" and not str(key).removeprefix("-").isdecimal()
+
+
+# --- state machines and ids -----------------------------------------------------------------------
+
+
+def _of_machine(name: str, before: Table, after: Table) -> Iterator[Difference]:
+    added = [state for stored, state in after.states.items() if stored not in before.states]
+    for stored, state in before.states.items():
+        if stored not in after.states:
+            heir = state if state in added else next(iter(added), None)
+            added = [one for one in added if one != heir]
+            line = "" if heir is None else f"{heir} [was {stored}]"
+            advice = f"keep '{state}' with a transition out of it until no entity is left there"
+            text = f"{after}: state '{state}' is gone"
+            yield Difference(name, ORPHANS, text, line, advice, partial(_is_in, stored))
+    old, new = next(iter(before.states)), next(iter(after.states))
+    if old != new and (old in after.states or new in before.states):
+        was, now = before.states[old], after.states[new]
+        text = f"{after}: entities that have made no transition were in '{was}', not in '{now}'"
+        advice = f"keep `initial: {was}` until every entity has made a transition"
+        yield Difference(name, MOVES_ENTITIES, text, advice=advice)
+
+
+def _is_in(state: str, _key: Key, value: Value) -> bool:
+    return bool(value == state)
+
+
+def _of_counters(name: str, before: Table, after: Table) -> Iterator[Difference]:
+    for counter, handler in after.counters.items():
+        if before.counters and counter not in before.counters:
+            alike = [one for one, by in before.counters.items() if by == handler]
+            former = next(iter(alike or before.counters))
+            text = (
+                f"{after} has keys from next_id() of '{former}', and '{handler}' would draw them"
+                f" again from '{counter}'"
+            )
+            line = f"on {handler}(…) [was {former}.{before.counters[former]}]"
+            advice = f"let a handler of '{former}' call next_id()"
+            yield Difference(name, REUSES_IDS, text, line, advice)

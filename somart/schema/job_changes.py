@@ -1,0 +1,137 @@
+"""Finds the waiting jobs that a program would not run as they were meant. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from ..errors import SomaError
+from ..executor.job_binding import bind_arguments
+from ..model.program_spec import HandlerInfo
+from ..model.retry_policy import DONE, FAILED
+from ..model.stored_types import parse_type
+from ..storage.rows import Key
+from ..txn.job_outbox import Job
+from ..values import Value
+from .comparison import MISREADS, ORPHANS, Difference
+from .model import Schema, Signature
+from .type_changes import TypeChange, TypeChanges
+
+_DRAIN = "stop enqueuing it in one version, and change it once `soma calls list` shows none"
+
+JobTest = Callable[[dict[str, Value]], bool]
+
+
+def job_differences(old: Schema, new: Schema, table: str) -> Iterator[Difference]:
+    """Yield the differences for the jobs in an outbox that both schemas have."""
+    for stored, count in old.tables[table].calls:
+        yield from _JobComparison(old, new, table, stored, count).differences()
+
+
+def positions(old: Signature, new: Signature, count: int) -> list[int | None]:
+    """Return which argument of a waiting job each new parameter gets. Raises SomaError."""
+    types = tuple("Any?" if name in new.optional else "Any" for name in new.params)
+    job = Job("", old.name, range(count), 0, 0, params=old.params[:count])
+    bound = bind_arguments(HandlerInfo(new.name, new.params, "", types=types), job)
+    return [*bound, *[None] * (len(new.params) - len(bound))]
+
+
+class _JobComparison:
+    """The comparison for the jobs of one handler that have `count` arguments."""
+
+    def __init__(self, old: Schema, new: Schema, table: str, stored: str, count: int) -> None:
+        self._old = old
+        self._new = new
+        self._table = table
+        self._stored = stored
+        self._count = count
+        self._was = old.handlers[stored]
+
+    def differences(self) -> Iterator[Difference]:
+        now = self._new.handlers.get(self._stored)
+        if now is None:
+            text = "its handler is gone, so pending jobs would never run"
+            yield self._difference(ORPHANS, text, self._renaming())
+            return
+        yield from self._callbacks(now)
+        try:
+            bound = positions(self._was, now, self._count)
+        except SomaError as error:
+            text = f"pending jobs would never run, because {error.message}"
+            advice = "keep the old parameters and make new ones optional (`T?`), or add a new handler"
+            yield self._difference(MISREADS, text, advice=advice)
+            return
+        if any(at not in (place, None) for place, at in enumerate(bound)):
+            text = "pending jobs of version 0.1 would pass their arguments in the old order"
+            yield self._difference(MISREADS, text, test=_lacks_names, is_legacy=True)
+        for place, at in enumerate(bound):
+            if at is not None:
+                yield from self._argument(at, now.params[place], _type_at(now.types, place))
+
+    def _renaming(self) -> str:
+        added = [one for name, one in self._new.handlers.items() if name not in self._old.handlers]
+        alike = [one for one in added if one.params == self._was.params]
+        heir = min(alike, key=lambda one: one.name != self._was.name, default=None)
+        if heir is None:
+            return ""
+        return f"on {heir.name}(…) [was {self._stored.removeprefix(f'{heir.cell}.')}]"
+
+    def _callbacks(self, now: Signature) -> Iterator[Difference]:
+        before, after = callbacks(self._old, self._was), callbacks(self._new, now)
+        for suffix in (suffix for suffix in before if suffix not in after):
+            text = f"its callback '{now.name}{suffix}' is gone, so pending jobs would never run"
+            yield self._difference(ORPHANS, text)
+        if self._was.outside and not now.outside and DONE in before and DONE in after:
+            text = f"it is no longer [outside], so '{now.name}{DONE}' would not be called"
+            yield self._difference(MISREADS, text)
+
+    def _argument(self, at: int, name: str, declared: str) -> Iterator[Difference]:
+        given = _type_at(self._was.types, at)
+        old, new = parse_type(given), parse_type(declared)
+        if not given or (old.name, new.name) == ("Int", "Float"):
+            return
+        changes = TypeChanges(self._old.types, self._new.types)
+        param = f"'{self._was.params[at]}: {given}'"
+        whole = TypeChange(f"pending jobs would pass {param} to '{name}: {declared}'")
+
+        def affects(change: TypeChange, row: dict[str, Value]) -> bool:
+            found = changes.between(old, new, whole, row["args"][at])
+            return change.text in [one.text for one in found]
+
+        for change in changes.between(old, new, whole):
+            harm = ORPHANS if change.orphans else MISREADS
+            yield self._difference(harm, change.text, change.line, partial(affects, change))
+
+    def _difference(
+        self,
+        harm: str,
+        text: str,
+        line: str = "",
+        test: JobTest | None = None,
+        advice: str = _DRAIN,
+        is_legacy: bool = False,
+    ) -> Difference:
+        params = list(self._was.params[: self._count])
+
+        def affects(_key: Key, row: Value) -> bool:
+            if f"{row['cell']}.{row['handler']}" != self._stored or row["cancelled"]:
+                return False
+            is_such = len(row["args"]) == self._count and row.get("params", params) == params
+            return is_such and (test is None or test(row))
+
+        text = f"job '{self._was.name}' of '{self._was.cell}': {text}"
+        return Difference(self._table, harm, text, line, advice, affects, is_legacy)
+
+
+def callbacks(schema: Schema, handler: Signature) -> list[str]:
+    """Return the suffixes of the callbacks that a job's handler has."""
+    names = {one.name for one in schema.handlers.values() if one.cell == handler.cell}
+    return [suffix for suffix in (DONE, FAILED) if handler.name + suffix in names]
+
+
+def _lacks_names(row: dict[str, Value]) -> bool:
+    return "params" not in row
+
+
+def _type_at(types: Sequence[str], at: int) -> str:
+    return types[at] if types else ""

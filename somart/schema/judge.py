@@ -1,0 +1,92 @@
+"""Decides which differences between the stored schema and a program prevent its start."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..executor.schema_tables import is_shared
+from .comparison import ORPHANS, REUSES_IDS, Difference, differences
+from .model import Schema
+from .record import SchemaRecord
+from .survey import Finding, Survey
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+
+class Verdict(NamedTuple):
+    """The outcome for one record. `unsettled` is as in `SchemaRecord.followed_by`."""
+
+    fatal: list[Finding]
+    tolerated: list[Finding]
+    unsettled: list[Collection[str]]
+    overtaken: list[tuple[str, str]]
+    """The pairs of counters of which the first must be advanced to the second."""
+
+
+class Judge:
+    """Judges records for an app whose schema is `schema`.
+
+    Pending migrations take care of the tables in `covered`. With `advances`, a counter that would
+    repeat ids is to be advanced, if it is this node's own.
+    """
+
+    def __init__(self, app: App, schema: Schema, covered: Collection[str], advances: bool) -> None:
+        self._app = app
+        self._schema = schema
+        self._covered = covered
+        self._advances = advances
+        self._survey = Survey(app)
+
+    async def verdict(self, record: SchemaRecord, digest: str, shared: bool | None) -> Verdict:
+        """Return the verdict on the shared tables, on the others, or with None on all."""
+        verdict = Verdict([], [], [], [])
+        is_rollback = digest in record.accepted[:-1]
+        for old in record.schemas:
+            found = [one for one in differences(old, self._schema) if self._is_in(one, shared)]
+            migrated = [one for one in found if self._is_migrated(one)]
+            # After a rollback, nodes of the newer version may still fill what is empty now.
+            unsettled = {one.table for one in (found if is_rollback else migrated)}
+            for finding in await self._survey.findings([d for d in found if d not in migrated]):
+                if counters := self._overtaken(old, finding.difference):
+                    verdict.overtaken.extend(counters)
+                    continue
+                unsettled.add(finding.difference.table)
+                is_fatal = self._is_fatal(old, finding.difference, record, digest)
+                findings = verdict.fatal if is_fatal else verdict.tolerated
+                findings += [] if finding in findings else [finding]
+            verdict.unsettled.append(unsettled)
+        return verdict
+
+    def _is_in(self, difference: Difference, shared: bool | None) -> bool:
+        """Return whether a difference belongs to a record. One that is gone counts as shared."""
+        tables = self._survey.tables.get(difference.table)
+        return shared is None or shared == (tables is None or is_shared(tables[0]))
+
+    def _is_migrated(self, difference: Difference) -> bool:
+        return difference.table in self._covered and difference.harm != REUSES_IDS
+
+    def _is_fatal(self, old: Schema, one: Difference, record: SchemaRecord, digest: str) -> bool:
+        if one.harm == REUSES_IDS:
+            # A moved handler builds its keys as before, so it is certain to overwrite rows.
+            before, after = old.tables[one.table].counters, self._schema.tables[one.table].counters
+            if any(by in before.values() for path, by in after.items() if path not in before):
+                return True
+        if self._app.spec.edition is None or record.accepted[-1:] == (digest,):
+            return False
+        return not (one.harm == ORPHANS and digest in record.accepted)
+
+    def _overtaken(self, old: Schema, difference: Difference) -> list[tuple[str, str]]:
+        """Return the counters to advance, or none if that does not settle a difference.
+
+        It does only if a single counter remains, and the cluster does not hand out its ids.
+        """
+        if difference.harm != REUSES_IDS or not self._advances:
+            return []
+        before, after = (one.tables[difference.table].counters for one in (old, self._schema))
+        cells = [self._app.cells.get(path) for path in (*before, *after)]
+        is_own = all(
+            cell and cell.soma_scale is None and self._app.is_persistent(cell) for cell in cells
+        )
+        return [(new, path) for new in after for path in before if is_own and len(after) == 1]

@@ -1,0 +1,113 @@
+"""A program's schema: what it stores, under which names, and in which shape. No I/O."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from hashlib import sha256
+from typing import TYPE_CHECKING
+
+from ..model.slot_properties import rules_of
+from ..model.stored_types import StoredTypes
+
+if TYPE_CHECKING:
+    from ..txn.cell import Cell
+    from ..txn.program import ProgramSpec
+
+SLOT, MACHINE, JOBS = "slot", "machine", "jobs"
+
+
+@dataclass(frozen=True)
+class Signature:
+    """A handler as a job needs it. `optional` are the parameters that may be omitted."""
+
+    cell: str
+    name: str
+    params: tuple[str, ...] = ()
+    types: tuple[str, ...] = ()
+    optional: tuple[str, ...] = ()
+    outside: bool = False
+
+
+@dataclass(frozen=True)
+class Table:
+    """A slot, a state machine or the jobs of a cell.
+
+    * `cell`: the stored path of its cell, and `cell_name` that cell's current name.
+    * `kept`: whether its rows outlive the process, on disk or on other nodes.
+    * `states`: a machine's current state names by their stored ones, the initial state first.
+    * `counters`: the cells whose `next_id` gives its keys, each with a handler that draws them.
+    * `calls`: the jobs that may wait, as the stored name of a handler and an argument count.
+    """
+
+    kind: str
+    cell: str
+    cell_name: str
+    name: str = ""
+    type: str = ""
+    kept: bool = True
+    states: Mapping[str, str] = field(default_factory=dict)
+    counters: Mapping[str, str] = field(default_factory=dict)
+    calls: tuple[tuple[str, int], ...] = ()
+
+    def __str__(self) -> str:
+        what = "the jobs" if self.kind == JOBS else f"{self.kind} '{self.name}'"
+        return f"{what} of '{self.cell_name}'"
+
+
+@dataclass(frozen=True)
+class Schema:
+    """The tables and handlers of a program by their stored names, and the types that they use.
+
+    `handlers` is empty in a program without jobs.
+    """
+
+    tables: Mapping[str, Table] = field(default_factory=dict)
+    types: StoredTypes = field(default_factory=StoredTypes)
+    handlers: Mapping[str, Signature] = field(default_factory=dict)
+    cells: tuple[str, ...] = ()
+
+
+def schema_of(spec: ProgramSpec) -> Schema:
+    """Return the schema of a compiled program."""
+    cells = [cell for cell in spec.all_cells if cell.soma_kind not in ("test", "type")]
+    slots = [slot for cell in cells for slot in cell.soma_slots.values()]
+    has_disk = any(rules_of(slot.props).persistent for slot in slots)
+    tables = dict(table for cell in cells for table in _tables(spec, cell, has_disk))
+    has_jobs = any(cell.soma_stores for cell in cells)
+    handlers = dict(one for cell in cells if has_jobs for one in _signatures(cell))
+    return Schema(tables, spec.types, handlers, tuple(cell.soma_path for cell in cells))
+
+
+def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tuple[str, Table]]:
+    path, sources = cell.soma_path, spec.storage.id_sources
+    owner, kept = (path, cell.soma_name), has_disk or cell.soma_scale is not None
+    for slot in cell.soma_slots.values():
+        lasts = rules_of(slot.props).persistent or slot.shared
+        counters = sources.get(slot.table, {})
+        yield slot.table, Table(SLOT, *owner, slot.name, slot.type_text, lasts, counters=counters)
+    for machine in cell.soma_machines.values():
+        states = {machine.stored(state): state for state in machine.states}
+        counters = sources.get(machine.table, {})
+        yield machine.table, Table(MACHINE, *owner, machine.name, "", kept, states, counters)
+    if cell.soma_stores:
+        calls = tuple((name, count) for by, name, count in spec.storage.enqueued if by == path)
+        yield f"{path}.#outbox", Table(JOBS, *owner, kept=kept, calls=calls)
+
+
+def _signatures(cell: type[Cell]) -> Iterator[tuple[str, Signature]]:
+    for info in cell.soma_handlers.values():
+        optional = tuple(filter(info.is_optional, info.params))
+        found = Signature(cell.soma_path, info.name, info.params, info.types, optional, info.outside)
+        yield info.was or f"{cell.soma_path}.{info.name}", found
+
+
+def to_json(value: object) -> str:
+    """Return a schema, or a dataclass that contains schemas, as JSON."""
+    return json.dumps(value, default=vars, separators=(",", ":"))
+
+
+def digest_of(*parts: object) -> str:
+    """Return a short digest of schemas and JSON values."""
+    return sha256(to_json(parts).encode()).hexdigest()[:16]

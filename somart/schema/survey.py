@@ -1,0 +1,78 @@
+"""Counts the stored rows that the differences between two schemas affect."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..jobs.hints import hinted, pages
+from ..storage.interface import Reader, TableHandle
+from ..storage.rows import Item
+from .comparison import MOVES_ENTITIES, Difference
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+
+class Finding(NamedTuple):
+    """A difference, and the number of rows that it affects."""
+
+    difference: Difference
+    rows: int
+
+    def __str__(self) -> str:
+        rows = "1 row" if self.rows == 1 else f"{self.rows} rows"
+        return f"{self.difference.text} ({rows}): {self.difference.way_out}"
+
+
+class Survey:
+    """Reads the tables of an open app. Its methods raise SomaError if the store fails."""
+
+    def __init__(self, app: App) -> None:
+        self._store = app.engine
+        self.tables: dict[str, list[TableHandle]] = {t.name: [t] for t in app.outboxes.values()}
+        """The handles of each table of the program; a slot has a second one for its log."""
+        self._homes: dict[str, TableHandle | None] = {}
+        for cell in app.cells.values():
+            for decl in cell.soma_slots.values():
+                slot = getattr(cell, decl.attribute)
+                self.tables[decl.table] = [slot.table, getattr(slot, "local", slot).log]
+            for machine in cell.soma_bound:
+                self.tables[machine.table.name] = [machine.table]
+                self._homes[machine.table.name] = machine.home
+
+    async def findings(self, differences: Sequence[Difference]) -> list[Finding]:
+        """Return the differences that affect any row. Each table is scanned at most once."""
+        rows = dict.fromkeys(differences, 0)
+        for name in dict.fromkeys(one.table for one in differences):
+            own = [one for one in differences if one.table == name]
+            tests = [(one, one.affects) for one in own if one.affects is not None]
+            for one in (one for one in own if one.affects is None):
+                count = self._without_state if one.harm == MOVES_ENTITIES else self._size
+                rows[one] = await count(name)
+            async for page in self._pages(name if tests else ""):
+                for one, affects in tests:
+                    rows[one] += sum(affects(key, entry.value) for key, entry in page)
+        return [Finding(one, count) for one, count in rows.items() if count]
+
+    async def _pages(self, name: str) -> AsyncIterator[list[Item]]:
+        for table in self.tables.get(name, ()):
+            async for page in pages(self._store, table):
+                yield page
+
+    async def _size(self, name: str) -> int:
+        return sum([await self._store.stored_rows(one) for one in (name, f"{name}#log")])
+
+    async def _without_state(self, machine: str) -> int:
+        """Count the entities that exist in a slot, and have made no transition."""
+        home, count = self._homes[machine], 0
+        if home is not None:
+            async for page in pages(self._store, home):
+                states = self.tables[machine][0]
+                count += await hinted(self._store, partial(_missing, states, page))
+        return count
+
+
+def _missing(table: TableHandle, page: list[Item], reader: Reader) -> int:
+    return sum(reader.get(table, key) is None for key, _ in page)
