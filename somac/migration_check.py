@@ -2,8 +2,8 @@
 
 Each finding has a weight. "breaks" leaves stored data orphaned or misread: `somart.schema` decides
 that, except for `scale`. "stop" is safe as long as old and new nodes never run together. "adds"
-allows a rolling upgrade and rollback, which `somart.cluster.membership.program_fingerprint` enforces
-on the bus. This module does no I/O.
+allows a rolling upgrade and rollback, which `somart.cluster.membership.program_fingerprint`
+enforces on the bus. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -177,9 +177,11 @@ def _changed_properties(where: str, old: Any, new: Any) -> Iterator[MigrationFin
 
 
 def _properties(slot: Any) -> set[str]:
+    """Return a slot's properties. The fingerprint judges `unique`, whose fields may be renamed."""
     return {
         f"{prop.name}({', '.join(map(str, prop.args))})" if prop.args else prop.name
         for prop in slot.props
+        if prop.name != "unique"
     }
 
 
@@ -189,11 +191,17 @@ def _changed_machine(where: str, old: MachineDecl, new: MachineDecl) -> Iterator
         if new.stored(state) not in known:
             yield MigrationFinding("adds", f"{where}: state '{state}' is new")
     before, after = (
-        {(one.stored(a.source), one.stored(a.target)): f"{a.source} -> {a.target}" for a in one.arrows}
+        {
+            (one.stored(a.source), one.stored(a.target)): f"{a.source} -> {a.target}"
+            for a in one.arrows
+        }
         for one in (old, new)
     )
     for (source, target), arrow in before.items():
-        if (source, target) not in after and {source, target} <= {*map(new.stored, new.states), "*"}:
+        if (source, target) not in after and {source, target} <= {
+            *map(new.stored, new.states),
+            "*",
+        }:
             stuck = not any(one in (source, "*") for one, _ in after) and source != "*"
             hint = f"instances in '{source}' would stay there for ever" if stuck else ""
             yield MigrationFinding("stop", f"{where}: {arrow} is gone", hint or _STOP)
@@ -232,6 +240,8 @@ def _job_additions(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
                 if at is None and name not in was.params:
                     texts.append(f"its optional parameter '{name}' is new")
                 elif at is not None and (given := was.params[at]) != name:
-                    texts.append(f"pending jobs pass '{given}' to '{name}', which is in its position")
+                    texts.append(
+                        f"pending jobs pass '{given}' to '{name}', which is in its position"
+                    )
         for text in texts:
             yield MigrationFinding("adds", f"job '{was.name}' of '{was.cell}': {text}")

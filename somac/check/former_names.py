@@ -34,8 +34,9 @@ def former_name_errors(program: Program) -> Iterator[Diagnostic]:
             yield from _states(machine)
         variants = [one for block in sections(cell, n.Variants) for one in block.variants]
         fields = [one for record in sections(cell, n.RecordFields) for one in record.fields]
-        yield from _clashes((one, stored_name(one)) for one in (*variants, *fields))
-        yield from _qualified((*variants, *fields))
+        members: list[Named] = [*variants, *fields]
+        yield from _clashes((one, stored_name(one)) for one in members)
+        yield from _qualified(members)
         for field in fields:
             yield from _default(field, program)
 

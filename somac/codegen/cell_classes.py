@@ -242,7 +242,7 @@ class CellLowering:
     # --- declarations ---
 
     def _laters(self) -> Iterator[n.Later]:
-        """Yield the cell's `later`s, and those of handlers that have left their jobs behind here."""
+        """Yield the cell's `later`s, and those of handlers that have left their jobs here."""
         path, stored = self._stored.path(self._cell), self._stored
         moved = [
             handler

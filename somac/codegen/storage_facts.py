@@ -13,7 +13,7 @@ from ..frontend.program import Program, sections
 from ..resolve.constant_values import NotConstant, default_of
 from ..resolve.id_flow import id_sources
 from ..resolve.jobs import job_calls
-from ..resolve.stored_names import stored_name, stored_names
+from ..resolve.stored_names import Named, stored_name, stored_names
 
 
 def storage_facts(program: Program) -> dict[str, object]:
@@ -35,7 +35,8 @@ def _former_names(program: Program) -> Iterator[tuple[str, str]]:
             yield cell.name, stored_name(cell)
         fields = [one for record in sections(cell, n.RecordFields) for one in record.fields]
         variants = [one for block in sections(cell, n.Variants) for one in block.variants]
-        for member in (*fields, *variants):
+        members: list[Named] = [*fields, *variants]
+        for member in members:
             if member.was is not None:
                 yield f"{cell.name}.{member.name}", stored_name(member)
 

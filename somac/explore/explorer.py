@@ -15,8 +15,8 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..verify.declared_properties import final_states_of, has_properties
 from ..resolve.stored_names import without_former_names
+from ..verify.declared_properties import final_states_of, has_properties
 from .actions import ActionGenerator
 from .counterexample_report import FindingFormatter, TracedFinding
 from .external_stubs import sandboxed

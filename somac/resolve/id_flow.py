@@ -78,13 +78,17 @@ class _IdFlow:
         for node in walk(value, lambda inner: not self._is_slot_operation(body, inner)):
             if isinstance(node, n.Name):
                 found |= self._held.get((id(body.root), node.name), set())
-            elif isinstance(node, n.Call) and node.name == "next_id":
-                if isinstance(self._resolution.call(body, node, node.name, node.args), BuiltinCall):
-                    found.add((self._names.counter(body), body.name))
+            elif self._draws(body, node):
+                found.add((self._names.counter(body), body.name))
             if isinstance(node, n.Call | n.Pipe):
                 for edge in self._graph.edges_at(body, node):
                     found |= self._held.get((id(edge.callee.root), _RESULT), set())
         return found
+
+    def _draws(self, body: Body, node: n.Node) -> bool:
+        if not (isinstance(node, n.Call) and node.name == "next_id"):
+            return False
+        return isinstance(self._resolution.call(body, node, node.name, node.args), BuiltinCall)
 
     def _is_slot_operation(self, body: Body, node: n.Node) -> bool:
         return isinstance(node, n.Method) and self._resolution.slot(body, node.target) is not None
@@ -93,9 +97,10 @@ class _IdFlow:
         """Yield the table and the key of each write in a body."""
         nodes = self._resolution.nodes(body)
         for node in nodes:
-            if isinstance(node, n.Method) and node.name in ("set", "put") and node.args:
-                if (slot := self._resolution.slot(body, node.target)) is not None:
-                    yield self._names.of(*slot), node.args[0]
+            if not (isinstance(node, n.Method) and node.name in ("set", "put") and node.args):
+                continue
+            if (slot := self._resolution.slot(body, node.target)) is not None:
+                yield self._names.of(*slot), node.args[0]
         for name, args, _ in calls(nodes):
             if name == "transition" and args:
                 owners = [body.cell] if sections(body.cell, n.Machine) else self._program.live

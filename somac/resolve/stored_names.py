@@ -1,4 +1,4 @@
-"""The names under which declarations are stored: their own, or the one after `was` (decision 066)."""
+"""The stored names of declarations: their own, or the one after `was` (decision 066)."""
 
 from __future__ import annotations
 

@@ -24,6 +24,8 @@ ANSWERS = "#answers"
 """The strong table of responses saved for idempotent retries (`http/idempotency.py`)."""
 SCHEMA = "#schema"
 """The table of the stored schema (decision 066)."""
+ADDED_FIELDS = "#fields"
+"""The fields that versions of a program with an edition have added (`validation/slot_types.py`)."""
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
 
@@ -53,10 +55,19 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
             if any(timer.kind == "every" for timer in cell.soma_timers):
                 place = Placement(cell.soma_path, cell.soma_scale.consistency)
                 found[due_table(cell.soma_path)] = place  # the next leader resumes from it
-    if found and revokes_sessions(spec):
-        # A program that stays available in a partition must still accept its sessions there.
-        found[REVOCATIONS] = next(iter(found.values()))._replace(copies=None, stamped=False)
+    # A program that stays available in a partition must still read these there.
+    for name in _global_tables(spec) if found else ():
+        found[name] = next(iter(found.values()))._replace(copies=None, stamped=False)
     return found
+
+
+def _global_tables(spec: ProgramSpec) -> list[str]:
+    return [REVOCATIONS] * revokes_sessions(spec) + [ADDED_FIELDS] * checks_records(spec)
+
+
+def checks_records(spec: ProgramSpec) -> bool:
+    """Return whether a program checks the fields of the records that it writes to slots."""
+    return spec.edition is not None and bool(spec.records)
 
 
 def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
@@ -67,15 +78,13 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
             found.update(_placements_of(cell, cell.soma_scale))
     if not found:
         return frozenset()
-    strong_revocations = revokes_sessions(spec) and REVOCATIONS not in placements_of(spec)
-    return frozenset(
-        {*found, ANSWERS, ATTEMPTS, COMMITS, SCHEMA, *([REVOCATIONS] if strong_revocations else [])}
-    )
+    everywhere = set(_global_tables(spec)) - placements_of(spec).keys()
+    return frozenset({*found, ANSWERS, ATTEMPTS, COMMITS, SCHEMA, *everywhere})
 
 
 def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
     """Return the tables that PostgreSQL holds: all that any consistency level replicates."""
-    found = {ANSWERS, ATTEMPTS, REVOCATIONS, SCHEMA, *counters_of(spec)}
+    found = {ANSWERS, ATTEMPTS, REVOCATIONS, SCHEMA, ADDED_FIELDS, *counters_of(spec)}
     for cell in spec.all_cells:
         if cell.soma_scale is not None:
             found.update(_placements_of(cell, replace(cell.soma_scale, consistency=STRONG)))

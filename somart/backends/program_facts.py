@@ -21,11 +21,7 @@ with `shard` has the last.
 
 def facts_of(spec: ProgramSpec) -> dict[str, Any]:
     """Return the facts of a program, as JSON values."""
-    slots = {
-        slot.table: slot
-        for cell in spec.all_cells
-        for slot in cell.soma_slots.values()
-    }
+    slots = {slot.table: slot for cell in spec.all_cells for slot in cell.soma_slots.values()}
     scales = {cell.soma_path: cell.soma_scale for cell in spec.all_cells}
     return {
         "version": spec.manifest.version,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import apsw
 
-from ..backends.placement import SCHEMA, placements_of, strong_tables_of
+from ..backends.placement import ADDED_FIELDS, SCHEMA, placements_of, strong_tables_of
 from ..backends.sqlite.member_directory import MEMBERS, catalogue, other_members
 from ..base.timer_ticks import DUE, TICKS
 from ..protocols.wire.messages import MemberState
@@ -63,7 +63,7 @@ class DataPreflight:
             self.in_vain = not self.member and _is_joining(connection, tables)
             if self.member or not counted:
                 return
-            replicated = {*placements_of(spec), *strong} - {SCHEMA}
+            replicated = {*placements_of(spec), *strong} - {SCHEMA, ADDED_FIELDS}
             data = {name for name in replicated if not name.endswith((DUE, TICKS))}
             for name in sorted(data & tables.keys()):
                 count = _count(connection, tables[name])

@@ -42,7 +42,7 @@ from .node_events import NodeEvents
 from .operator_actions import OperatorActions
 from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
-from .schema_tables import declare_schema_tables
+from .schema_tables import declare_added_fields, declare_schema_tables
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, TransactionLoop
 
@@ -132,7 +132,7 @@ class App:
         """The check of writes to typed slots, which only programs with an edition use."""
         from ..validation.slot_types import SlotTypes
 
-        return SlotTypes(self.spec)
+        return SlotTypes(self.spec, self.added_fields)
 
     @cached_property
     def job_arguments(self) -> JobArguments:
@@ -169,6 +169,7 @@ class App:
             self.only_machine = machines
         create_timer_tables(self)
         self.schema_tables = declare_schema_tables(self)
+        self.added_fields = declare_added_fields(self)
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
             self.progress = ProgressStreams(self, streaming)
         self.engine.open()

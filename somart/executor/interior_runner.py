@@ -44,7 +44,9 @@ def first_child_handler(spec: ProgramSpec) -> tuple[str, str] | None:
     """Return the cell path and name of the child handler that gets the arguments of `run`."""
     chosen = next(cell for cell in spec.live if _has_interior(cell))
     handlers = (
-        (f"{chosen.soma_name}.{child.soma_name}", name) for child in chosen.soma_children for name in child.soma_handlers
+        (f"{chosen.soma_name}.{child.soma_name}", name)
+        for child in chosen.soma_children
+        for name in child.soma_handlers
     )
     return next(handlers, None)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ..backends.placement import SCHEMA
+from ..backends.placement import ADDED_FIELDS, SCHEMA, checks_records
 from ..model.slot_properties import SlotRules
 
 if TYPE_CHECKING:
@@ -17,6 +17,12 @@ OWN_SCHEMA = "#own_schema"
 def is_shared(table: TableHandle) -> bool:
     """Return whether all nodes see the same rows of a table."""
     return table.strong or (table.remote and not table.merges_increments)
+
+
+def declare_added_fields(app: App) -> TableHandle | None:
+    """Return the table of added fields, if the program needs it."""
+    rules = SlotRules(persistent=app.persistent)
+    return app.engine.table(ADDED_FIELDS, rules) if checks_records(app.spec) else None
 
 
 def declare_schema_tables(app: App) -> list[TableHandle]:

@@ -277,7 +277,9 @@ class ServerNode:
                 async with trio.open_nursery() as clients:  # the backend must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
                     stop_calls = stop_sockets = _noop_stop
-                    if await backend.start(site, servers) and await self._fits(app, serving, stopper):
+                    if await backend.start(site, servers) and await self._fits(
+                        app, serving, stopper
+                    ):
                         if self._worker is not None:
                             site.exposed_metrics = self._worker.metrics.combined
                             serving.start_soon(self._worker.run, site.metrics)

@@ -43,7 +43,7 @@ class SchemaCheck:
         self._app = app
         self._log = log
         self._schema = schema_of(app.spec)
-        self._digest = digest_of(self._schema, app.spec.edition)
+        self._digest = digest_of(self._schema)
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
         self._warned: set[str] = set()
 
@@ -125,6 +125,7 @@ class SchemaCheck:
                     self._write(table, record)
             for pair in (pair for _, verdict in verdicts for pair in verdict.overtaken):
                 self._advance(*pair)
+            self._announce_fields(verdicts[0][0])
             return True
 
         return bool(await self._transact(store))
@@ -147,6 +148,13 @@ class SchemaCheck:
         digest = self._digest + _UNSETTLED * bool(record.schemas[1:])
         CURRENT.get().write(table, KEY, TableEntry(to_json(record)))
         CURRENT.get().write(table, DIGEST, TableEntry(digest))
+
+    def _announce_fields(self, before: SchemaRecord) -> None:
+        """Tell the nodes of the previous version, if it checks its records, of the new fields."""
+        table, previous = self._app.added_fields, next(iter(before.schemas), None)
+        if table is not None and previous and previous.edition and previous.types.records:
+            for name in sorted(self._schema.stored_fields() - previous.stored_fields()):
+                CURRENT.get().write(table, name, TableEntry(True))
 
     def _advance(self, behind: str, ahead: str) -> None:
         transaction, tables = CURRENT.get(), self._app.counters

@@ -87,7 +87,9 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     line, text = "", f"{before} is gone"
     if before.kind == JOBS:
         text = f"cell '{before.cell_name}' no longer enqueues jobs"
-        advice = "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
+        advice = (
+            "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
+        )
     elif before.kind == SLOT:
         advice = f"delete its rows by `{migration_line(stored, None)}`"
     else:

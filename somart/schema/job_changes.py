@@ -58,7 +58,9 @@ class _JobComparison:
             bound = positions(self._was, now, self._count)
         except SomaError as error:
             text = f"pending jobs would never run, because {error.message}"
-            advice = "keep the old parameters and make new ones optional (`T?`), or add a new handler"
+            advice = (
+                "keep the old parameters and make new ones optional (`T?`), or add a new handler"
+            )
             yield self._difference(MISREADS, text, advice=advice)
             return
         if any(at not in (place, None) for place, at in enumerate(bound)):

@@ -67,6 +67,12 @@ class Schema:
     types: StoredTypes = field(default_factory=StoredTypes)
     handlers: Mapping[str, Signature] = field(default_factory=dict)
     cells: tuple[str, ...] = ()
+    edition: str | None = None
+
+    def stored_fields(self) -> set[str]:
+        """Return the stored names of all fields, as `Record.field`."""
+        records = self.types.records.values()
+        return {f"{one.stored}.{field.stored}" for one in records for field in one.fields}
 
 
 def schema_of(spec: ProgramSpec) -> Schema:
@@ -77,7 +83,8 @@ def schema_of(spec: ProgramSpec) -> Schema:
     tables = dict(table for cell in cells for table in _tables(spec, cell, has_disk))
     has_jobs = any(cell.soma_stores for cell in cells)
     handlers = dict(one for cell in cells if has_jobs for one in _signatures(cell))
-    return Schema(tables, spec.types, handlers, tuple(cell.soma_path for cell in cells))
+    paths = tuple(cell.soma_path for cell in cells)
+    return Schema(tables, spec.types, handlers, paths, spec.edition)
 
 
 def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tuple[str, Table]]:
@@ -99,7 +106,9 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
 def _signatures(cell: type[Cell]) -> Iterator[tuple[str, Signature]]:
     for info in cell.soma_handlers.values():
         optional = tuple(filter(info.is_optional, info.params))
-        found = Signature(cell.soma_path, info.name, info.params, info.types, optional, info.outside)
+        found = Signature(
+            cell.soma_path, info.name, info.params, info.types, optional, info.outside
+        )
         yield info.was or f"{cell.soma_path}.{info.name}", found
 
 

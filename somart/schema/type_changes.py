@@ -135,7 +135,9 @@ class TypeChanges:
     def _variants(self, old: str, new: str, value: Value) -> Iterator[TypeChange]:
         before, after = self._old.sums[old], self._new.sums[new]
         if before.stored != after.stored:
-            yield TypeChange(f"type '{old}' is '{new}' now", f"cell type {new} [was {before.stored}]")
+            yield TypeChange(
+                f"type '{old}' is '{new}' now", f"cell type {new} [was {before.stored}]"
+            )
         known = {one.stored for one in before.variants}
         added = [one for one in after.variants if one.stored not in known]
         for was in before.variants:

@@ -246,7 +246,7 @@ class RemoteStore:
         return RemoteEntities(self.database, table, layout)
 
     async def stored_rows(self, name: str) -> int:
-        return len(self.database.tables.get(name, ()))
+        return self.database.snapshot().count(name)
 
     def open(self) -> None:
         self.database.listeners.append(self._on_change)

@@ -116,7 +116,7 @@ class Translator:
 
 
 class RowTranslation:
-    """The translation of one slot's rows and queries. `states` maps states to their stored names."""
+    """The translation of one slot's rows and queries. `states` has the stored state names."""
 
     def __init__(self, types: StoredTypes, row: TypeName, states: Mapping[str, str]) -> None:
         self.read = Translator(types, reads=True).of(row)

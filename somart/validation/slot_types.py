@@ -5,7 +5,11 @@ Unlike input, such a value is never converted: it is stored as it is, or rejecte
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ..errors import type_error
+from ..storage.interface import TableHandle
+from ..txn.transaction import CURRENT
 from ..txn.program import ProgramSpec
 from ..values import Value
 from ..values.markup import is_markup
@@ -23,12 +27,19 @@ from .declared_types import (
 from .handler_signature import ContractRegistry
 
 _TAKES_INTS = ("Float", "Decimal")
+IsAdded = Callable[[str, str], bool]
 
 
 class SlotTypes:
-    """The value types of a program's slots, each parsed on first use."""
+    """The value types of a program's slots, each parsed on first use.
 
-    def __init__(self, spec: ProgramSpec) -> None:
+    `added` has the fields that any version has added. A row that a newer version has written may
+    have those, and keeps them when this version writes it back.
+    """
+
+    def __init__(self, spec: ProgramSpec, added: TableHandle | None = None) -> None:
+        self._spec = spec
+        self._added = added
         self._records = ContractRegistry(spec).records
         self._types: dict[str, Type] = {}
 
@@ -38,28 +49,32 @@ class SlotTypes:
         if wanted is None:
             wanted = self._types[declared] = type_of(declared, self._records)
         try:
-            _check(wanted, value)
+            _check(wanted, value, self._is_added)
         except TypeMismatch as mismatch:
             path = "".join(f"[{at}]" if type(at) is int else f".{at}" for at in mismatch.place)
             place = f"{path.removeprefix('.')}: " if path else ""
             raise type_error(f"slot '{slot}' holds {declared}: {place}{mismatch}") from None
         return value
 
+    def _is_added(self, record: str, field: str) -> bool:
+        key = f"{self._spec.types.records[record].stored}.{field}"
+        return self._added is not None and CURRENT.get().get(self._added, key) is not None
 
-def _check(wanted: Type, value: Value) -> None:
+
+def _check(wanted: Type, value: Value, is_added: IsAdded) -> None:
     kind = type(value)
     if kind is wanted.exact or (value is None and wanted.optional):
         return
     if isinstance(wanted, OptionalType):
-        _check(wanted.inner, value)
+        _check(wanted.inner, value, is_added)
     elif isinstance(wanted, RecordType) and kind is dict:
-        _check_record(wanted, value)
+        _check_record(wanted, value, is_added)
     elif isinstance(wanted, ListType) and kind is list:
         for at, item in enumerate(value):
-            _check_part(wanted.item, at, item)
+            _check_part(wanted.item, at, item, is_added)
     elif isinstance(wanted, MapType) and kind is dict:
         for key, item in value.items():
-            _check_part(wanted.item, key, item)
+            _check_part(wanted.item, key, item, is_added)
     elif not _is_equivalent(wanted, value):
         raise TypeMismatch(wanted.name, preview_value(value))
 
@@ -72,21 +87,21 @@ def _is_equivalent(wanted: Type, value: Value) -> bool:
     return type(wanted) is Type or (wanted.exact is str and is_markup(value))
 
 
-def _check_record(wanted: RecordType, value: dict[str, Value]) -> None:
+def _check_record(wanted: RecordType, value: dict[str, Value], is_added: IsAdded) -> None:
     for name in value:
-        if name not in wanted.fields and name != RECORD_MARK:
+        if name not in wanted.fields and name != RECORD_MARK and not is_added(wanted.name, name):
             known = f"a field of {wanted.name} ({', '.join(wanted.fields)})"
             raise TypeMismatch(known, preview_value(name))
     for name, field in wanted.fields.items():
         if name in value:
-            _check_part(field, name, value[name])
+            _check_part(field, name, value[name], is_added)
         elif not (field.optional or name in wanted.defaults):
             raise TypeMismatch(field.name, "nothing", (name,))
 
 
-def _check_part(wanted: Type, key: str | int, value: Value) -> None:
+def _check_part(wanted: Type, key: str | int, value: Value, is_added: IsAdded) -> None:
     if type(value) is not wanted.exact:
         try:
-            _check(wanted, value)
+            _check(wanted, value, is_added)
         except TypeMismatch as mismatch:
             raise mismatch.inside(key) from None

@@ -153,7 +153,9 @@ def views_of(spec: ProgramSpec, tables: Mapping[str, PostgresTable]) -> list[Vie
             name, base = f"{prefix}_{slot.name}".lower(), slot.table
             if (table := tables.get(base)) is not None:
                 log = tables[f"{base}#log"]
-                main.append(View(base, name, _slot_query(table, slot.type_text, spec.types.records)))
+                main.append(
+                    View(base, name, _slot_query(table, slot.type_text, spec.types.records))
+                )
                 query = _slot_query(log, slot.type_text, spec.types.records)
                 derived.append(View(log.name, f"{name}_log", query))
         for machine in cell.soma_machines.values():

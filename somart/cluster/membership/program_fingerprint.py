@@ -12,9 +12,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ...backends.placement import STRONG
+from ...model.stored_types import parse_type
 from ...protocols.wire.handshake import DIGESTS_MAX, Hello
 
 if TYPE_CHECKING:
+    from ...model.program_spec import Prop
+    from ...txn.slot import SlotDecl
     from ...txn.cell import Cell
     from ...txn.program import ProgramSpec
 
@@ -57,12 +60,14 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         f"scale of {path}": _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
     for slot in cell.soma_slots.values():
-        props = sorted([prop.name, *map(str, prop.args)] for prop in slot.props)
+        props = sorted([prop.name, *_arguments(slot, prop, former_types)] for prop in slot.props)
         names = {prop[0] for prop in props}
         if not names & _NODE_LOCAL:
             sealed = ENCRYPTED if "encrypted" in names else ""
             home, _, name = slot.table.rpartition(".")
-            declared = re.sub(r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text)
+            declared = re.sub(
+                r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text
+            )
             found[f"{sealed}slot {name} of {home}"] = _digest([declared, props])
     for machine in cell.soma_machines.values():
         home, _, name = machine.table.partition(".#machine.")
@@ -72,6 +77,12 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
             source, target = machine.stored(arrow.source), machine.stored(arrow.target)
             found[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
     return found
+
+
+def _arguments(slot: SlotDecl[Any], prop: Prop, former_types: Mapping[str, str]) -> list[str]:
+    """Return the arguments of a property. Those of `unique` are fields, and may be renamed."""
+    row = parse_type(slot.type_text).row.name if prop.name == "unique" else ""
+    return [former_types.get(f"{row}.{arg}", str(arg)) for arg in prop.args]
 
 
 def _shorten_name(name: str) -> str:

@@ -1,0 +1,38 @@
+"""Opens versions of a program on one data directory, as a start does."""
+
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import cache
+
+from somac.check.former_names import former_name_errors
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.schema.startup import check_schema_blocking
+
+
+@cache
+def compiled(text, edition="2027"):
+    loaded = load_text(text)
+    assert not loaded.diagnostics, loaded.diagnostics
+    program = replace(loaded.program, edition=edition, answers={})
+    assert not list(former_name_errors(program))
+    return load_in_memory(generate(program, Manifest(), runtime="somart"))
+
+
+@contextmanager
+def started(folder, text, edition="2027"):
+    """Yield the app. `app.warnings` has the lines that its start has logged."""
+    spec = compiled(text, edition)
+    with spec.app_class(spec, StandaloneEngine(folder)) as app:
+        app.warnings = []
+        check_schema_blocking(app, app.warnings.append)
+        yield app
+
+
+def changed(text, changes):
+    for before, after in changes.items():
+        assert before in text, before
+        text = text.replace(before, after)
+    return text

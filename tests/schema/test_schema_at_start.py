@@ -1,0 +1,171 @@
+"""The comparison of the stored schema with the program that starts."""
+
+import pytest
+from schema_programs import changed, compiled, started
+
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.schema import survey
+from somart.schema.check import SchemaMismatch
+
+SHOP = """
+cell type Size { variants { Small Large } }
+cell type Item { title: String, price: Int, note: String?, size: Size }
+cell Shop {
+    memory {
+        items: Map<String, Item> [persistent]
+        spare: Map<String, Int> [persistent]
+    }
+    state review { fresh -> flagged  fresh -> sold }
+    on add(title: String) {
+        let id = next_id()
+        items.set(id, Item { title: title, price: 5, size: Large })
+        id
+    }
+    on flag(id: Int) { transition(id, "flagged") }
+    on plan(id: Int) { later remind(id) [in 1h] }
+    on remind(id: Int) { id }
+}
+cell Desk { memory { drafts: Map<String, Int> [persistent] } on ping() { 1 } }
+"""
+ADD = SHOP[SHOP.index("    on add") : SHOP.index("    on flag")]
+MOVED = {ADD: "", "on ping() { 1 }": ADD}
+
+
+def fill(folder, text=SHOP, edition="2027"):
+    with started(folder, text, edition) as app:
+        ids = [app.call("Shop", "add", [title]) for title in "abc"]
+        app.call("Shop", "flag", [ids[1]])
+        app.call("Shop", "plan", [1])
+
+
+BREAKING = [
+    ({"items": "goods"}, "slot 'items' of 'Shop' is gone (3 rows)", "[…, was items]"),
+    ({"cell Shop": "cell Store"}, "cell 'Shop' is gone", "`cell Store [was Shop]`"),
+    ({"title:": "name:"}, "field 'title' of 'Item' is gone (3 rows)", "name: String [was title]"),
+    ({"price: Int": "price: String"}, "Int is String now (3 rows)", "convert items(old: OldItem)"),
+    ({"note: String?": "note: String"}, "String? is String now (3 rows)", "migrate N"),
+    ({"size: Size": "size: Size, stock: Int"}, "has no default (3 rows)", "`stock: Int = 0`"),
+    ({"Large": "Big"}, "variant 'Large' of 'Size' is gone (3 rows)", "`Big [was Large]`"),
+    ({"flagged": "reported"}, "state 'flagged' is gone (1 row)", "`reported [was flagged]`"),
+    ({"state review": "state check"}, "'review' of 'Shop' is gone", "state check [was review]"),
+    ({"{ fresh": "{ new -> fresh  fresh"}, "not in 'new' (2 rows)", "`initial: fresh`"),
+    ({"remind": "notify"}, "would never run (1 row)", "`on notify(…) [was remind]`"),
+    ({"remind(id: Int)": "remind(id: Int, by: Int)"}, "requires `by`", "make new ones optional"),
+    ({"later remind(id) [in 1h]": "id"}, "no longer enqueues jobs (1 row)", "keep a `later`"),
+    ({"Item> [persistent]": "Item>"}, "would no longer be kept (3 rows)", "[persistent]"),
+    ({"Map<String, Item>": "List<Item>"}, "is List<Item> now (3 rows)", "another name"),
+]
+
+
+@pytest.mark.parametrize(("changes", "said", "way_out"), BREAKING)
+def test_a_program_that_would_lose_or_misread_rows_does_not_start(tmp_path, changes, said, way_out):
+    fill(tmp_path)
+    with pytest.raises(SchemaMismatch) as refused, started(tmp_path, changed(SHOP, changes)):
+        pass
+    (line,) = [line for line in str(refused.value).splitlines() if said in line][:1]
+    assert way_out in line
+    with started(tmp_path, SHOP) as app:
+        assert app.warnings == []
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"spare": "extra"},
+        {"fresh -> sold": ""},
+        {"Small ": ""},
+        {"note: String?": "note: Int?"},
+        {"price: Int": "price: Float?"},
+        {"size: Size": "size: Size, stock: Int = 1, tag: String?"},
+        {"remind(id: Int)": "remind(id: Int, by: Int?)"},
+    ],
+)
+def test_a_difference_that_affects_no_row_is_none(tmp_path, changes):
+    fill(tmp_path)
+    with started(tmp_path, changed(SHOP, changes)) as app:
+        assert app.warnings == []
+
+
+def test_without_an_edition_a_warning_is_repeated_until_it_is_dealt_with(tmp_path):
+    fill(tmp_path, edition=None)
+    renamed = changed(SHOP, {"items": "goods"})
+    for text in (renamed, renamed, renamed.replace("spare", "extra")):
+        with started(tmp_path, text, None) as app:
+            (warning,) = app.warnings
+            assert warning.startswith("warning: ")
+            assert "'items' of 'Shop' is gone (3 rows)" in warning
+    with pytest.raises(SchemaMismatch), started(tmp_path, renamed):
+        pass
+    with started(tmp_path, renamed.replace("Item> [", "Item> [was items, "), None) as app:
+        assert app.warnings == []
+
+
+def test_an_unchanged_program_reads_no_rows(tmp_path, monkeypatch):
+    fill(tmp_path)
+    widened = changed(SHOP, {"note: String?": "note: Int?"})
+    with started(tmp_path, widened):
+        pass
+    monkeypatch.setattr(survey.Survey, "findings", None)
+    with started(tmp_path, widened) as app:
+        assert app.warnings == []
+
+
+def test_data_without_a_schema_adopts_that_of_the_first_program(tmp_path):
+    spec = compiled(SHOP)
+    with spec.app_class(spec, StandaloneEngine(tmp_path)) as app:
+        app.call("Shop", "add", ["a"])
+    with started(tmp_path, SHOP):
+        pass
+    with pytest.raises(SchemaMismatch), started(tmp_path, SHOP.replace("items", "goods")):
+        pass
+
+
+def test_a_version_that_has_run_before_can_be_put_back(tmp_path):
+    fill(tmp_path)
+    newer = changed(SHOP, {"size: Size": "size: Size, stock: Int = 1"})
+    fill(tmp_path, newer)
+    with started(tmp_path, SHOP) as app:
+        (warning,) = app.warnings
+        assert "field 'stock' of 'Item' is gone (3 rows)" in warning
+    with started(tmp_path, newer) as app:
+        assert app.warnings == []
+
+
+def test_a_rollback_that_would_misread_rows_is_refused(tmp_path):
+    fill(tmp_path)
+    fill(tmp_path, changed(SHOP, {"price: Int": "price: Any", "price: 5": 'price: "five"'}))
+    with pytest.raises(SchemaMismatch, match="Any is Int now"), started(tmp_path, SHOP):
+        pass
+
+
+@pytest.mark.parametrize("edition", ["2027", None])
+def test_a_moved_handler_continues_its_ids(tmp_path, edition):
+    fill(tmp_path, edition=edition)
+    with started(tmp_path, changed(SHOP, MOVED), edition) as app:
+        assert app.call("Desk", "add", ["d"]) == 4
+
+
+def test_a_moved_handler_must_name_a_counter_that_the_cluster_hands_out(tmp_path):
+    scaled = SHOP.replace("memory {", "scale { replicas: 1 } memory {")
+    fill(tmp_path, scaled, None)
+    moved = changed(scaled, MOVED)
+    with pytest.raises(SchemaMismatch, match=r"was Shop\.add"), started(tmp_path, moved, None):
+        pass
+    declared = moved.replace("(title: String) {", "(title: String) [was Shop.add] {")
+    with started(tmp_path, declared, None) as app:
+        assert (app.warnings, app.call("Desk", "add", ["d"])) == ([], 4)
+
+
+def test_jobs_without_parameter_names_must_keep_their_order(tmp_path):
+    old = changed(SHOP, {"remind(id)": "remind(id, 7)", "remind(id: Int": "remind(id: Int, by: Int"})
+    swapped = old.replace("id: Int, by: Int", "by: Int, id: Int")
+    fill(tmp_path, old)
+    with started(tmp_path, swapped):
+        pass
+    with started(tmp_path, old) as app, app.transaction() as transaction:
+        (outbox,) = app.outboxes.values()
+        ((key, entry),) = transaction.scan(outbox)
+        row = {name: value for name, value in entry.value.items() if name != "params"}
+        transaction.write(outbox, key, type(entry)(row))
+    with pytest.raises(SchemaMismatch, match="old order"), started(tmp_path, swapped):
+        pass
