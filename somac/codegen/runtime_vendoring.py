@@ -162,7 +162,6 @@ FEATURES = (
         markers=("former_names", "field_defaults", "stored_states"),
         boundary={
             "txn.translation": ("RowTranslation", "Translator"),
-            "txn.renamed_states": ("RenamedEntities",),
         },
         error="this package cannot translate rows because its types have no `was` or default",
     ),

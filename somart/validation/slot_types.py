@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 from ..errors import type_error
 from ..storage.interface import TableHandle
-from ..txn.transaction import CURRENT
 from ..txn.program import ProgramSpec
+from ..txn.transaction import CURRENT
 from ..values import Value
 from ..values.markup import is_markup
 from .declared_types import (

@@ -98,7 +98,7 @@ def test_renamed_fields_keep_their_indexes_and_their_cluster(monkeypatch):
     monkeypatch.setattr(StandaloneEngine, "index", lambda _, *args: declared.append(set(args[1])))
     for spec in (old, new):
         spec.app_class(spec).close()
-    assert declared[0] == declared[1] >= {("bio",), ("mail",), ("state of mail",)}
+    assert declared[0] == declared[2] >= {("bio",), ("mail",), ("state of mail",)}
 
 
 def test_each_reads_translated_rows_again(tmp_path):
@@ -126,7 +126,9 @@ def test_a_waiting_job_finds_its_renamed_handler_and_can_be_cancelled(tmp_path):
 def test_a_cell_can_be_merged_into_another(tmp_path):
     old = """cell A { memory { rows: Map<String, Int> [persistent] }
         on add() { rows.set(next_id(), 1)  rows.keys } }"""
-    new = changed(old, {"A": "B", "persistent": "persistent, was A.rows", ") { r": ") [was A.add] { r"})
+    new = changed(
+        old, {"A": "B", "persistent": "persistent, was A.rows", ") { r": ") [was A.add] { r"}
+    )
     with started(tmp_path, old) as app:
         app.call("A", "add")
     with started(tmp_path, new) as app:

@@ -157,7 +157,9 @@ def test_a_moved_handler_must_name_a_counter_that_the_cluster_hands_out(tmp_path
 
 
 def test_jobs_without_parameter_names_must_keep_their_order(tmp_path):
-    old = changed(SHOP, {"remind(id)": "remind(id, 7)", "remind(id: Int": "remind(id: Int, by: Int"})
+    old = changed(
+        SHOP, {"remind(id)": "remind(id, 7)", "remind(id: Int": "remind(id: Int, by: Int"}
+    )
     swapped = old.replace("id: Int, by: Int", "by: Int, id: Int")
     fill(tmp_path, old)
     with started(tmp_path, swapped):

@@ -17,9 +17,9 @@ from ...protocols.wire.handshake import DIGESTS_MAX, Hello
 
 if TYPE_CHECKING:
     from ...model.program_spec import Prop
-    from ...txn.slot import SlotDecl
     from ...txn.cell import Cell
     from ...txn.program import ProgramSpec
+    from ...txn.slot import SlotDecl
 
 ITSELF = "it is this node itself"
 _BELONGS = "belongs to the cluster"
