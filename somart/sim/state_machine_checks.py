@@ -111,7 +111,7 @@ class StateObserver:
         def put(key: Key, entry: TableEntry) -> None:
             touched[slot.name, str(key)] = (cell, slot, key)
 
-        observe_entries(app.engine.table(f"{cell.soma_path}.{slot.name}", slot.rules), put)
+        observe_entries(app.engine.table(slot.table.name, slot.rules), put)
 
     def invariants(self, processes: Sequence[Any]) -> list[str]:
         """Report the invariants violated by keys that have changed since the last call."""

@@ -122,8 +122,12 @@ class DatabaseStore(ABC):
 
     async def stored_rows(self, name: str) -> int:
         """See `Store.stored_rows`."""
-        ((count,),) = await self.pool.execute(STORED_ROWS, name)
-        return int(count) + await self.local.stored_rows(name)
+        counts = [await pool.execute(STORED_ROWS, name) for pool in self._pools_of(name)]
+        return sum(int(rows[0][0]) for rows in counts) + await self.local.stored_rows(name)
+
+    def _pools_of(self, name: str) -> list[Pool]:
+        """Return the databases that together have each row of any table once."""
+        return [self.pool]
 
     def watch(self, table: Any, listener: Callable[[Any, Key | None], None]) -> None:
         """See `Store.watch`."""

@@ -16,7 +16,7 @@ from ...storage.interface import TableHandle
 from ...txn.event_hub import EventHub
 from ...txn.job_outbox import OUTBOX
 from ...txn.program import ProgramSpec
-from ..placement import IN_FIRST, SHARDED, distribution_of
+from ..placement import IN_FIRST, REFERENCE, SHARDED, distribution_of
 from ..postgres.committer import Committer
 from ..postgres.connection import Blocking, Pool
 from ..postgres.store import DatabaseStore, EventCarrier
@@ -61,6 +61,12 @@ class ShardedStore(DatabaseStore):
     def parts(self, table: Any) -> Sequence[tuple[Pool, PostgresTable]]:
         names = self.databases.placement.sources(table.name, None)
         return [(self.databases.get(name).pool, table.parts[name]) for name in names]
+
+    def _pools_of(self, name: str) -> list[Pool]:
+        placement = self.databases.placement
+        if placement.final.kind(name) == REFERENCE:
+            return [self.pool]
+        return [self.databases.get(member).pool for member in placement.members]
 
     # --- lifetime ---------------------------------------------------------------------------------
 
