@@ -18,6 +18,7 @@ from .errors import (
 from .executor.app import App, current_app
 from .executor.python import call_python
 from .model.calendar_schedule import Calendar
+from .model.migration_spec import ConversionSpec, DropSpec, MigrationSpec
 from .model.program_spec import (
     Arrow,
     EtcdSpec,
@@ -55,6 +56,8 @@ __all__ = [
     "Arrow",
     "Calendar",
     "Cell",
+    "ConversionSpec",
+    "DropSpec",
     "EtcdSpec",
     "HandlerInfo",
     "InvariantInfo",
@@ -63,6 +66,7 @@ __all__ = [
     "MachineDecl",
     "ManifestSpec",
     "Mark",
+    "MigrationSpec",
     "ProgramSpec",
     "Prop",
     "RuntimeConnect",

@@ -8,6 +8,7 @@ from . import (
     codes_html,
     codes_jobs,
     codes_memory,
+    codes_migrations,
     codes_names,
     codes_python,
     codes_routes,
@@ -27,6 +28,7 @@ TABLES = (
     codes_html.CODES,
     codes_jobs.CODES,
     codes_python.CODES,
+    codes_migrations.CODES,
     codes_routes.CODES,
     codes_schema.CODES,
 )

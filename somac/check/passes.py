@@ -28,6 +28,7 @@ from .job_timeouts import check_job_timeouts
 from .jobs import advise_later, check_later
 from .literal_types import check_values
 from .memory_budget import check_budget
+from .migrations import check_migrations
 from .model_cost import check_cost, check_models
 from .name_errors import check_names
 from .native_handlers import check_native
@@ -99,6 +100,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_values,
     check_native,
     check_steps,
+    check_migrations,
     check_later,
     check_single_shard,
     check_python,
@@ -151,4 +153,5 @@ def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """Return the errors that keep a program with an edition from running: names with no meaning."""
     context = CheckContext(program, manifest)
     found = (*check_interpolations(context), *check_ambiguous_names(context))
-    return tuple(under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))
+    traps = (under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))
+    return tuple(traps)

@@ -55,6 +55,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     from ..check.each_loops import step_errors
     from ..check.former_names import former_name_errors
     from ..check.jobs import later_errors
+    from ..check.migrations import migration_errors
     from ..check.native_handlers import native_errors
     from ..check.routes import route_errors
     from ..check.schedules import time_errors
@@ -68,6 +69,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
     errors += (*time_errors(program), *access_errors(program), *route_errors(program))
     errors += tuple(former_name_errors(program))
+    errors += migration_errors(program, unit.manifest)
     if program.edition is not None:
         from ..check.passes import trap_errors
 

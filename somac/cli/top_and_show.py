@@ -103,6 +103,9 @@ def state_lines(state: Json) -> Iterator[str]:
     if state["attention"]:
         yield "\nneeds attention"
         yield from (f"  {_format_alert(item)}" for item in state["attention"][:_SHOWN])
+    for one in state.get("migrations", ()):
+        if one["phase"] != "failed":
+            yield f"\nmigration {one['number']} of {one['cell']}: {one['text']}"
     calls = sorted(state["calls"], key=lambda one: (-one["failed"], -one["rate"]))
     rows = [("calls", "per s", "p50", "p99", "rejected", "failed"), *map(_call, calls[:_SHOWN])]
     yield ""
@@ -125,6 +128,8 @@ def _format_alert(item: Json) -> str:
             return f"{item['count']} in {where} for longer than usual, {since}: {some}"
         case "node":
             return f"node {item['node']}: {item.get('unready') or item['status']}, {since}"
+        case "migration":
+            return str(item["message"])
         case "paused":
             return f"{item['of']} {item['cell']}: {item['what']} paused by {item['by']}, {since}"
         case kind:

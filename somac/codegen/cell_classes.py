@@ -27,6 +27,7 @@ from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_uniq
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
+from .migrations import Migration, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
 from .parameters import declared_text
 from .py_expr import RETURN
@@ -162,6 +163,7 @@ class CellClass(NamedTuple):
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
     runtime: list[RuntimeEntry] | None
+    migrations: list[Migration] | None
     slots: list[Slot]
     machines: list[StateMachine]
     invariants: list[Invariant]
@@ -174,14 +176,19 @@ class CellClass(NamedTuple):
     def runtime_names(self) -> set[str]:
         """Return the names that the template needs from the runtime, apart from method bodies."""
         declarations: list[Slot | StateMachine] = [*self.slots, *self.machines]
+        drops = [drop for one in self.migrations or () for drop in one.drops]
         methods = self.invariants, self.handlers, self.timers, self.transition_hooks, self.tests
         needed = {
             "Cell": True,
             "ScaleSpec": self.scale is not None,
+            "MigrationSpec": self.migrations,
+            "ConversionSpec": any(one.conversions for one in self.migrations or ()),
+            "DropSpec": drops,
             "SlotDecl": self.slots,
             "MachineDecl": self.machines,
             "Arrow": any(machine.transitions for machine in self.machines),
-            "Prop": any(declaration.properties for declaration in declarations),
+            "Prop": any(declaration.properties for declaration in declarations)
+            or any(drop.properties for drop in drops),
             "Calendar": any(timer.calendar for timer in self.timers),
             "Value": any(methods),
             "invariant": self.invariants,
@@ -229,6 +236,7 @@ class CellLowering:
             loops=self._loops,
             scale=self._scale(),
             runtime=self._runtime_entries(),
+            migrations=migrations_of(self._routines, cell),
             slots=list(self._slots()),
             machines=list(self._machines()),
             invariants=list(self._invariants()),

@@ -113,6 +113,14 @@ FEATURES = (
         error="this package cannot preempt handlers because its program has no loop",
     ),
     Feature(
+        markers=("soma_migrations",),
+        boundary={
+            "executor.migrations.coordinator": ("Migrations",),
+            "jobs.migration_runner": ("run_migrations",),
+        },
+        error="this package cannot run migrations because its program has no edition",
+    ),
+    Feature(
         markers=("native",),
         boundary={"std.native": ()},
         error="this package cannot run `[native]` handlers because its program declares none",

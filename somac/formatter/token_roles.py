@@ -80,6 +80,7 @@ class _RoleAssigner:
             n.Interior: self.section,
             n.Runtime: self.section,
             n.Rules: self.rules,
+            n.Migration: self.migration,
             n.Scale: self.row,
             n.Cost: self.cost,
             n.Variants: self.row,
@@ -251,6 +252,10 @@ class _RoleAssigner:
 
     def rules(self, node: n.Rules) -> None:
         self.begin(node.rules)
+
+    def migration(self, node: n.Migration) -> None:
+        self.marks.bodies.add(self.brace(node))
+        self.begin(node.steps)
 
     def row(self, node: n.Scale | n.Variants) -> None:
         self.marks.rows.add(self.brace(node))

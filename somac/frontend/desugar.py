@@ -2,6 +2,7 @@
 
 Constants become their values, `Users.find(id)` becomes a call, and `slot[key]` becomes a slot
 operation. Test blocks get a cell, and record literals the defaults of their omitted fields.
+The conversions of migrations become handlers.
 The formatter works on single files before this step, and so keeps what was written.
 """
 
@@ -18,6 +19,7 @@ from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
 from .editions import bind_tightly
 from .field_defaults import with_defaults
+from .migrations import with_conversion_handlers
 from .program import Program, handlers_of, slots_of
 from .regex_literals import with_literal_pattern
 from .source import Span
@@ -30,6 +32,8 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     for module in modules:
         if module.tests:
             program = program.with_cells((*program.cells, _test_cell(program, module.tests)))
+    if any("migrate" in source.text for source in program.sources):
+        program = program.with_cells(tuple(map(with_conversion_handlers, program.cells)))
     cells = "|".join(re.escape(cell.name) for cell in program.all_cells)
     qualified = re.compile(rf"\b(?:{cells})\s*[./]")
     sugared = any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources)

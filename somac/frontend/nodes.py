@@ -822,6 +822,33 @@ class Const(Node):
     value: Expr
 
 
+class Conversion(Node):
+    """`convert source(row: Old) into target { … }`. Without `into`, `target` is `source`.
+
+    Loading moves `function` into the cell as a private handler, and leaves its name in `handler`.
+    """
+
+    source: str
+    target: str
+    function: Handler | None
+    handler: str = ""
+
+
+class Drop(Node):
+    """`drop name`, with the properties that the slot had."""
+
+    name: str
+    properties: tuple[Property, ...] = ()
+
+
+class Migration(Node):
+    """`migrate 3 [hold] { … }` (decision 067)."""
+
+    number: int
+    steps: tuple[Conversion | Drop, ...]
+    hold: bool = False
+
+
 Section = (
     Face
     | Const
@@ -839,6 +866,7 @@ Section = (
     | Variants
     | RecordFields
     | DataRule
+    | Migration
 )
 
 

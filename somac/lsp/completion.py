@@ -29,6 +29,7 @@ SECTIONS = {
     "scale": "how it spreads over nodes",
     "every": "what runs again and again",
     "after": "what runs once, or for each entity that stays in a state",
+    "migrate": "a numbered migration of its slots",
     "interior": "cells within this one",
     "rules": "the assertions of a test cell",
 }

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.migrations import conversions_of
 from ..frontend.printer import params_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
@@ -78,6 +79,11 @@ class _SymbolIndexer:
             end = slot.span.end
             text = " ".join(slot.span.source.text[slot.span.start : end].split())
             self._add(self.slots, slot, Symbol(SymbolKind.SLOT, slot.name, cell.name, text))
+        for _, step, handler in conversions_of(cell):
+            after_params = Span(step.span.source, handler.params[-1].span.end, step.span.end)
+            for name, span in {step.target: after_params, step.source: step.span}.items():
+                if name in slots_of(cell):
+                    self._record_word(self.slots[id(slots_of(cell)[name])], span, name)
         for machine in sections(cell, n.Machine):
             self._declare_states(cell, machine)
         for block in sections(cell, n.Variants):

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from ..frontend import nodes as n
+from ..frontend.migrations import conversions_of
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
 from ..query_plans import plans
@@ -40,8 +41,12 @@ def _child_entries(cell: n.Cell) -> tuple[OutlineEntry, ...]:
             yield OutlineEntry(slot.name, "slot", slot.span, slot.type.name)
         for machine in sections(cell, n.Machine):
             yield OutlineEntry(machine.name, "machine", machine.span)
+        conversions = {step.handler for _, step, _ in conversions_of(cell)}
         for handler in handlers_of(cell).values():
-            yield OutlineEntry(handler.name, "handler", handler.span)
+            if handler.name not in conversions:
+                yield OutlineEntry(handler.name, "handler", handler.span)
+        for migration in sections(cell, n.Migration):
+            yield OutlineEntry(f"migrate {migration.number}", "handler", migration.span)
         for interior in sections(cell, n.Interior):
             yield from map(_cell, interior.cells)
 

@@ -16,7 +16,7 @@ def effects(program: Program, cell: n.Cell, handler: n.Handler) -> list[str]:
     writes: dict[str, None] = {}
     moves: dict[str, None] = {}
     stored: dict[str, None] = {}
-    for body in _reachable_bodies(program, handler_body(cell, handler)):
+    for body in reachable_bodies(program, handler_body(cell, handler)):
         resolution = resolve(program)
         for node in resolution.nodes(body):
             if isinstance(node, n.Method | n.Field):
@@ -32,7 +32,7 @@ def effects(program: Program, cell: n.Cell, handler: n.Handler) -> list[str]:
     return [f"{verb} {', '.join(names)}" for verb, names in told if names]
 
 
-def _reachable_bodies(program: Program, first: Body) -> list[Body]:
+def reachable_bodies(program: Program, first: Body) -> list[Body]:
     """Return `first` and the handlers that it calls transitively, each once."""
     resolution = resolve(program)
     found, seen = [first], {id(first.root)}

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
+from ..model.migration_spec import MIGRATIONS
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.job_outbox import ATTEMPTS, OUTBOX
 from ..txn.job_status import STATUSES
@@ -147,6 +148,11 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         found[name] = Placement(cell.soma_path, scale.consistency)
         if cell.soma_unique_jobs:
             found[f"{cell.soma_path}.{STATUSES}"] = found[name]
+    if cell.soma_migrations is not None:
+        found[f"{cell.soma_path}.{MIGRATIONS}"] = place = Placement(cell.soma_path, STRONG)
+        for drop in (drop for one in cell.soma_migrations for drop in one.drops):
+            table, *logs = drop.tables(cell.soma_path)
+            found |= {table: place, **dict.fromkeys(logs, place._replace(stamped=True))}
     if cell.soma_streams:
         found[cell.soma_path + PROGRESS] = Placement(cell.soma_path, scale.consistency)
     return found

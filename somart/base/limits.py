@@ -723,3 +723,21 @@ SCHEMA_RECHECK_SECONDS = 1.0
 
 SCHEMA_RETRY_SECONDS = 1.0
 """The pause before the stored schema is read again, after the store has failed."""
+
+MIGRATION_FEWEST_ROWS = 8
+MIGRATION_ROWS = 500
+"""The rows in one step of a migration. A step must fit into one replicated commit."""
+
+MIGRATION_BUSY_SECONDS = 0.0005
+MIGRATION_IDLE_SECONDS = 0.01
+"""The computing time of a step while the node has requests, which wait for it, and otherwise."""
+
+MIGRATION_POLL_SECONDS = 1.0
+MIGRATION_ROLL_CALL_SECONDS = 4.0
+"""The interval at which a node reads the fences, and the time in which older nodes must answer."""
+
+MIGRATION_TAKEOVER_SECONDS = 3.0
+"""How long a migration makes no progress before another node continues it."""
+
+MIGRATION_LOG_SECONDS = 5.0
+"""The interval between two lines about a migration's progress."""

@@ -23,7 +23,7 @@ from ..context.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..errors import SomaError, no_handler
 from ..model.program_spec import HandlerInfo
 from ..model.slot_properties import SlotRules, rules_of
-from ..storage.interface import DURABLE, Conflict, RunPlan, Store, TableHandle
+from ..storage.interface import DURABLE, Conflict, Reader, RunPlan, Store, TableHandle
 from ..storage.rows import Key
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
@@ -38,6 +38,7 @@ from ..values import Value
 from ..values.each_steps import Steps
 from .each_runner import run_batches
 from .job_switch import JobSwitch
+from .migrations.coordinator import Migrations
 from .node_events import NodeEvents
 from .operator_actions import OperatorActions
 from .progress_streams import ProgressStreams
@@ -114,6 +115,7 @@ class App:
         """Whether this node may start jobs. `operator_actions.on_change` announces a change."""
         self.job_switch = JobSwitch()
         self.progress: ProgressStreams | None = None
+        self.migrations: Migrations | None = None
         self.at_close: list[Callable[[], None]] = []
         """Callbacks to run when the app closes."""
         self.node = ""
@@ -172,7 +174,17 @@ class App:
         self.added_fields = declare_added_fields(self)
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
             self.progress = ProgressStreams(self, streaming)
+        if fenced := [c for c in self._every_cell(cells) if c.soma_migrations is not None]:
+            self.migrations = Migrations(self, fenced)
+            self.loop.migrations = self.migrations if self.migrations.guarded else None
         self.engine.open()
+        if self.migrations is not None:
+            self.migrations.check_version()
+
+    def hints(self) -> Reader:
+        """Return `Store.hints` with rows in the form that the program declares."""
+        migrations = self.loop.migrations
+        return self.engine.hints() if migrations is None else migrations.reader(self.engine.hints())
 
     def _declare_attempt_tables(self) -> None:
         """An attempt commits together with its job, so it is stored where that is."""

@@ -14,7 +14,16 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
 from ..errors import CONFLICT, NO_QUORUM, SomaError, as_soma_error
-from ..storage.interface import DURABLE, Busy, Conflict, NotFetched, Prefetching, RunPlan, Store
+from ..storage.interface import (
+    DURABLE,
+    Busy,
+    Conflict,
+    NotFetched,
+    Prefetching,
+    Reader,
+    RunPlan,
+    Store,
+)
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, handler_info
 from ..txn.host import Host
@@ -26,6 +35,7 @@ from ..txn.transaction import (
     Transaction,
     drive,
     fetch,
+    fetched,
 )
 from ..values import Value
 from .cell_locks import CellLocks
@@ -33,6 +43,7 @@ from .reentrant_calls import ReentrantCalls
 from .row_queues import RowQueues, RowTurn
 
 if TYPE_CHECKING:
+    from .migrations.coordinator import Migrations
     from .time_slicer import TimeSlicer
 
 Body = Callable[..., Any]
@@ -84,6 +95,7 @@ class TransactionLoop:
         """How often each handler has run, of those that have never needed remote data."""
         self.prefetcher = store if isinstance(store, Prefetching) else None
         self.slicer: TimeSlicer | None = None
+        self.migrations: Migrations | None = None
 
     def _note_preempted(
         self, transaction: Transaction, plan: RunPlan, args: Sequence[Value]
@@ -99,6 +111,10 @@ class TransactionLoop:
             self.local_runs[body] = 0
 
     # --- one run ----------------------------------------------------------------------------------
+
+    def _begin(self, plan: RunPlan) -> Reader:
+        reader = self._store.begin(plan)
+        return reader if self.migrations is None else self.migrations.reader(reader, True)
 
     def _commit(self, transaction: Transaction, result: Value) -> Ended:
         """Commit a run whose body has returned. Raises Conflict."""
@@ -119,22 +135,27 @@ class TransactionLoop:
     def _abort(self, transaction: Transaction, error: Exception) -> Ended:
         """End a run that has failed. Raises Conflict if it may have failed for outdated reads."""
         transaction.restart()
+        if self.migrations is not None:
+            error = self.migrations.unwrap(transaction) or error
         return transaction, None, self._store.confirm(transaction.base), as_soma_error(error)
 
     def inline(
         self, plan: RunPlan, body: Body, args: Sequence[Value], cause: CallContext | None
     ) -> Ended | None:
         """Run a body that does not suspend up to its commit. None: it must run again, in `run`."""
-        store, slicer = self._store, self.slicer
+        slicer, migrations = self.slicer, self.migrations
         if slicer is not None and plan.name in slicer.long:
             return None
-        transaction = Transaction(self._app, store.begin(plan), None, cause)
+        reader = self._store.begin(plan) if migrations is None else self._begin(plan)
+        transaction = Transaction(self._app, reader, None, cause)
         transaction.preemptible = slicer is not None
         transaction.no_wait, transaction.inline = True, body in self.local_runs
         token = CURRENT.set(transaction)
         try:
             try:
                 result = drive(body(*args), "a handler of memory alone")
+                if migrations is not None:
+                    migrations.seal(transaction)
             except (NotFetched, NeedsTask):
                 transaction.abort()
                 self._note_wait(body)
@@ -155,10 +176,12 @@ class TransactionLoop:
     @contextmanager
     def block(self, ended: list[Ended]) -> Iterator[Transaction]:
         """Run the body of a `with` as a transaction, and append its end to `ended`."""
-        transaction = Transaction(self._app, self._store.begin(RunPlan("", atomic=True)))
+        transaction = Transaction(self._app, self._begin(RunPlan("", atomic=True)))
         token = CURRENT.set(transaction)
         try:
             yield transaction
+            if self.migrations is not None:
+                self.migrations.seal(transaction)
         except Exception as error:
             ended.append(self._abort(transaction, error))
         else:
@@ -214,7 +237,10 @@ class TransactionLoop:
                 if wanted is not None:
                     await fetch(wanted)
                 result = body(*args)
-                return await result if isawaitable(result) else result
+                result = await result if isawaitable(result) else result
+                if self.migrations is not None:
+                    await fetched(self.migrations.seal, transaction)
+                return result
             except NotFetched as missing:
                 transaction.restart()
                 self._metrics.count_rerun(transaction.cause)
@@ -294,7 +320,7 @@ class TransactionLoop:
             async with self.locks.hold(None if free else owner, plan.exclusive):
                 if plan.exclusive:
                     await self._admit(plan, turn)
-                transaction = Transaction(self._app, store.begin(plan), self._calls.caller())
+                transaction = Transaction(self._app, self._begin(plan), self._calls.caller())
                 transaction.retryable = retryable and not plan.nested
                 try:
                     return await self._attempt(transaction, body, args, plan)
@@ -324,6 +350,8 @@ class TransactionLoop:
             CURRENT.reset(token)
             if transaction.publisher is not None:  # a job's progress precedes its callback's
                 await transaction.publisher.close()
+        if self.migrations is not None:
+            failure = self.migrations.unwrap(transaction) or failure
         if (ticket := self._store.confirm(transaction.base)) != DURABLE:
             await self._store.wait_durable(ticket)
         return transaction, result, ticket, failure

@@ -22,6 +22,7 @@ from ..http.log_format import split_level
 from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.maintenance import sweep
+from ..jobs.migration_runner import run_migrations
 from ..jobs.timers import run_timers
 from ..schema.check import SchemaCheck
 from ..txn.program import served_cell
@@ -82,6 +83,8 @@ async def app_lifespan(
         await SchemaCheck(app, _log_line).run()
         await _initialise(app)
         async with trio.open_nursery() as beside:
+            if timers and app.migrations is not None:
+                await beside.start(run_migrations, app, _log_line, LOG.error)
             if timers and app.has_timers:
                 beside.start_soon(run_timers, app, LOG.error, policy, LOG.info)
             else:

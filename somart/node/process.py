@@ -26,6 +26,7 @@ from ..http.routing import start_hook
 from ..http.server import HttpServer
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.maintenance import sweep
+from ..jobs.migration_runner import run_migrations
 from ..jobs.timers import run_timers
 from ..protocols.wire.transport_security import (
     BusSecurityError,
@@ -210,6 +211,7 @@ class ServerNode:
         self.http_port = 0
         self.socket_port: int | None = None
         self._backend: NodeBackend
+        self._fenced: SomaError | None = None
 
     def successor(self) -> ServerNode | None:
         """Return the node that replaces this stopped one in the same process, if any."""
@@ -234,6 +236,8 @@ class ServerNode:
                 self._options.jobs.apply(app)
                 app.enable_time_slicing()
                 await self._serve(app, http_listeners, stopper)
+            if self._fenced is not None:
+                raise self._fenced
         except BaseExceptionGroup as group:
             error = ungrouped(group)
             raise error if isinstance(error, _START_ERRORS) else group from None
@@ -280,6 +284,7 @@ class ServerNode:
                     if await backend.start(site, servers) and await self._fits(
                         app, serving, stopper
                     ):
+                        migrating = await self._start_migrations(app, clients, stopper)
                         if self._worker is not None:
                             site.exposed_metrics = self._worker.metrics.combined
                             serving.start_soon(self._worker.run, site.metrics)
@@ -290,6 +295,7 @@ class ServerNode:
                         stop_sockets = await self._start_sockets(site, clients, socket_listeners)
                         stop_calls = self._start_jobs(app, clients)
                         await self._open(app, site, stopper)
+                        migrating.cancel()
                     self._log.line("stopping")
                     stop_calls()
                     site.stop()
@@ -312,6 +318,24 @@ class ServerNode:
             waiting.cancel_scope.cancel()
             return True
         return False
+
+    async def _start_migrations(
+        self, app: App, nursery: trio.Nursery, stopper: ShutdownController
+    ) -> trio.CancelScope:
+        """Start the migrations. The node stops with an error once a newer version fences it."""
+        scope = trio.CancelScope()
+
+        def on_fenced(error: SomaError) -> None:
+            self._fenced = error
+            stopper.request()
+
+        async def run(task_status: trio.TaskStatus[None]) -> None:
+            with scope:
+                await run_migrations(app, self._log.line, on_fenced, task_status)
+
+        if app.migrations is not None:
+            await nursery.start(run)
+        return scope
 
     async def _open(self, app: App, site: Site, stopper: ShutdownController) -> None:
         """Run timers and accept requests until shutdown is requested."""

@@ -17,6 +17,7 @@ from ..base.limits import DELEGATE_PREFIXES
 from ..context import trace_context
 from ..errors import FAILURES, as_soma_error, several_transactions, type_error
 from ..model.calendar_schedule import Calendar
+from ..model.migration_spec import MigrationSpec
 from ..model.program_spec import (
     AccessPolicy,
     HandlerInfo,
@@ -184,6 +185,8 @@ class Cell:
     soma_loops: ClassVar[tuple[str, ...]] = ()
     """The methods of the handlers and timers that may reach a poll (see `preempt.py`)."""
     soma_unique_jobs: ClassVar[bool] = False
+    soma_migrations: ClassVar[tuple[MigrationSpec, ...] | None] = None
+    """The cell's migrations, or None if it cannot have any and so has no fence."""
     soma_children: ClassVar[tuple[type[Cell], ...]] = ()
     soma_runtime: ClassVar[tuple[RuntimeEntry, ...] | None] = None
     soma_handlers: ClassVar[dict[str, HandlerInfo]] = {}

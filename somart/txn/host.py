@@ -6,7 +6,7 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Protocol
 
-from ..storage.interface import Store, TableHandle
+from ..storage.interface import Reader, Store, TableHandle
 from ..storage.rows import Key
 from ..values import Value
 
@@ -67,6 +67,8 @@ class Host(Protocol):
     def stored_call(
         self, cell: str, handler: str, args: list[Value]
     ) -> tuple[str, str, list[Value]]: ...
+
+    def hints(self) -> Reader: ...
 
     async def publish_progress(self, cell: Cell, stream: Value, value: Value) -> None: ...
 

@@ -161,7 +161,7 @@ class Transaction(Overlay):
         cause: CallContext | None = None,
     ) -> None:
         self.app = app
-        self.base = app.engine.hints() if base is None else base
+        self.base = app.hints() if base is None else base
         self.writes = {}
         self.caller = caller
         self.cause = CAUSE.get() if cause is None else cause

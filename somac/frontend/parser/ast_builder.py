@@ -477,6 +477,22 @@ class AstBuilder:
         text, value = tree.kids
         return n.DataRule(self.plain_string(text), self.build(value), span=self.span(tree))
 
+    def visit_migration(self, tree: ParseTree) -> n.Migration:
+        number, *parts = tree.kids
+        steps = self.all([part for part in parts if part.name != "hold"])
+        return n.Migration(int(word(number)), steps, len(steps) < len(parts), span=self.span(tree))
+
+    def visit_conversion(self, tree: ParseTree) -> n.Conversion:
+        source, params, *target, body = tree.kids
+        name, span = word(source), self.span(tree)
+        function = n.Handler(name, self.build(params), (), self.build(body), span=span)
+        return n.Conversion(name, word(target[0]) if target else name, function, span=span)
+
+    def visit_drop(self, tree: ParseTree) -> n.Drop:
+        name, *properties = tree.kids
+        props = self.build(properties[0]) if properties else ()
+        return n.Drop(word(name), props, span=self.span(tree))
+
     def visit_name_rule(self, tree: ParseTree) -> n.NameRule:
         kind, *names = (word(t) for t in tree.kids)
         return n.NameRule(kind, tuple(names), span=self.span(tree))

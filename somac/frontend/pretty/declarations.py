@@ -102,6 +102,9 @@ def _plain_section(section: n.Section, indent: int) -> str:
             return f"const {name} = {_expr(value, indent)}"
         case n.DataRule(name, value):
             return f"rule {quoted(name)} {_expr(value, indent)}"
+        case n.Migration(number, steps, hold):
+            head = f"migrate {number}{' [hold]' if hold else ''}"
+            return _braces(head, [_migration_step(step, indent + 1) for step in steps], indent)
         case n.Variants(variants):
             return _braces("variants", [_variant(v) + _notes((), v.was) for v in variants], indent)
     raise AssertionError(f"not a section: {type(section).__name__}")
@@ -119,6 +122,16 @@ def _handler(handler: n.Handler, indent: int) -> str:
     if python_of(handler) is not None:
         return head
     statements = ExpressionPrinter(indent + 1).statements(body.statements)
+    return _braces(head, statements, indent)
+
+
+def _migration_step(step: n.Conversion | n.Drop, indent: int) -> str:
+    if isinstance(step, n.Drop):
+        return f"drop {step.name}{_properties(step.properties)}"
+    assert step.function is not None  # only loaded programs lack it
+    into = "" if step.target == step.source else f" into {step.target}"
+    head = f"convert {step.source}({params_text(step.function.params)}){into}"
+    statements = ExpressionPrinter(indent + 1).statements(step.function.body.statements)
     return _braces(head, statements, indent)
 
 

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
 
+from ...model.migration_spec import FENCE, MIGRATIONS
 from ...storage.interface import RunPlan
 from .cache import RowId
 from .table import PostgresTable
 
 _MOST = 8
 """The predictions of one handler."""
+_FENCE = -1
+"""The position that stands for the key of a fence, which no argument has."""
 
 
 class Predictions:
@@ -25,15 +28,17 @@ class Predictions:
         """Take note of the rows that a call has read."""
         known, positions = self._known.setdefault(plan.name, set()), keys_of(plan)
         for table, key in reads:
-            if len(known) < _MOST:
+            if key == FENCE and table.name.endswith(MIGRATIONS):
+                known.add((table, _FENCE))
+            elif len(known) < _MOST:
                 known.update((table, position) for position in positions.get(key, ()))
 
     def rows_of(self, name: Hashable, args: Sequence[object]) -> list[RowId]:
         """Return the rows that a call is likely to read."""
         return [
-            (table, str(args[position]))
+            (table, FENCE if position == _FENCE else str(args[position]))
             for table, position in self._known.get(name, ())
-            if position < len(args) and _is_key(args[position])
+            if position == _FENCE or (position < len(args) and _is_key(args[position]))
         ]
 
 

@@ -126,11 +126,9 @@ class PostgresReader:
         if self.plan is not None or len(self.reads) + len(self.ranges) > _REPEATED_READS:
             return False
         running = CURRENT.get(None)
-        return (
-            type(running) is ReadOnlyTransaction
-            and running.base is (self.root or self)
-            and not running.final
-        )
+        if type(running) is not ReadOnlyTransaction or running.final:
+            return False
+        return getattr(running.base, "raw", running.base) is (self.root or self)
 
     def _is_unchanged(self) -> bool:
         rows, ranges = self._fetched, self.fetched_ranges

@@ -34,6 +34,8 @@ ENCRYPTED = "encrypted "
 """The name prefix of encrypted slots. A node whose program lacks such a slot would store its values
 as plaintext.
 """
+_MIGRATED = "migration of "
+"""The name prefix of a slot's last migration. The fence decides who may use such a slot."""
 _NODE_LOCAL = frozenset({"ephemeral", "local"})
 
 
@@ -69,6 +71,11 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
                 r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text
             )
             found[f"{sealed}slot {name} of {home}"] = _digest([declared, props])
+    for migration in cell.soma_migrations or ():
+        targets = (cell.soma_slots[step.target].table for step in migration.conversions)
+        for table in (*targets, *(drop.tables(path)[0] for drop in migration.drops)):
+            home, _, name = table.rpartition(".")
+            found[f"{_MIGRATED}slot {name} of {home}"] = str(migration.number)
     for machine in cell.soma_machines.values():
         home, _, name = machine.table.partition(".#machine.")
         lifecycle = f"lifecycle {name} of {home}"
@@ -101,12 +108,26 @@ def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None
     One may have slots, state machines, transitions and cells that the other lacks, which allows a
     rolling upgrade. Whatever both have must be identical.
     """
+    mine, theirs = _without_migrated(mine, theirs), _without_migrated(theirs, mine)
     names = sorted({*mine, *theirs})
     found = [name for name in names if mine.get(name) != theirs.get(name)]
     if not found or (_extends(mine, theirs) or _extends(theirs, mine)):
         return None
     more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
     return "; ".join(_describe_mismatch(name, mine, theirs) for name in found[:_SHOWN]) + more
+
+
+def _without_migrated(digests: Mapping[str, str], others: Mapping[str, str]) -> dict[str, str]:
+    """Leave out the slots that a migration of only one of the programs converts or drops."""
+
+    def is_migrated(name: str) -> bool:
+        marker = _MIGRATED + name.removeprefix(ENCRYPTED)
+        is_encrypted_only_here = name.startswith(ENCRYPTED) and name not in others
+        if is_encrypted_only_here and marker in digests:
+            return False
+        return name.startswith(_MIGRATED) or digests.get(marker) != others.get(marker)
+
+    return {name: digest for name, digest in digests.items() if not is_migrated(name)}
 
 
 def _extends(newer: Mapping[str, str], older: Mapping[str, str]) -> bool:

@@ -61,12 +61,14 @@ def state_of(
     failing = [alert for dead in kinds for alert in _readable(_failing_jobs(app, hints, dead))]
     actions = _readable(app.operator_actions.actions(hints)) if stored else []
     news = _readable(app.news.steps(hints)) if stored else []
+    migrations = [*app.migrations.status.values()] if app.migrations else []
     attention = [
         *_lagging_nodes(members, heard, now),
         *_overdue(lifecycles),
         *failing,
         *_errors(failing, reports, len(members) > 1),
         *map(_pause_warning, paused),
+        *(_failed_migration(one) for one in migrations if one["phase"] == "failed"),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
     manifest = app.spec.manifest
@@ -80,6 +82,7 @@ def state_of(
         "since": app.call_metrics.since,
         "verdict": _health_summary(cluster, unready, attention),
         "attention": attention,
+        "migrations": migrations,
         "lifecycles": lifecycles,
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
         "paused": paused,
@@ -121,6 +124,10 @@ def _readable(found: Iterable[T]) -> list[T]:
         for one in found:
             read.append(one)
     return read
+
+
+def _failed_migration(status: Json) -> Json:
+    return {"kind": "migration", "level": BAD, "since": None, "count": 1, "message": status["text"]}
 
 
 def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: list[Json]) -> Json:

@@ -124,6 +124,7 @@ function problem(one) {
     const how = one.level === "bad" ? " cannot be reached" : one.unready ? ` is not ready: ${one.unready}` : " is lagging";
     return [tag(one.level, "node"), h("span", null, h("b", null, one.node), how + waiting), dim(since)];
   }
+  if (one.kind === "migration") return [tag(one.level, "failed"), h("span", null, one.message), dim(since)];
   if (one.kind === "paused") {
     const name = one.of === "timer" ? ["The timer ", code(`${one.cell}.${title(one.what)}`)] : ["The queue ", code(one.what)];
     return [tag(one.level, "paused"), h("span", null, name, ` was paused by ${one.by} `,
@@ -145,6 +146,15 @@ function problem(one) {
     h("b", null, one.message), place, one.nodes.length ? ` on ${one.nodes.join(", ")}` : "",
     one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : ""),
   dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
+}
+
+function migration(one) {
+  const name = `Migration ${one.number} of ${one.cell}`;
+  const text = one.phase === "failed" ? "stopped until the row is fixed" : one.text;
+  return h("section", { "aria-label": name }, h("h2", null, name),
+    one.total ? h("progress", { max: one.total, value: one.rows, "aria-label": one.phase }) : null,
+    h("p", null, `${text[0].toUpperCase()}${text.slice(1)}. `,
+      dim(one.rollback ? "The previous version can still be put back." : "Earlier versions can no longer run.")));
 }
 
 // Draw a state machine, with its states in columns by distance from the initial state.
@@ -263,6 +273,7 @@ function draw() {
     ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
     : h("p", { class: "dim" }, "Nothing."),
   state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
+  put("migrations", state.migrations.map(migration));
   put("lives", state.lifecycles.map(lifecycle));
   const columns = ["handler", "per s", "p50", "p99", "rejected", "failed"];
   put("calls", h("h2", null, "Calls, last 5 min", state.nodes.length > 1 ? dim(` on ${state.node}`) : ""), h("div", { class: "wide", tabindex: 0, role: "region",

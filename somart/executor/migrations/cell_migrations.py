@@ -1,0 +1,128 @@
+"""The migrations of one cell: its tables, and the fence that says how far they have come."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import NamedTuple
+
+from ...errors import UNAVAILABLE, SomaError
+from ...model.migration_spec import FENCE, MIGRATIONS, DropSpec
+from ...model.slot_properties import SlotRules, rules_of
+from ...storage.interface import KeyRange, Reader, TableHandle
+from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...txn.cell import Cell
+from ...txn.slot import Slot
+from .converter import Converter, Rows
+from .row_types import RowTypes
+
+Entries = dict[str, TableEntry]
+"""The stored rows of one key, by slot name."""
+
+
+class WrongVersion(SomaError):
+    """This version of the program cannot use the stored data."""
+
+
+class Fence(NamedTuple):
+    """Three migration numbers, in ascending order.
+
+    Migration `done` has finished. Every row has at least version `floor`, and no row a version
+    above `started`, so a program whose last migration is below that must not run.
+    """
+
+    done: int = 0
+    floor: int = 0
+    started: int = 0
+
+    def entry(self) -> TableEntry:
+        """Return the row that stores it."""
+        return TableEntry(self._asdict())
+
+    def for_key(self, key: Key) -> Fence:
+        """Return the fence as it applies to a key. No scan finds a reserved key to convert it."""
+        return Fence(started=self.started) if is_reserved_key(key) else self
+
+
+class CellMigrations:
+    """One cell's migrations. `blocker` says why the next one may not start, if so."""
+
+    def __init__(self, cell: Cell, types: RowTypes) -> None:
+        self.cell = cell
+        self.migrations = {one.number: one for one in cell.soma_migrations or ()}
+        self.version = max(self.migrations, default=0)
+        self.slots: dict[str, Slot] = {}
+        for name, decl in cell.soma_slots.items():
+            bound = getattr(cell, decl.attribute)
+            if bound.rules.persistent and decl.shared == (cell.soma_scale is not None):
+                self.slots[name] = bound.local if decl.shared else bound
+        self.dropped = {
+            number: [table for drop in migration.drops for table in self._tables_of(drop)]
+            for number, migration in self.migrations.items()
+        }
+        tables = [table for slot in self.slots.values() for table in (slot.table, slot.log)]
+        self.tables = [*tables, *(table for some in self.dropped.values() for table in some)]
+        sealed = any(table.rules.encrypted for table in self.tables)  # an error may quote a row
+        rules = SlotRules(persistent=True, encrypted=sealed and bool(self.migrations))
+        self.table = cell.app.engine.table(f"{cell.soma_path}.{MIGRATIONS}", rules)
+        self.is_shared = self.table.strong or self.table.remote
+        self.converter = Converter(cell, self.slots, types)
+        self.blocker = ""
+
+    def _tables_of(self, drop: DropSpec) -> list[TableHandle]:
+        rules, names = replace(rules_of(drop.props), persistent=True), drop.tables(
+            self.cell.soma_path
+        )
+        return [self.cell.app.engine.table(name, rules, name != names[0]) for name in names]
+
+    def fence(self, reader: Reader) -> tuple[Fence, bool]:
+        """Return the fence and whether it is stored. Raises WrongVersion."""
+        entry = reader.get(self.table, FENCE)
+        fence = self._first_fence(reader) if entry is None else Fence(**entry.value)
+        name = self.cell.soma_name
+        if fence.started > self.version:
+            raise WrongVersion(
+                f"this version of the program is too old: migration {fence.started} of {name} has"
+                " changed the stored data. Deploy a version that has it, or restore a backup",
+                UNAVAILABLE,
+            )
+        if fence.done < self.version and fence.done + 1 not in self.migrations:
+            raise WrongVersion(
+                f"the stored data still needs migration {fence.done + 1} of {name}, which this"
+                " version of the program no longer has. Put it back",
+                UNAVAILABLE,
+            )
+        return fence, entry is not None
+
+    def _first_fence(self, reader: Reader) -> Fence:
+        """New data skips all migrations. Other data without a fence is older than all of them."""
+        if self.version and not any(reader.keys(one, KeyRange(limit=1)) for one in self.tables):
+            return Fence(self.version, self.version, self.version)
+        return Fence()
+
+    def obstacle(self, fence: Fence) -> str:
+        """Return why a write may not start the pending migrations, or an empty string."""
+        held = any(one.hold for one in self.migrations.values() if one.number > fence.started)
+        return "it is marked [hold]" if held else self.blocker
+
+    def entries(self, reader: Reader, slots: Iterable[str], key: Key) -> Entries:
+        """Return the stored rows of a key in some slots."""
+        found = ((slot, reader.get(self.slots[slot].table, key)) for slot in slots)
+        return {slot: entry for slot, entry in found if entry is not None}
+
+    def entry(self, slot: str, value: object, stored: Entries) -> TableEntry:
+        """Return an entry with the times of the row that it replaces or comes from."""
+        rules, like = self.slots[slot].rules, stored.get(slot)
+        if like is not None:
+            return TableEntry(value, like.written, like.expires, like.revision)
+        if not rules.timed:
+            return TableEntry(value)
+        written = max((one.written for one in stored.values()), default=0)
+        written = written or self.cell.app.engine.clock()
+        ttl = None if rules.ttl is None else max(rules.ttl, rules.retain or 0)
+        return TableEntry(value, written, 0 if ttl is None else written + ttl)
+
+
+def values_of(entries: Entries) -> Rows:
+    """Return the values of some entries."""
+    return {slot: entry.value for slot, entry in entries.items()}

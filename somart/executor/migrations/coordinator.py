@@ -1,0 +1,165 @@
+"""What the transaction loop needs for migrations: a converting reader, and the form of writes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, cast
+
+from ...errors import UNAVAILABLE, SomaError
+from ...model.migration_spec import FENCE
+from ...storage.interface import Reader, TableHandle
+from ...storage.rows import Key, TableEntry
+from ...txn.cell import Cell
+from ...txn.host import Host
+from ...txn.transaction import Transaction
+from .cell_migrations import CellMigrations, Entries, Fence, WrongVersion, values_of
+from .converter import RowFailure, Rows
+from .reader import MigratingReader
+from .row_types import RowTypes
+
+Write = tuple[TableHandle, Key, TableEntry | None]
+Changes = dict[str, TableEntry | None]
+"""A transaction's writes to one key, by slot name."""
+
+
+class Migrations:
+    """The migrations of an app's cells.
+
+    `transactions` counts the runs of handlers, by which a migration notices traffic. `status`
+    describes each cell's running migration, for the dashboard.
+    """
+
+    def __init__(self, app: Host, cells: Iterable[Cell]) -> None:
+        types = RowTypes(app.spec)
+        self._app = app
+        self.cells = [CellMigrations(cell, types) for cell in cells]
+        self.guarded: dict[TableHandle, tuple[CellMigrations, str]] = {}
+        """The tables whose transactions read a fence. Other fences cannot change."""
+        for cell in self.cells:
+            for name, slot in cell.slots.items() if cell.version or cell.is_shared else ():
+                self.guarded |= {slot.table: (cell, name), slot.log: (cell, "")}
+        self.transactions = 0
+        self.status: dict[str, dict[str, Any]] = {}
+
+    def check_version(self) -> None:
+        """Raise WrongVersion if data that only this node stores excludes the program."""
+        for cell in self.cells:
+            if not cell.is_shared:
+                cell.fence(self._app.engine.hints())
+
+    def reader(self, raw: Reader, validated: bool = False) -> Reader:
+        """Return a reader that shows the rows of `raw` in the form that the program declares."""
+        self.transactions += validated
+        return cast("Reader", MigratingReader(raw, self.guarded, validated))
+
+    @staticmethod
+    def unwrap(transaction: Transaction) -> SomaError | None:
+        """Let a transaction use rows as they are stored. Return the error if it was fenced."""
+        reader = transaction.base
+        if not isinstance(reader, MigratingReader):
+            return None
+        transaction.base = reader.raw
+        return WrongVersion(reader.rejection, UNAVAILABLE) if reader.rejection else None
+
+    def seal(self, transaction: Transaction) -> None:
+        """Put the writes of a finished body into their stored form, and `unwrap` it.
+
+        Raises SomaError or NotFetched, and then has no effect.
+        """
+        reader = transaction.base
+        if not isinstance(reader, MigratingReader):
+            return
+        if reader.rejection:  # the program may have caught it
+            raise WrongVersion(reader.rejection, UNAVAILABLE)
+        writes: list[Write] = []
+        for cell, changes in self._changes(transaction, reader).items():
+            writes += _stored_writes(cell, reader, changes)
+        for write in writes:
+            transaction.write(*write)
+        transaction.base = reader.raw
+
+    def _changes(
+        self, transaction: Transaction, reader: MigratingReader
+    ) -> dict[CellMigrations, dict[tuple[Key, tuple[str, ...]], Changes]]:
+        """Return the writes to slots with pending migrations, by cell, key and family."""
+        found: dict[CellMigrations, dict[tuple[Key, tuple[str, ...]], Changes]] = {}
+        for table, writes in transaction.writes.items():
+            if table not in self.guarded or not writes.data:
+                continue
+            cell, slot = self.guarded[table]
+            fence = reader.fence(cell)
+            if not cell.version:
+                continue
+            changes = found.setdefault(cell, {})
+            for key, entry in writes.data.items():
+                if pending := cell.converter.pending(fence.for_key(key).floor).get(slot):
+                    changes.setdefault((key, pending.family), {})[slot] = entry
+        return found
+
+
+def _stored_writes(
+    cell: CellMigrations,
+    reader: MigratingReader,
+    changes: dict[tuple[Key, tuple[str, ...]], Changes],
+) -> list[Write]:
+    """Return the writes in the oldest form that is in use, or start the pending migrations."""
+    fence, is_stored = reader.fences[cell]
+    writes: list[Write] = [] if is_stored else [(cell.table, FENCE, fence.entry())]
+    for (key, family), changed in changes.items():
+        found = _family_writes(cell, reader.raw, fence.for_key(key), key, family, changed)
+        if found is not None:
+            writes += found
+            continue
+        if obstacle := cell.obstacle(fence):
+            raise SomaError(
+                f"slot '{next(iter(changed))}' cannot store this value until migration"
+                f" {fence.started + 1} of {cell.cell.soma_name} starts, but {obstacle}",
+                UNAVAILABLE,
+            )
+        reader.fences[cell] = fence._replace(started=cell.version), False
+        try:
+            return _stored_writes(cell, reader, changes)
+        finally:
+            reader.fences[cell] = fence, is_stored
+    return writes
+
+
+def _family_writes(
+    cell: CellMigrations,
+    raw: Reader,
+    fence: Fence,
+    key: Key,
+    family: tuple[str, ...],
+    changed: Changes,
+) -> list[Write] | None:
+    """Return the writes of a key in version `fence.started`, or None if that cannot hold them."""
+    converter, version = cell.converter, fence.started
+    is_ahead = any(converter.last_change(slot, cell.version) > version for slot in family)
+    stored = cell.entries(raw, family, key) if is_ahead or len(changed) < len(family) else {}
+    written = {slot: entry for slot, entry in changed.items() if entry is not None}
+    kept = _unchanged_rows(cell, key, stored, changed, fence) if len(changed) < len(family) else {}
+    rows: Rows | None = {**kept, **values_of(written)}
+    if is_ahead and rows:
+        rows = converter.downgrade(key, rows, values_of(stored), fence.floor, version)
+    if rows is None:
+        return None
+    writes: list[Write] = []
+    for slot in family:
+        if slot in rows:
+            value = converter.to_stored(slot, rows[slot], version, fence.floor)
+            writes.append((cell.slots[slot].table, key, cell.entry(slot, value, stored | written)))
+        elif slot in stored or slot in changed:
+            writes.append((cell.slots[slot].table, key, None))
+    return writes
+
+
+def _unchanged_rows(
+    cell: CellMigrations, key: Key, stored: Entries, changed: Changes, fence: Fence
+) -> Rows:
+    rows = values_of(stored)
+    try:
+        found = cell.converter.upgrade(key, rows, fence.floor, cell.version)
+    except RowFailure:  # replacing or deleting the row that fails is how it gets fixed
+        others = {slot: row for slot, row in rows.items() if slot not in changed}
+        found = cell.converter.upgrade(key, others, fence.floor, cell.version)
+    return {slot: row for slot, row in found.items() if slot not in changed}

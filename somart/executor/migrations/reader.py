@@ -1,0 +1,108 @@
+"""The `Reader` of a program that reads the fence and converts old rows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import Any
+
+from ...storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
+from ...storage.rows import Item, Key, TableEntry
+from ...storage.table_writes import TableWrites
+from .cell_migrations import CellMigrations, Fence, WrongVersion
+from .converted_slot import ConvertedSlot
+
+Guarded = Mapping[TableHandle, tuple[CellMigrations, str]]
+"""The cell of each table that has a fence, and the slot's name unless the table is a log."""
+
+
+class MigratingReader:
+    """Wraps the store's reader `raw`. Only a reader that is `validated` may remember a fence.
+
+    `rejection` is set once a fence has been found to exclude this version.
+    """
+
+    __slots__ = ("_guarded", "_validated", "fences", "raw", "rejection")
+
+    def __init__(self, raw: Reader, guarded: Guarded, validated: bool) -> None:
+        self.raw = raw
+        self._guarded = guarded
+        self._validated = validated
+        self.fences: dict[CellMigrations, tuple[Fence, bool]] = {}
+        self.rejection = ""
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.raw, name)
+
+    def fence(self, cell: CellMigrations) -> Fence:
+        """Return a cell's fence. Raises WrongVersion."""
+        found = self.fences.get(cell)
+        if found is None:
+            try:
+                found = cell.fence(self.raw)
+            except WrongVersion as error:
+                self.rejection = error.message
+                raise
+            if self._validated:
+                self.fences[cell] = found
+        return found[0]
+
+    def _converted(self, table: TableHandle, key: Key = None) -> ConvertedSlot | None:
+        owner = self._guarded.get(table)
+        if owner is None:
+            return None
+        cell, slot = owner
+        fence = self.fence(cell)
+        if not cell.version:
+            return None
+        fence = fence.for_key(key)
+        pending = cell.converter.pending(fence.done).get(slot)
+        if pending is not None and fence.floor > fence.done:  # no row is derived from a stamp
+            later = cell.converter.pending(fence.floor).get(slot)
+            pending = pending._replace(derived=later is not None and later.derived)
+        return pending and ConvertedSlot(self.raw, cell, slot, fence, pending)
+
+    def get(self, table: Any, key: Key) -> TableEntry | None:
+        slot = self._converted(table, key)
+        return self.raw.get(table, key) if slot is None else slot.get(key)
+
+    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+        slot = self._converted(table)
+        if slot is None or not slot.derived:
+            return self.raw.keys(table, wanted)
+        return [key for key, _ in slot.scan(wanted)]
+
+    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+        slot = self._converted(table)
+        return self.raw.scan(table, wanted) if slot is None else slot.scan(wanted)
+
+    def stream(self, table: Any) -> Iterable[Item]:
+        slot = self._converted(table)
+        return self.raw.stream(table) if slot is None else slot.stream()
+
+    def query(self, table: Any, query: Query) -> QueryResult | None:
+        slot = self._converted(table)
+        return self.raw.query(table, query) if slot is None else slot.query(query)
+
+    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
+        slot = self._converted(table)
+        return self.raw.tally(table, column) if slot is None or slot.is_indexed(column) else None
+
+    def count(self, table: Any, local: bool = False) -> int:
+        slot = self._converted(table)
+        if slot is None or not slot.derived:
+            return self.raw.count(table, local)
+        return len(slot.scan(ALL))
+
+    def has(self, table: Any, key: Key, local: bool = False) -> bool:
+        slot = self._converted(table)
+        if slot is None or not slot.derived:
+            return self.raw.has(table, key, local)
+        return slot.get(key) is not None
+
+    def key_version(self, table: Any, local: bool = False) -> Hashable:
+        slot = self._converted(table)
+        return self.raw.key_version(table, local) if slot is None or not slot.derived else object()
+
+    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+        self.fences.clear()  # the nested call may have started a migration
+        return self.raw.tolerate(writes)

@@ -1,0 +1,294 @@
+"""Runs a node's migrations in the background, and watches the fence (decision 067)."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from functools import partial
+from time import perf_counter
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from ..base import limits
+from ..errors import STORAGE, SomaError
+from ..executor.migrations.cell_migrations import CellMigrations, Fence, WrongVersion
+from ..executor.migrations.coordinator import Migrations
+from ..model.migration_spec import FENCE
+from ..storage.interface import Reader
+from ..storage.rows import TableEntry
+from ..txn.transaction import CURRENT, Transaction
+from .hints import give_way, hinted
+from .migration_steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, tables_of
+from .transactions import TRANSIENT, transact
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+Log = Callable[[str], None]
+
+_CALL = "call "
+"""The key prefix of a roll call. Its value is the name of an older node that has answered."""
+
+
+async def run_pending(app: App, log: Log) -> None:
+    """Run all pending migrations to their end, held ones too, on data that no node serves.
+
+    Raises SomaError if a row fails.
+    """
+    for runner in _runners(app, log):
+        while await runner.step(limits.MIGRATION_ROWS, may_start=True):
+            if runner.progress is not None and runner.progress.error:
+                raise SomaError(runner.progress.error, STORAGE)
+
+
+async def run_migrations(
+    app: App,
+    log: Log,
+    on_fenced: Callable[[SomaError], None],
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Run the migrations until cancelled, or until this version is fenced.
+
+    It reports its start once it is known whether older nodes are running, because some writes
+    depend on that. Until then, it raises WrongVersion instead of calling `on_fenced`.
+    """
+    runners = _runners(app, log)
+    with trio.move_on_after(2 * limits.MIGRATION_ROLL_CALL_SECONDS):
+        while True:
+            if all([await runner.poll() for runner in runners]):
+                break
+            await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+    task_status.started()
+    async with trio.open_nursery() as nursery:
+
+        async def until_fenced(work: Callable[[], Any]) -> None:
+            try:
+                await work()
+            except WrongVersion as error:
+                on_fenced(error)
+                nursery.cancel_scope.cancel()
+
+        for runner in runners:
+            nursery.start_soon(until_fenced, runner.watch)
+            nursery.start_soon(until_fenced, runner.work)
+
+
+def _runners(app: App, log: Log) -> list[CellRunner]:
+    migrations = app.migrations
+    return [CellRunner(app, migrations, one, log) for one in migrations.cells] if migrations else []
+
+
+class CellRunner:
+    """Runs the migrations of one cell. Any node may make a step, but they avoid competing."""
+
+    def __init__(self, app: App, migrations: Migrations, cell: CellMigrations, log: Log) -> None:
+        self._app = app
+        self._migrations = migrations
+        self._cell = cell
+        self._log = log
+        self._name = app.new_key()
+        self._fence: Fence | None = None
+        self.progress: Progress | None = None
+        self._changed = self._logged = -math.inf
+        self._logged_as: object = None
+        self._unanswered_since: float | None = None
+        self._older = "older nodes may be running" if cell.is_shared else ""
+        self._has_answer = False
+        self._seconds = 0.0
+
+    @property
+    def _is_finished(self) -> bool:
+        return self._fence is not None and self._fence.done >= self._cell.version
+
+    async def _transact(self, body: Callable[[Transaction], Any]) -> Any:
+        def unwrapped() -> Any:
+            self._migrations.transactions -= 1
+            self._migrations.unwrap(CURRENT.get())
+            return [body(CURRENT.get())]
+
+        return (await transact(self._app, self._cell.cell, unwrapped))[0]
+
+    # --- watching ---------------------------------------------------------------------------------
+
+    async def watch(self) -> None:
+        """Poll for as long as anything can change. Raises WrongVersion."""
+        while self._cell.is_shared or not self._is_finished:
+            await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+            await self.poll()
+
+    async def poll(self) -> bool:
+        """Read the fence and take part in the roll call. Return False while that is undecided."""
+        cell = self._cell
+        try:
+            (fence, is_stored), rows = await hinted(self._app.engine, self._read)
+            if not is_stored:
+                fence = await self._transact(self._store_fence)
+            progress = Progress(**rows[PROGRESS]) if PROGRESS in rows else None
+            if self._fence is None or (cell.is_shared and not self._is_own(progress, fence)):
+                self._observe(fence, progress)
+            for key, answer in rows.items():
+                if key.startswith(_CALL) and not answer and int(key[len(_CALL) :]) > cell.version:
+                    await self._write(key, self._app.node or "an older node")
+            if cell.is_shared and fence.started < cell.version:
+                await self._call_roll(rows.get(f"{_CALL}{cell.version}"))
+                return self._has_answer or not self._older
+        except WrongVersion:
+            raise
+        except SomaError as error:
+            if error.kind not in TRANSIENT:
+                raise
+        finally:
+            self._report()
+        return True
+
+    def _read(self, hints: Reader) -> tuple[tuple[Fence, bool], dict[str, Any]]:
+        rows = {key: entry.value for key, entry in hints.scan(self._cell.table)}
+        return self._cell.fence(hints), rows
+
+    def _is_own(self, progress: Progress | None, fence: Fence) -> bool:
+        """Return whether a poll shows only what this node's steps know at least as well."""
+        is_older = self._fence is not None and fence.done < self._fence.done
+        return is_older or (progress is not None and progress.runner == self._name)
+
+    def _store_fence(self, transaction: Transaction) -> Fence:
+        fence, is_stored = self._cell.fence(transaction)
+        if not is_stored:
+            transaction.write(self._cell.table, FENCE, fence.entry())
+        return fence
+
+    async def _write(self, key: str, value: str) -> None:
+        await self._transact(lambda one: one.write(self._cell.table, key, TableEntry(value)))
+
+    async def _call_roll(self, answer: str | None) -> None:
+        if answer:
+            self._older, self._has_answer = f"{answer} runs an older version", True
+        if answer != "":
+            self._unanswered_since = None
+            await self._write(f"{_CALL}{self._cell.version}", "")
+        if self._unanswered_since is None:
+            self._unanswered_since = trio.current_time()
+        elif trio.current_time() - self._unanswered_since >= limits.MIGRATION_ROLL_CALL_SECONDS:
+            self._older = ""
+
+    # --- working ----------------------------------------------------------------------------------
+
+    async def work(self) -> None:
+        """Make steps until all migrations are done. Raises WrongVersion."""
+        size, busy_until = limits.MIGRATION_FEWEST_ROWS, -math.inf
+        seen = self._migrations.transactions
+        while not self._is_finished:
+            if self._is_anothers_turn():
+                await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+                continue
+            before = self.progress
+            try:
+                await self.step(size, may_start=not self._obstacle())
+            except SomaError as error:
+                if isinstance(error, WrongVersion):
+                    raise
+                self._log(f"warning: a step of a migration failed, and is retried: {error}")
+                size = max(1, size // 2)
+            if self.progress == before:
+                await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+                continue
+            if self._migrations.transactions > seen:
+                busy_until = trio.current_time() + limits.MIGRATION_POLL_SECONDS
+            seen, is_busy = self._migrations.transactions, trio.current_time() < busy_until
+            size = _next_size(size, self._seconds, is_busy)
+            await give_way()
+            if is_busy:
+                await trio.sleep(self._seconds)
+
+    def _is_anothers_turn(self) -> bool:
+        if self._fence is None:
+            return True
+        if self.progress is None or self.progress.runner == self._name or not self._cell.is_shared:
+            return False
+        is_stuck = self.progress.error or (self.progress.phase == WAITING and self._obstacle())
+        patience = limits.MIGRATION_TAKEOVER_SECONDS * (2 if is_stuck else 1)
+        return trio.current_time() - self._changed < patience
+
+    def _obstacle(self) -> str:
+        """Return why the first unfinished migration may not start, or an empty string."""
+        if self._fence is None or self._is_finished or self._fence.started > self._fence.done:
+            return ""
+        is_held = self._cell.migrations[self._fence.done + 1].hold
+        return "it is marked [hold]" if is_held else self._older
+
+    async def step(self, size: int, may_start: bool) -> bool:
+        """Make one step, and return whether another remains. Raises SomaError."""
+        known = None if self._fence is None else self._fence.done
+        self._observe(*await self._transact(partial(self._step, size, may_start, known)))
+        self._report()
+        return not self._is_finished
+
+    def _step(
+        self, size: int, may_start: bool, known: int | None, transaction: Transaction
+    ) -> tuple[Fence, Progress | None]:
+        cell, began = self._cell, perf_counter()
+        fence, progress = self._store_fence(transaction), None
+        if fence.done < cell.version:
+            step = MigrationStep(cell, transaction, fence)
+            progress = step.run(self._name, size, may_start and known in (None, fence.done))
+            fence = cell.fence(transaction)[0]
+            if progress is None:
+                transaction.write(cell.table, f"{_CALL}{fence.done}", None)
+        self._seconds = perf_counter() - began
+        return fence, progress
+
+    # --- reporting --------------------------------------------------------------------------------
+
+    def _observe(self, fence: Fence, progress: Progress | None) -> None:
+        if progress is not None and progress.number not in self._cell.migrations:
+            progress = None  # a newer version is checking its rows
+        if self._fence is not None:
+            for number in range(self._fence.done + 1, fence.done + 1):
+                self._log(f"migration {number} of {self._cell.cell.soma_name}: done")
+        if progress != self.progress:
+            self._changed = trio.current_time()
+        self._fence, self.progress = fence, progress
+
+    def _report(self) -> None:
+        """Publish the state to the transactions and the dashboard, and now and then to the log."""
+        cell, progress, fence = self._cell, self.progress, self._fence
+        cell.blocker = progress.error if progress and progress.error else self._older
+        if fence is None or progress is None:
+            self._migrations.status.pop(cell.cell.soma_path, None)
+            return
+        hints = self._app.engine.hints()
+        total = sum(hints.estimate(table) for table in tables_of(cell, progress))
+        text = f"{progress.phase}, {progress.rows:,} of about {max(total, progress.rows):,} rows"
+        if progress.phase == WAITING:
+            text = f"checked; waiting because {self._obstacle()}" if self._obstacle() else "checked"
+        self._migrations.status[cell.cell.soma_path] = {
+            "cell": cell.cell.soma_name,
+            "number": progress.number,
+            "phase": "failed" if progress.error else progress.phase,
+            "rows": progress.rows,
+            "total": max(total, progress.rows),
+            "text": progress.error or text,
+            "rollback": fence.started < progress.number,
+        }
+        state = (
+            progress.number,
+            progress.phase,
+            progress.error,
+            progress.phase != CHECKING and self._obstacle(),
+        )
+        is_moving = not progress.error and progress.phase != WAITING
+        is_due = is_moving and trio.current_time() - self._logged >= limits.MIGRATION_LOG_SECONDS
+        if state != self._logged_as or is_due:
+            self._logged, self._logged_as = trio.current_time(), state
+            title = f"migration {progress.number} of {cell.cell.soma_name}"
+            advice = "Fix or delete the row, or deploy another conversion"
+            self._log(
+                f"error: {progress.error}. {advice}" if progress.error else f"{title}: {text}"
+            )
+
+
+def _next_size(size: int, seconds: float, is_busy: bool) -> int:
+    """Return the number of rows that fits into a step's time, given the time of the last one."""
+    budget = limits.MIGRATION_BUSY_SECONDS if is_busy else limits.MIGRATION_IDLE_SECONDS
+    fitting = int(size * budget / max(seconds, budget / 2))
+    return max(limits.MIGRATION_FEWEST_ROWS, min(fitting, limits.MIGRATION_ROWS))

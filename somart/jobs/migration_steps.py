@@ -1,0 +1,140 @@
+"""The steps of a migration. Each is one transaction, which also stores the progress."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, replace
+
+from ..errors import STORAGE
+from ..executor.migrations.cell_migrations import CellMigrations, Fence, values_of
+from ..executor.migrations.converter import RowFailure
+from ..executor.migrations.stamps import unstamped
+from ..model.migration_spec import FENCE
+from ..storage.interface import KeyRange, TableHandle
+from ..storage.rows import Item, Key, TableEntry
+from ..txn.transaction import Transaction
+from .transactions import prefetch
+
+PROGRESS = "progress"
+"""The key of the progress row."""
+CHECKING, WAITING, CONVERTING, CLEANING = "checking", "waiting", "converting", "cleaning up"
+
+
+@dataclass(frozen=True)
+class Progress:
+    """How far a migration has come: to the key `after` in the phase's table at index `part`.
+
+    `runner` is the process that made the last step, and `error` why it failed.
+    """
+
+    number: int
+    phase: str = CHECKING
+    part: int = 0
+    after: Key = None
+    rows: int = 0
+    runner: str = ""
+    error: str = ""
+
+
+class MigrationStep:
+    """The next step of a cell's first unfinished migration, in an unwrapped transaction."""
+
+    def __init__(self, cell: CellMigrations, transaction: Transaction, fence: Fence) -> None:
+        self._cell = cell
+        self._transaction = transaction
+        self._fence = fence
+        self._number = fence.done + 1
+        self._sources = cell.migrations[self._number].sources
+        entry = transaction.get(cell.table, PROGRESS)
+        self._stored = Progress(self._number) if entry is None else Progress(**entry.value)
+
+    def run(self, runner: str, size: int, may_start: bool) -> Progress | None:
+        """Process up to `size` rows. Return the progress, or None once the migration is done."""
+        progress: Progress | None
+        before = replace(self._stored, runner=runner, error="")
+        mark = self._transaction.savepoint()
+        try:
+            progress = self._advance(before, size, may_start)
+            if self._stored.error and before.phase == CHECKING and runner != self._stored.runner:
+                progress = Progress(self._number, runner=runner)  # it may have another conversion
+        except RowFailure as failure:
+            self._transaction.rollback(mark)
+            progress = replace(before, error=failure.message)
+        if progress != self._stored:
+            entry = None if progress is None else TableEntry(asdict(progress))
+            self._transaction.write(self._cell.table, PROGRESS, entry)
+        return progress
+
+    def _advance(self, progress: Progress, size: int, may_start: bool) -> Progress | None:
+        tables = tables_of(self._cell, progress)
+        if progress.part >= len(tables):
+            return self._next_phase(progress, may_start)
+        table = tables[progress.part]
+        page = self._transaction.scan(table, KeyRange(progress.after, limit=size))
+        if progress.part >= len(self._sources):
+            for key, _ in page:
+                self._transaction.write(table, key, None)
+        elif progress.phase == CLEANING:
+            self._remove_stamps(table, page)
+        else:
+            self._convert(self._sources[progress.part], page, progress.phase == CONVERTING)
+        rows = progress.rows + len(page)
+        if len(page) < size:
+            return replace(progress, part=progress.part + 1, after=None, rows=rows)
+        return replace(progress, after=page[-1][0], rows=rows)
+
+    def _next_phase(self, progress: Progress, may_start: bool) -> Progress | None:
+        fence, number = self._fence, self._number
+        if progress.phase == CHECKING:
+            self._reject_logs()
+            return Progress(number, WAITING, runner=progress.runner)
+        if progress.phase == WAITING:
+            if fence.started < number and not may_start:
+                return progress
+            fence, phase = fence._replace(started=max(fence.started, number)), CONVERTING
+        elif progress.phase == CONVERTING:
+            fence, phase = fence._replace(floor=number), CLEANING
+        else:
+            fence, phase = fence._replace(done=number), ""
+        self._transaction.write(self._cell.table, FENCE, fence.entry())
+        return Progress(number, phase, runner=progress.runner) if phase else None
+
+    def _reject_logs(self) -> None:
+        for slot in self._sources:
+            if self._transaction.keys(self._cell.slots[slot].log, KeyRange(limit=1)):
+                raise RowFailure(
+                    f"migration {self._number} of {self._cell.cell.soma_name} cannot convert slot"
+                    f" '{slot}': it has records from `append`, which have no key",
+                    STORAGE,
+                )
+
+    def _convert(self, slot: str, page: list[Item], writes: bool) -> None:
+        cell, floor, number = self._cell, self._fence.floor, self._number
+        others = [name for name in cell.converter.pending(floor)[slot].family if name != slot]
+        old = [(key, entry) for key, entry in page if unstamped(entry.value)[0] < number]
+        if not writes:
+            for key, entry in old:
+                cell.converter.upgrade(key, {slot: entry.value}, floor, number)
+            return
+        prefetch((cell.slots[name].table, key) for key, _ in old for name in others)
+        for key, entry in old:
+            stored = {slot: entry, **cell.entries(self._transaction, others, key)}
+            for name, row in cell.converter.upgrade(key, values_of(stored), floor, number).items():
+                if name not in stored or unstamped(stored[name].value)[0] < number:
+                    value = cell.converter.to_stored(name, row, number, floor)
+                    self._transaction.write(
+                        cell.slots[name].table, key, cell.entry(name, value, stored)
+                    )
+
+    def _remove_stamps(self, table: TableHandle, page: list[Item]) -> None:
+        for key, entry in page:
+            number, value = unstamped(entry.value)
+            if 0 < number <= self._number:
+                self._transaction.write(table, key, TableEntry(value, entry.written, entry.expires))
+
+
+def tables_of(cell: CellMigrations, progress: Progress) -> list[TableHandle]:
+    """Return the tables that a phase goes through. Dropped slots come last of all."""
+    if progress.phase == WAITING:
+        return []
+    sources = [cell.slots[slot].table for slot in cell.migrations[progress.number].sources]
+    return sources + (cell.dropped[progress.number] if progress.phase == CLEANING else [])

@@ -1,0 +1,172 @@
+"""Numbered migrations on one node: conversion on read, steps, failures and rollbacks."""
+
+from __future__ import annotations
+
+import random
+from functools import partial
+
+import pytest
+import trio
+from migration_programs import NEW, OLD, new_user, old_user, spec_of
+
+from somart import App, SomaError
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.jobs.migration_runner import CellRunner, run_pending
+
+ROWS = 30
+HELD = NEW.replace("migrate 1", "migrate 1 [hold]")
+
+
+def opened(source, folder):
+    return App(spec_of(source), StandaloneEngine(folder))
+
+
+def call(app, handler, *args):
+    return app.call("Shop", handler, list(args))
+
+
+def stored(app, table):
+    handle = next(one for one in app.engine.tables if one.name == f"Shop.{table}")
+    return {key: entry.value for key, entry in app.engine.hints().scan(handle)}
+
+
+def step(app, size=4):
+    runner = CellRunner(app, app.migrations, app.migrations.cells[0], lambda _: None)
+    return trio.run(partial(runner.step, size, may_start=True))
+
+
+def finish(app):
+    lines = []
+    trio.run(run_pending, app, lines.append)
+    return lines
+
+
+@pytest.fixture
+def data(tmp_path):
+    with opened(OLD, tmp_path) as app, app.transaction():
+        for number in range(ROWS):
+            app.Shop.put(f"u{number:02}", old_user(number))
+            app.Shop.like(f"u{number:02}")
+    return tmp_path
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_every_read_is_right_between_any_steps_writes_and_restarts(data, seed):
+    rng = random.Random(seed)
+    users = {f"u{n:02}": new_user(n) for n in range(ROWS)}
+    hashes = {f"u{n:02}": f"h{n}" for n in range(ROWS)}
+    remains = True
+    while remains:
+        with opened(NEW, data) as app:
+            for _ in range(8):
+                remains, key, number = step(app), f"u{rng.randrange(40):02}", rng.randrange(99)
+                action = rng.choice(["register", "register", "put", "rehash", "remove"])
+                if action == "register":
+                    users[key], hashes[key] = new_user(number), f"x{number}"
+                    call(app, action, key, users[key], hashes[key])
+                elif action == "put":
+                    users[key] = new_user(number) | ({"zip": "SW1"} if seed else {})
+                    call(app, action, key, users[key])
+                elif action == "rehash":
+                    hashes[key] = f"y{number}"
+                    call(app, action, key, hashes[key])
+                else:
+                    assert call(app, action, key) == (users.pop(key, None) is not None)
+                rows, keys = [users[k] for k in sorted(users)], sorted(hashes)
+                assert call(app, "everyone") == rows
+                assert call(app, "hashed") == [len(keys), keys, [hashes[k] for k in keys]]
+                assert call(app, "named", "n3") == [u for u in rows if u["name"] == "n3"]
+                assert call(app, "living_in", "5") == [u for u in rows if u["zip"] == "5"]
+                assert call(app, "hash_of", key) == hashes.get(key)
+            if not remains:
+                assert [stored(app, t) for t in ("users", "hashes", "likes")] == [users, hashes, {}]
+
+
+def test_a_migration_runs_once_and_then_fences_the_previous_version(data):
+    with opened(NEW, data) as app:
+        assert finish(app)[-1] == "migration 1 of Shop: done"
+    with opened(NEW, data) as app:
+        assert finish(app) == []
+        assert call(app, "one", "u03") == new_user(3)
+    with pytest.raises(SomaError, match="too old: migration 1 of Shop has changed"):
+        opened(OLD, data)
+
+
+def test_new_data_skips_all_migrations(tmp_path):
+    with opened(HELD, tmp_path) as app:
+        call(app, "put", "a", {"name": "ann", "zip": "SW1"})
+        assert finish(app) == []
+        assert stored(app, "users") == {"a": {"name": "ann", "zip": "SW1"}}
+
+
+def test_the_previous_version_can_be_put_back_while_a_migration_is_held(data):
+    with opened(HELD, data) as app:
+        call(app, "register", "new", {"name": "ann", "zip": "7"}, "secret")
+        call(app, "put", "u01", {"name": "bob", "zip": "8"})
+        call(app, "rehash", "u02", "other")
+        with pytest.raises(SomaError, match=r"until migration 1 of Shop starts, but .* \[hold\]"):
+            call(app, "put", "u03", {"name": "eve", "zip": "SW1"})
+    with opened(OLD, data) as app:
+        assert call(app, "one", "new") == {"name": "ann", "zip": 7, "hash": "secret"}
+        assert call(app, "one", "u01") == {"name": "bob", "zip": 8, "hash": "h1"}
+        assert call(app, "one", "u02") == old_user(2) | {"hash": "other"}
+        assert call(app, "liked") == ROWS
+
+
+@pytest.mark.parametrize(("zip_code", "reason"), [(-1, "no such zip code"), ("x", "expected Int")])
+def test_a_failing_row_is_named_and_nothing_is_converted(data, zip_code, reason):
+    with opened(OLD.replace("zip: Int", "zip: Any"), data) as app:
+        call(app, "put", "u20", old_user(20) | {"zip": zip_code})
+        before = stored(app, "users")
+    with opened(NEW, data) as app:
+        with pytest.raises(SomaError, match=f"cannot convert row .u20. of slot 'users'.*{reason}"):
+            finish(app)
+        with pytest.raises(SomaError, match="u20"):
+            call(app, "one", "u20")
+        assert call(app, "one", "u21") == new_user(21)
+        assert (stored(app, "users"), len(stored(app, "likes"))) == (before, ROWS)
+        call(app, "register", "u20", new_user(20), "h20")
+        finish(app)
+        assert stored(app, "users")["u20"] == new_user(20)
+
+
+def counters(*migrations):
+    return f"""cell Shop {{
+        memory {{ cents: Map<String, Int> [persistent] }}
+        on put(id: String, amount: Int) {{ cents.set(id, amount) }}
+        on one(id: String) {{ cents.get(id) }}
+        {" ".join(migrations)}
+    }}"""
+
+
+TIMES = "migrate 1 { convert cents(old: Int) { old * 100 } }"
+PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("steps", range(0, 10, 2))
+def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps):
+    with opened(counters(), tmp_path) as app:
+        for key in ("a", "b", "c", "__hidden"):
+            call(app, "put", key, 2)
+    with opened(counters(TIMES), tmp_path) as app:
+        for _ in range(steps):
+            step(app, size=2)
+        call(app, "put", "b", 5)
+    with opened(counters(TIMES, PLUS), tmp_path) as app:
+        call(app, "put", "c", 7)
+        call(app, "put", "__new", 9)
+        remains = True
+        while remains:
+            remains = step(app, size=2)
+            found = [call(app, "one", key) for key in ("a", "b", "c", "__hidden", "__new")]
+            assert found == [201, 6, 7, 208, 9]
+        assert stored(app, "cents") == {"a": 201, "b": 6, "c": 7}
+
+
+def test_a_migration_that_the_data_needs_cannot_be_removed(tmp_path):
+    with opened(counters(), tmp_path) as app:
+        call(app, "put", "a", 2)
+    with pytest.raises(SomaError, match="still needs migration 1 of Shop"):
+        opened(counters(PLUS), tmp_path)

@@ -1,0 +1,97 @@
+"""What the compiler and its tools make of `migrate`."""
+
+from __future__ import annotations
+
+import pytest
+from migration_programs import NEW, OLD, errors_of, loaded, spec_of, strong
+
+from somac.formatter import format_text
+from somac.frontend.load import load_text
+from somac.frontend.parser import parse
+from somac.frontend.pretty.declarations import module_text
+from somac.frontend.source import Source
+from somac.lsp.outline import outline
+from somart.cluster.membership.program_fingerprint import difference, digests_of
+
+
+def converting(body):
+    return f"""cell type Old {{ a: Int, b: Int }}
+    cell type New {{ a: Int, b: Int, c: Int? }}
+    cell Shop {{
+        memory {{ rows: Map<String, New> [persistent] }}
+        on pure(n: Int) -> Int {{ n + 1 }}
+        on impure() -> Int {{ rows.len }}
+        migrate 1 {{ convert rows(r: Old) {{ {body} }} }}
+    }}"""
+
+
+def test_a_migration_passes_the_check_only_with_an_edition():
+    assert errors_of(strong(NEW)) == []
+    assert [d.message for d in errors_of(NEW, edition=False)] == ["migrations need an edition"]
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ("{ ...r, c: r.d }", "has no field 'd'"),
+        ("{ a: r.a }", "field 'b' of 'New' is missing"),
+        ('{ ...r, c: "x" }', "expected Int?, got String"),
+        ("{ ...r, c: impure() }", "uses slot 'rows'"),
+    ],
+)
+def test_a_conversion_is_checked_against_both_types(body, message):
+    (error,) = errors_of(converting(body))
+    assert message in error.message
+
+
+@pytest.mark.parametrize(
+    ("body", "kept"),
+    [
+        ("{ ...r, c: pure(r.a) }", ("a", "b")),
+        ("{ ...r, a: r.b }", ("b",)),
+        ("New { a: r.a, b: 0 }", ("a",)),
+        ('r |> without("b") |> with("b", 1)', ("a",)),
+        ("r = { ...r, a: 0 } r", ()),
+        ("if r.a > 0 { return { ...r, a: 0 } } r", ()),
+    ],
+)
+def test_an_index_is_trusted_only_for_fields_that_are_copied(body, kept):
+    (migration,) = spec_of(converting(body)).cell("Shop").soma_migrations
+    assert migration.conversions[0].keeps == kept
+
+
+def test_the_formatter_and_the_printer_keep_a_migration():
+    text = "cell A{migrate 2[hold]{convert a(x:Int,k:String)into b{x+1}\ndrop c[encrypted]}}"
+    assert format_text(text).text == (
+        "cell A {\n"
+        "    migrate 2 [hold] {\n"
+        "        convert a(x: Int, k: String) into b { x + 1 }\n"
+        "        drop c [encrypted]\n"
+        "    }\n"
+        "}\n"
+    )
+    module = parse(Source("a.cell", text)).module
+    assert parse(Source("b.cell", module_text(module))).module == module
+
+
+def test_the_new_words_remain_names():
+    text = "cell A { on migrate(convert: Int, into: Int) { let hold = convert + into hold } }"
+    assert load_text(text).diagnostics == ()
+
+
+def test_the_outline_shows_a_migration_but_not_its_handlers():
+    names = [entry.name for entry in outline(loaded(NEW).program)[-1].below]
+    assert names[-2:] == ["living_in", "migrate 1"]
+
+
+def test_only_a_migration_lets_nodes_with_different_slots_form_a_cluster():
+    def digests(kind, migration=""):
+        slot = f"memory {{ n: Map<String, {kind}> [persistent] }}"
+        return digests_of(
+            spec_of(strong(f"cell Shop {{ {slot}\n    on put() {{ 1 }} {migration} }}"))
+        )
+
+    new = digests("String", 'migrate 1 { convert n(old: Int) { "{old}" } }')
+    assert difference(digests("Int"), new) is difference(new, digests("Int")) is None
+    assert difference(digests("Int"), digests("String")) == "slot n of Shop differs"
+    assert difference(digests_of(spec_of(strong(OLD))), digests_of(spec_of(strong(NEW)))) is None

@@ -1,0 +1,167 @@
+"""Two versions on shared data: the roll call, the fence, and steps beside concurrent writes."""
+
+from __future__ import annotations
+
+import random
+from contextlib import asynccontextmanager
+from functools import partial
+
+import pytest
+import trio
+import trio.testing
+from engine_hosts import of_three, on_postgres, run
+from migration_programs import NEW, OLD, new_user, old_user, spec_of, strong
+
+from somart import App, SomaError
+from somart.backends.sqlite.engine import wall_clock
+from somart.base import limits
+from somart.executor.admin.node_overview import state_of
+from somart.jobs.migration_runner import run_migrations, run_pending
+from somart.jobs.transactions import commit
+from somart.sim.remote_database import RemoteDatabase
+from somart.sim.remote_store import Network, RemoteStore
+from somart.storage.rows import TableEntry
+from somart.txn.transaction import CURRENT
+
+ROWS = 20
+
+
+def call(app, handler, *args):
+    return app.invoke("Shop", handler, list(args))
+
+
+async def fill(app):
+    for number in range(ROWS):
+        await call(app, "put", f"u{number:02}", old_user(number))
+
+
+async def until(condition):
+    with trio.fail_after(60):
+        while True:
+            if condition():
+                return
+            await trio.sleep(0.05)
+
+
+class Node:
+    """An app on a simulated database, with its log and the errors that fenced it."""
+
+    def __init__(self, source, database, seed):
+        network = Network(random.Random(seed), latency=0.002)
+        self.app = App(spec_of(strong(source)), RemoteStore(database, network))
+        self.log, self.fenced = [], []
+
+    @asynccontextmanager
+    async def running(self):
+        async with trio.open_nursery() as nursery:
+            await nursery.start(run_migrations, self.app, self.log.append, self.fenced.append)
+            yield
+            nursery.cancel_scope.cancel()
+
+    def is_done(self):
+        return "migration 1 of Shop: done" in self.log
+
+
+def in_virtual_time(scenario):
+    trio.run(scenario, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+@pytest.mark.slow
+def test_both_versions_serve_until_the_last_old_node_has_stopped():
+    async def scenario():
+        database = RemoteDatabase(wall_clock)
+        old, new = Node(OLD, database, 1), Node(NEW, database, 2)
+        async with trio.open_nursery() as nursery:
+
+            async def serve_new(task_status):
+                async with new.running():
+                    task_status.started()
+                    await until(new.is_done)
+
+            async with old.running():
+                await fill(old.app)
+                await nursery.start(serve_new)
+                await trio.sleep(5 * limits.MIGRATION_ROLL_CALL_SECONDS)
+                (shown,) = state_of(new.app, {}, None, stored=False)["migrations"]
+                assert shown["rollback"]
+                assert shown["text"].endswith("runs an older version")
+                await call(new.app, "register", "a", new_user(1), "secret")
+                assert await call(old.app, "one", "a") == old_user(1) | {"hash": "secret"}
+                await call(old.app, "put", "b", old_user(2))
+                assert await call(new.app, "hash_of", "b") == "h2"
+                with pytest.raises(SomaError, match="runs an older version"):
+                    await call(new.app, "put", "b", {"name": "eve", "zip": "SW1"})
+        assert await call(new.app, "one", "b") == new_user(2)
+        assert not old.fenced
+
+    in_virtual_time(scenario)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_steps_on_two_nodes_lose_no_concurrent_write(seed):
+    async def client(node, key, rng):
+        while not node.is_done():
+            number = rng.randrange(1000)
+            await call(node.app, "register", key, new_user(number), f"x{number}")
+            await trio.sleep(rng.uniform(0, 0.1))
+            assert await call(node.app, "one", key) == new_user(number)
+            assert await call(node.app, "hash_of", key) == f"x{number}"
+
+    async def scenario():
+        database = RemoteDatabase(wall_clock)
+        await fill(Node(OLD, database, seed).app)
+        nodes = [Node(NEW, database, seed + index) for index in (1, 2)]
+
+        async def serve(node, keys):
+            async with node.running(), trio.open_nursery() as clients:
+                for key in keys:
+                    clients.start_soon(client, node, f"u{key:02}", random.Random(seed + key))
+
+        with trio.fail_after(60):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(serve, nodes[0], (1, 9, 17))
+                nursery.start_soon(serve, nodes[1], (4, 12, 19))
+        assert await call(nodes[0].app, "one", "u05") == new_user(5)
+
+    in_virtual_time(scenario)
+
+
+async def assert_fenced(app):
+    for request in (("one", "u01"), ("guarded", "u01"), ("put", "z", old_user(1)), ("like", "z")):
+        with pytest.raises(SomaError, match="too old") as raised:
+            await call(app, *request)
+        assert raised.value.kind == "Unavailable"
+
+
+@pytest.mark.slow
+def test_a_paused_node_on_postgres_can_neither_read_nor_write(database_url):
+    async def scenario(calls):
+        (old,) = calls.apps
+        await fill(old)
+        assert await call(old, "one", "u01") == old_user(1)  # now it is cached
+        async with on_postgres(database_url, 1)(spec_of(strong(NEW))) as (new,):
+            await run_pending(new, lambda _: None)
+            await assert_fenced(old)
+            assert await call(new, "everyone") == [new_user(n) for n in range(ROWS)]
+
+    run(on_postgres(database_url, 1), spec_of(strong(OLD)), scenario)
+
+
+@pytest.mark.slow
+def test_a_follower_of_a_raft_cluster_runs_a_migration(tmp_path):
+    def store_old_rows(app):
+        app.migrations.unwrap(CURRENT.get())
+        for number in range(ROWS):
+            CURRENT.get().write(app.Shop.users.table, f"u{number:02}", TableEntry(old_user(number)))
+
+    async def scenario(calls):
+        first, rows = calls.apps[0], [new_user(number) for number in range(ROWS)]
+        await commit(first, first.Shop, partial(store_old_rows, first))
+        assert await calls.everywhere("everyone") == [rows] * 3
+        await run_pending(calls.apps[2], lambda _: None)
+        assert await calls.everywhere("everyone") == [rows] * 3
+        assert await calls.everywhere("hash_of", "u03") == ["h3"] * 3
+        assert first.engine.hints().get(first.Shop.users.table, "u03").value == rows[3]
+
+    run(of_three(tmp_path), spec_of(strong(NEW)), scenario)
