@@ -17,6 +17,7 @@ from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
 from somart.schema.comparison import REUSES_IDS, Difference, differences
 from somart.schema.job_changes import callbacks, positions
+from somart.schema.migrated import Covered, covered_tables, misfits, versions_of
 from somart.schema.model import JOBS, Schema, schema_of
 
 if TYPE_CHECKING:
@@ -55,7 +56,9 @@ def finding_of(found: Difference, rows: int | None = None) -> MigrationFinding:
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     """Return the differences that affect data, sorted by severity and then by cell order."""
     before, after = schema_of(old), schema_of(new)
-    found = [*_schema_findings(before, after, _migrated(old, new)), *_first_log(old, new)]
+    covered = covered_tables(new, versions_of(old))
+    found = [*_schema_findings(before, after, covered), *_first_log(old, new)]
+    found += _compare_migrations(old, new)
     found += _compare_cells(old, new, before, after)
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
     refused = difference(digests_of(old), digests_of(new))
@@ -67,17 +70,34 @@ def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     return tuple(sorted(found, key=lambda one: order.index(one.weight)))
 
 
-def _migrated(old: ProgramSpec, new: ProgramSpec) -> dict[str, int]:
-    """Return the number of the new migration that covers each table."""
-    return {}
+def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[MigrationFinding]:
+    before = versions_of(old)
+    for path, cell in _cells(new).items():
+        done, numbers = before.get(path, 0), [one.number for one in cell.soma_migrations or ()]
+        pending = [number for number in numbers if number > done]
+        missing = done + 1 if pending else done
+        if missing and missing not in numbers:
+            text = f"'{cell.soma_name}' lacks migration {missing}"
+            yield MigrationFinding("breaks", text, "put it back")
+        for number in pending:
+            text = f"migration {number} of '{cell.soma_name}'"
+            if old.edition is None and cell.soma_scale is not None and path in _cells(old):
+                advice = "stop all nodes, or first deploy the edition without the migration"
+                yield MigrationFinding(
+                    "stop", f"{text} cannot fence nodes without an edition", advice
+                )
+            else:
+                yield MigrationFinding("adds", f"{text} will run; after that, there is no rollback")
 
 
 def _schema_findings(
-    old: Schema, new: Schema, migrated: dict[str, int]
+    old: Schema, new: Schema, migrated: dict[str, Covered]
 ) -> Iterator[MigrationFinding]:
+    yield from map(finding_of, misfits(old, new, migrated))
     for one in differences(old, new):
         if one.table in migrated and one.harm != REUSES_IDS:
-            yield MigrationFinding("adds", f"{one.text}; migration {migrated[one.table]} covers it")
+            number = migrated[one.table].number
+            yield MigrationFinding("adds", f"{one.text}; migration {number} covers it")
         else:
             yield finding_of(one)
 

@@ -113,6 +113,8 @@ def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, 
             yield name, SHARDED
         elif REFERENCE in props and "capacity" not in props and slot.type_text.startswith("Map"):
             yield name, REFERENCE
+    if cell.soma_migrations is not None:  # every transaction reads the fence
+        yield f"{cell.soma_path}.{MIGRATIONS}", REFERENCE
     for name in _placements_of(cell, replace(scale, consistency=STRONG)) if scale.shards else ():
         if name.startswith(f"{cell.soma_path}.#machine.") or name.endswith(OUTBOX):
             yield name, SHARDED

@@ -12,9 +12,9 @@ import trio
 
 from ..base import limits
 from ..errors import STORAGE, SomaError
-from ..executor.migrations.cell_migrations import CellMigrations, Fence, WrongVersion
+from ..executor.migrations.cell_migrations import CellMigrations, Fence
 from ..executor.migrations.coordinator import Migrations
-from ..model.migration_spec import FENCE
+from ..model.migration_spec import FENCE, WrongVersion
 from ..storage.interface import Reader
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, Transaction

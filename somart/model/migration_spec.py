@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ..errors import SomaError
 from .program_spec import Prop
 
 MIGRATIONS = "#migrations"
 """The suffix of the table that holds a cell's fence and the progress of its migrations."""
 FENCE = "state"
 """The key of the fence."""
+
+
+class WrongVersion(SomaError):
+    """This version of the program cannot use the stored data."""
 
 
 class ConversionSpec(NamedTuple):

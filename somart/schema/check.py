@@ -12,6 +12,7 @@ from ..jobs.transactions import transact
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, fetched
+from .migrated import Covered, covered_tables, versions_of
 from .model import digest_of, schema_of, to_json
 from .record import DIGEST, KEY, SchemaRecord, decode_record
 
@@ -43,13 +44,24 @@ class SchemaCheck:
         self._app = app
         self._log = log
         self._schema = schema_of(app.spec)
-        self._digest = digest_of(self._schema)
+        self._digest = digest_of(self._schema, *versions_of(app.spec).items())
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
         self._warned: set[str] = set()
 
-    async def covered(self) -> Collection[str]:
-        """Return the tables that a pending migration converts or drops."""
-        return ()
+    async def covered(self) -> tuple[dict[str, Covered], bool]:
+        """Return the tables of pending migrations, and whether none of those has started.
+
+        Raises SomaError if the program is too old for the data.
+        """
+        cells = self._app.migrations.cells if self._app.migrations else []
+
+        def read() -> tuple[dict[str, Covered], bool]:
+            fences = {cell.cell.soma_path: cell.fence(CURRENT.get())[0] for cell in cells}
+            done = {path: fence.done for path, fence in fences.items()}
+            untouched = all(fence.started == fence.done for fence in fences.values())
+            return covered_tables(self._app.spec, done), untouched
+
+        return await self._transact(read) if cells else ({}, True)
 
     def _hinted(self, key: str) -> list[str | None]:
         """Return this node's latest value of a key in each table, or None if it knows none."""
@@ -167,7 +179,7 @@ class SchemaCheck:
     ) -> list[tuple[SchemaRecord, Verdict]]:
         from .judge import Judge
 
-        judge = Judge(self._app, self._schema, await self.covered(), advances)
+        judge = Judge(self._app, self._schema, *await self.covered(), advances)
         found = []
         for table, text in zip(self._tables, stored, strict=True):
             text = text or stored[0]  # a node without a record of its own has new or restored data

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .comparison import ORPHANS, REUSES_IDS, Difference, differences
+from .migrated import Covered, misfits
 from .model import Schema
 from .record import SchemaRecord
 from .survey import Finding, Survey
@@ -28,14 +29,23 @@ class Verdict(NamedTuple):
 class Judge:
     """Judges records for an app whose schema is `schema`.
 
-    Pending migrations take care of the tables in `covered`. With `advances`, a counter that would
-    repeat ids is to be advanced, if it is this node's own.
+    Pending migrations take care of the tables in `covered`, whose rows must have the types that
+    they expect as long as they are `untouched`. With `advances`, a counter that would repeat ids
+    is to be advanced, if it is this node's own.
     """
 
-    def __init__(self, app: App, schema: Schema, covered: Collection[str], advances: bool) -> None:
+    def __init__(
+        self,
+        app: App,
+        schema: Schema,
+        covered: Mapping[str, Covered],
+        untouched: bool,
+        advances: bool,
+    ) -> None:
         self._app = app
         self._schema = schema
         self._covered = covered
+        self._untouched = untouched
         self._advances = advances
         self._survey = Survey(app)
 
@@ -48,7 +58,11 @@ class Judge:
             migrated = [one for one in found if self._is_migrated(one)]
             # After a rollback, nodes of the newer version may still fill what is empty now.
             unsettled = {one.table for one in (found if is_rollback else migrated)}
-            for finding in await self._survey.findings([d for d in found if d not in migrated]):
+            found = [one for one in found if one not in migrated]
+            if self._covered and self._untouched and digest not in record.accepted:
+                unexpected = misfits(old, self._schema, self._covered)
+                found += [one for one in unexpected if self._is_in(one, shared)]
+            for finding in await self._survey.findings(found):
                 if counters := self._overtaken(old, finding.difference):
                     verdict.overtaken.extend(counters)
                     continue

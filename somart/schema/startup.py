@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import SomaError
+from ..model.migration_spec import WrongVersion
 from .check import Log, SchemaCheck, SchemaMismatch
 
 if TYPE_CHECKING:
@@ -33,7 +34,7 @@ async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> None:
             try:
                 await check.run()
                 done.set()
-            except SchemaMismatch:
+            except (SchemaMismatch, WrongVersion):
                 raise
             except SomaError as error:
                 if not (tried.is_set() or is_known or app.spec.edition is None):

@@ -12,6 +12,7 @@ from migration_programs import NEW, OLD, new_user, old_user, spec_of
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.jobs.migration_runner import CellRunner, run_pending
+from somart.schema.startup import check_schema_blocking
 
 ROWS = 30
 HELD = NEW.replace("migrate 1", "migrate 1 [hold]")
@@ -170,3 +171,31 @@ def test_a_migration_that_the_data_needs_cannot_be_removed(tmp_path):
         call(app, "put", "a", 2)
     with pytest.raises(SomaError, match="still needs migration 1 of Shop"):
         opened(counters(PLUS), tmp_path)
+
+
+def test_a_start_is_refused_if_a_conversion_expects_other_rows(tmp_path):
+    def start(source):
+        with opened(source, tmp_path) as app:
+            check_schema_blocking(app, pytest.fail)
+            call(app, "remove", "a")
+            return call(app, "put", "a", old_user(1)) if source == OLD else finish(app)
+
+    start(OLD)
+    with pytest.raises(SomaError, match=r"migration 1 expects OldUser, but .*zip.* \(1 row\)"):
+        start(NEW.replace("zip: Int", "zip: Bool"))
+    assert start(NEW)[-1] == "migration 1 of Shop: done"
+    assert start(NEW) == []
+
+
+def test_a_conversion_sees_renamed_fields_and_defaults(data):
+    renamed = NEW.replace("{ name: String", "{ nick: String [was name]").replace("u.name", "u.nick")
+    renamed = renamed.replace("hash: String }", 'hash: String, lang: String = "en" }', 1)
+    renamed = renamed.replace("{ name: u.nick,", "{ nick: u.nick,").replace(
+        "u.hash", "u.hash + u.lang"
+    )
+    with opened(renamed, data) as app:
+        for _ in range(2):
+            assert call(app, "named", "n6")[0] == {"nick": "n6", "zip": "6"}
+            assert call(app, "hash_of", "u06") == "h6en"
+            finish(app)
+        assert stored(app, "users")["u06"] == new_user(6)

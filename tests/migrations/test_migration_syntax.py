@@ -11,6 +11,7 @@ from somac.frontend.parser import parse
 from somac.frontend.pretty.declarations import module_text
 from somac.frontend.source import Source
 from somac.lsp.outline import outline
+from somac.migration_check import compare
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 
 
@@ -95,3 +96,13 @@ def test_only_a_migration_lets_nodes_with_different_slots_form_a_cluster():
     assert difference(digests("Int"), new) is difference(new, digests("Int")) is None
     assert difference(digests("Int"), digests("String")) == "slot n of Shop differs"
     assert difference(digests_of(spec_of(strong(OLD))), digests_of(spec_of(strong(NEW)))) is None
+
+
+def test_soma_migrate_compares_a_conversion_with_the_old_schema():
+    def breaking(old, new):
+        return [one.text for one in compare(spec_of(old), spec_of(new)) if one.weight == "breaks"]
+
+    assert breaking(OLD, NEW) == []
+    assert "'Shop' lacks migration 1" in breaking(NEW, OLD)
+    (text,) = breaking(OLD, NEW.replace("zip: Int", "zip: Bool"))
+    assert text.startswith("migration 1 expects OldUser, but in slot 'users'")

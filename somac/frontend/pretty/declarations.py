@@ -127,7 +127,8 @@ def _handler(handler: n.Handler, indent: int) -> str:
 
 def _migration_step(step: n.Conversion | n.Drop, indent: int) -> str:
     if isinstance(step, n.Drop):
-        return f"drop {step.name}{_properties(step.properties)}"
+        listed = ", ".join(map(_property, step.properties))
+        return f"drop {step.name} [{listed}]" if listed else f"drop {step.name}"
     assert step.function is not None  # only loaded programs lack it
     into = "" if step.target == step.source else f" into {step.target}"
     head = f"convert {step.source}({params_text(step.function.params)}){into}"

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
-from ...errors import UNAVAILABLE, SomaError
-from ...model.migration_spec import FENCE, MIGRATIONS, DropSpec
+from ...errors import UNAVAILABLE
+from ...model.migration_spec import FENCE, MIGRATIONS, DropSpec, WrongVersion
 from ...model.slot_properties import SlotRules, rules_of
 from ...storage.interface import KeyRange, Reader, TableHandle
 from ...storage.rows import Key, TableEntry, is_reserved_key
@@ -18,10 +18,6 @@ from .row_types import RowTypes
 
 Entries = dict[str, TableEntry]
 """The stored rows of one key, by slot name."""
-
-
-class WrongVersion(SomaError):
-    """This version of the program cannot use the stored data."""
 
 
 class Fence(NamedTuple):

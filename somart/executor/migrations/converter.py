@@ -74,7 +74,7 @@ class Converter:
 
     def _indexed(self, slot: str, steps: list[ConversionSpec]) -> frozenset[str] | None:
         kept = [
-            frozenset(step.keeps)
+            self._types.kept(step)
             for step in steps
             if slot == step.target or (slot == step.source and not self._types.is_record(step.old))
         ]
@@ -173,7 +173,9 @@ class Converter:
         found = [*earlier, self._types.guess(steps[0].old, [row, *parts, *earlier])]
         own = next((step for step in steps if step.target == slot), None)
         if own is not None and earlier and type(row) is type(earlier[0]) is dict:
-            found.append({**earlier[0], **{name: row.get(name) for name in own.keeps}})
+            found.append(
+                {**earlier[0], **{name: row[name] for name in self._types.kept(own) if name in row}}
+            )
         return found
 
     def _gives(self, migration: MigrationSpec, key: Key, old: Rows, wanted: Rows) -> bool:
@@ -183,5 +185,6 @@ class Converter:
             return False
         types = {step.target: step.new for step in migration.conversions}
         return found.keys() == wanted.keys() and all(
-            self._types.same(row, wanted[slot], types.get(slot, "")) for slot, row in found.items()
+            self._types.same(row, wanted[slot], types.get(slot, "Any"))
+            for slot, row in found.items()
         )

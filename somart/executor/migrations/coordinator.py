@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from typing import Any, cast
 
 from ...errors import UNAVAILABLE, SomaError
-from ...model.migration_spec import FENCE
+from ...model.migration_spec import FENCE, WrongVersion
 from ...storage.interface import Reader, TableHandle
 from ...storage.rows import Key, TableEntry
 from ...txn.cell import Cell
 from ...txn.host import Host
 from ...txn.transaction import Transaction
-from .cell_migrations import CellMigrations, Entries, Fence, WrongVersion, values_of
+from .cell_migrations import CellMigrations, Entries, Fence, values_of
 from .converter import RowFailure, Rows
 from .reader import MigratingReader
 from .row_types import RowTypes

@@ -6,17 +6,22 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from ...errors import SomaError
+from ...model.migration_spec import ConversionSpec
+from ...model.stored_types import parse_type
 from ...txn.program import ProgramSpec
+from ...txn.translation import Translator
 from ...validation.declared_types import RECORD_MARK
 from ...validation.slot_types import SlotTypes
 from ...values import Value, equal, text
 
 
 class RowTypes:
-    """The types of one program, named by their text."""
+    """The types of one program, named by their text. Rows are in their stored form."""
 
     def __init__(self, spec: ProgramSpec) -> None:
-        self._records = spec.records
+        self._records = spec.types.records
+        self._readers = Translator(spec.types, reads=True)
+        self._writers = Translator(spec.types, reads=False)
         self._types = SlotTypes(spec)
 
     def is_record(self, declared: str) -> bool:
@@ -25,14 +30,30 @@ class RowTypes:
 
     def read(self, stored: Value, slot: str, declared: str) -> Value:
         """Return a stored row as a program sees it. Raises SomaError if it has another type."""
-        return self._types.checked(stored, slot, declared)
+        return self._types.checked(self._seen(stored, declared), slot, declared)
 
     def write(self, value: Value, slot: str, declared: str) -> Value:
         """Return a row as it is stored. Raises SomaError if it has another type."""
-        return self._types.checked(value, slot, declared)
+        return self._writers.of(parse_type(declared))(self._types.checked(value, slot, declared))
+
+    def _seen(self, stored: Value, declared: str) -> Value:
+        return self._readers.of(parse_type(declared))(stored)
+
+    def kept(self, step: ConversionSpec) -> frozenset[str]:
+        """Return the stored names of the fields that a conversion leaves as they are stored."""
+        old, new = (self._records.get(one.removesuffix("?")) for one in (step.old, step.new))
+        if old is None or new is None:
+            return frozenset()
+        before = {(one.name, one.stored, one.default) for one in old.fields}
+        return frozenset(
+            one.stored
+            for one in new.fields
+            if one.name in step.keeps and (one.name, one.stored, one.default) in before
+        )
 
     def same(self, one: Value, other: Value, declared: str) -> bool:
         """Return whether two rows are equal. In a record, a missing field equals `()`."""
+        one, other = self._seen(one, declared), self._seen(other, declared)
         if self.is_record(declared) and type(one) is type(other) is dict:
             return all(equal(one.get(name), other.get(name)) for name in {*one, *other})
         return equal(one, other)
@@ -53,9 +74,12 @@ class RowTypes:
     def _record(self, declared: str, hints: Sequence[Value]) -> Value:
         maps = [hint for hint in hints if type(hint) is dict]
         found = {RECORD_MARK: maps[0][RECORD_MARK]} if RECORD_MARK in maps[0] else {}
-        for name, kind in self._records[declared.removesuffix("?")]:
+        for field in self._records[declared.removesuffix("?")].fields:
+            name, kind = field.stored, field.type
             if name in maps[0]:
                 found[name] = self.guess(kind, [one[name] for one in maps if name in one])
+                continue
+            if field.default is not None and not any(name in one for one in maps):
                 continue
             parts = [one.get(name, one) if type(one) is dict else one for one in hints[1:]]
             found[name] = self.guess(kind, parts)
@@ -63,7 +87,7 @@ class RowTypes:
 
     def _fits(self, value: Value, declared: str) -> bool:
         try:
-            self._types.checked(value, "", declared)
+            self.read(value, "", declared)
         except SomaError:
             return False
         return True
