@@ -8,9 +8,9 @@ enforces on the bus. This module does no I/O.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
@@ -18,10 +18,11 @@ from somart.errors import SomaError
 from somart.schema.comparison import REUSES_IDS, Difference, differences
 from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import Covered, covered_tables, misfits, versions_of
-from somart.schema.model import JOBS, Schema, schema_of
+from somart.schema.model import JOBS, Scale, Schema, schema_of
+
+from .migration_drafts import draft_of
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
     from somart.txn.entity_state_machine import MachineDecl
     from somart.txn.program import ProgramSpec
 
@@ -36,30 +37,30 @@ _STOP = "stop all nodes, then start them with the new version"
 class MigrationFinding:
     """One difference, with its severity, description and an optional hint.
 
-    `line` is the declaration that settles it, and `rows` the number of stored rows that it affects,
+    `draft` is the source text that settles it, and `rows` the number of stored rows that it affects,
     if data was examined.
     """
 
     weight: Weight
     text: str
     hint: str = ""
-    line: str = ""
+    draft: str = ""
     rows: int | None = None
 
 
-def finding_of(found: Difference, rows: int | None = None) -> MigrationFinding:
+def finding_of(old: Schema, new: Schema, found: Difference, rows: int | None = None) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
     weight: Weight = "adds" if found.is_legacy and rows is None else "breaks"
-    return MigrationFinding(weight, found.text, found.way_out, found.line, rows)
+    return MigrationFinding(weight, found.text, found.way_out, draft_of(old, new, found), rows)
 
 
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     """Return the differences that affect data, sorted by severity and then by cell order."""
     before, after = schema_of(old), schema_of(new)
     covered = covered_tables(new, versions_of(old))
-    found = [*_schema_findings(before, after, covered), *_first_log(old, new)]
+    found = [*_schema_findings(before, after, covered), *scale_findings(before, after)]
     found += _compare_migrations(old, new)
-    found += _compare_cells(old, new, before, after)
+    found += _compare_declarations(old, new, before, after)
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
     refused = difference(digests_of(old), digests_of(new))
     if refused is not None and all(one.weight == "adds" for one in found):
@@ -71,8 +72,8 @@ def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
 
 
 def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[MigrationFinding]:
-    before = versions_of(old)
-    for path, cell in _cells(new).items():
+    before, known = versions_of(old), {cell.soma_path for cell in old.all_cells}
+    for path, cell in ((cell.soma_path, cell) for cell in new.all_cells):
         done, numbers = before.get(path, 0), [one.number for one in cell.soma_migrations or ()]
         pending = [number for number in numbers if number > done]
         missing = done + 1 if pending else done
@@ -81,7 +82,7 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
             yield MigrationFinding("breaks", text, "put it back")
         for number in pending:
             text = f"migration {number} of '{cell.soma_name}'"
-            if old.edition is None and cell.soma_scale is not None and path in _cells(old):
+            if old.edition is None and cell.soma_scale is not None and path in known:
                 advice = "stop all nodes, or first deploy the edition without the migration"
                 yield MigrationFinding(
                     "stop", f"{text} cannot fence nodes without an edition", advice
@@ -93,54 +94,52 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
 def _schema_findings(
     old: Schema, new: Schema, migrated: dict[str, Covered]
 ) -> Iterator[MigrationFinding]:
-    yield from map(finding_of, misfits(old, new, migrated))
+    yield from (finding_of(old, new, one) for one in misfits(old, new, migrated))
     for one in differences(old, new):
         if one.table in migrated and one.harm != REUSES_IDS:
             number = migrated[one.table].number
             yield MigrationFinding("adds", f"{one.text}; migration {number} covers it")
         else:
-            yield finding_of(one)
+            yield finding_of(old, new, one)
 
 
-def _cells(spec: ProgramSpec) -> dict[str, type[Cell]]:
-    return {cell.soma_path: cell for cell in spec.all_cells if cell.soma_kind != "test"}
-
-
-def _compare_cells(
+def _compare_declarations(
     old: ProgramSpec, new: ProgramSpec, before: Schema, after: Schema
 ) -> Iterator[MigrationFinding]:
-    cells = _cells(new)
-    for path, cell in _cells(old).items():
-        if path in cells:
-            yield from _compare_scale(path, cell, cells[path])
     declared = _declarations(new)
-    for name, (cell, was) in _declarations(old).items():
+    for name, was in _declarations(old).items():
         if name in declared and before.tables[name].kept and after.tables[name].kept:
-            owner, now = declared[name]
-            where = str(after.tables[name])
-            if owner.soma_path != cell.soma_path:
-                yield from _compare_scale(where, cell, owner)
-            if before.tables[name].states:
-                yield from _changed_machine(where, was, now)
-            else:
-                yield from _changed_properties(where, was, now)
+            compare_with = _changed_machine if before.tables[name].states else _changed_properties
+            yield from compare_with(str(after.tables[name]), was, declared[name])
 
 
-def _declarations(spec: ProgramSpec) -> dict[str, tuple[type[Cell], Any]]:
-    """Return the slots and state machines with their cells, by their stored names."""
-    return {
-        decl.table: (cell, decl)
-        for cell in _cells(spec).values()
-        for group in (cell.soma_slots, cell.soma_machines)
-        for decl in group.values()
-    }
+def _declarations(spec: ProgramSpec) -> dict[str, Any]:
+    """Return the slots and state machines by their stored names."""
+    cells = (cell for cell in spec.all_cells if cell.soma_kind not in ("test", "type"))
+    groups = (group for cell in cells for group in (cell.soma_slots, cell.soma_machines))
+    return {decl.table: decl for group in groups for decl in group.values()}
 
 
 # --- scale ---------------------------------------------------------------------------------------
 
 
-def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[MigrationFinding]:
-    before, after = old.soma_scale, new.soma_scale
+def scale_findings(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
+    """Yield the changes of `scale` for each cell, and for each table that has changed its cell."""
+    for path in (path for path in old.cells if path in new.cells):
+        yield from _compare_scale(path, old.scales.get(path), new.scales.get(path))
+    for name, was in old.tables.items():
+        now = new.tables.get(name)
+        if now is not None and now.cell != was.cell and was.kept:
+            stored = name.rpartition(".")[2]
+            scales = old.scales.get(was.cell), new.scales.get(now.cell)
+            own = (s and replace(s, shards=(stored,) * (stored in s.shards)) for s in scales)
+            yield from _compare_scale(name, *own)
+    yield from _first_log(old.scales, new.scales)
+
+
+def _compare_scale(
+    path: str, before: Scale | None, after: Scale | None
+) -> Iterator[MigrationFinding]:
     if before is None or after is None:
         if before is not None:
             yield MigrationFinding(
@@ -157,7 +156,7 @@ def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[Migr
         strong = _STRONG in (before.consistency, after.consistency)
         text = f"consistency of '{path}': {before.consistency} is {after.consistency} now"
         yield MigrationFinding("breaks" if strong else "stop", text, _FRESH if strong else _STOP)
-    if _sharded(old, before.shards) != _sharded(new, after.shards):
+    if before.shards != after.shards:
         was, now = (", ".join(scale.shards) or "none" for scale in (before, after))
         text = f"shard of '{path}': {was} is {now} now"
         yield MigrationFinding("breaks", f"{text}: keys would lie on the wrong nodes", _FRESH)
@@ -167,16 +166,8 @@ def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[Migr
             yield MigrationFinding("stop", f"{name} of '{path}': {one} is {other} now", _STOP)
 
 
-def _sharded(cell: type[Cell], names: Iterable[str]) -> set[str]:
-    return {cell.soma_slots[name].table if name in cell.soma_slots else name for name in names}
-
-
-def _first_log(before: ProgramSpec, after: ProgramSpec) -> Iterator[MigrationFinding]:
+def _first_log(old: Mapping[str, Scale], new: Mapping[str, Scale]) -> Iterator[MigrationFinding]:
     """Report a first strong cell: the Raft log is only created with a cluster (decision 013)."""
-    old, new = (
-        {path: c.soma_scale for path, c in _cells(spec).items() if c.soma_scale is not None}
-        for spec in (before, after)
-    )
     if not old or any(scale.consistency == _STRONG for scale in old.values()):
         return
     for path, scale in new.items():

@@ -29,4 +29,13 @@ CODES: tuple[CodeInfo, ...] = (
         "cell type User { joined: Int = now() }",
         "cell type User { joined: Int = 0 }",
     ),
+    CodeInfo(
+        "W383",
+        "`on init()` does not run at startup",
+        "A node calls `on init()` of the served cell only: the first with `on request`, else the"
+        " first with a route, else the first with a handler. It does so at every start, so it is"
+        " no place for changing stored data once.",
+        "cell Api { on get() { 1 } } cell Seeds { on init() { 1 } }",
+        "cell Api { on init() { Seeds.init() } } cell Seeds { on init() { 1 } }",
+    ),
 )

@@ -43,6 +43,7 @@ from .routes import check_routes, check_token_issuer
 from .scale import check_agent, check_scale, check_single_shard
 from .schedules import check_times
 from .slot_properties import check_slots
+from .start_hooks import check_start_hooks
 from .state_comparisons import check_state_comparisons
 from .sum_types import check_sum_types
 from .time_units import check_time_units
@@ -116,6 +117,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_job_timeouts,
     advise,
     check_durability,
+    check_start_hooks,
     check_irrevocable,
     check_unauthenticated_writes,
     advise_later,

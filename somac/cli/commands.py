@@ -114,13 +114,16 @@ def run(
     record: Annotated[
         bool, typer.Option("--record", help="Record the call for `soma replay`.")
     ] = False,
+    fresh: Annotated[
+        bool, typer.Option("--fresh", help="Set the stored data aside, and start without it.")
+    ] = False,
     jit: Annotated[bool, typer.Option("--jit", hidden=True)] = False,
 ) -> None:
     """Call a handler and print its result."""
     from .run import run_program
 
     program, words = split_words([*([] if file is None else [file]), *(args or [])])
-    _done(run_program(program, words, signal, record))
+    _done(run_program(program, words, signal, record, fresh))
 
 
 @app.command()
@@ -598,12 +601,36 @@ def _database_instead(given: list[str] | None, alternative: str, value: str | No
 
 @app.command()
 def migrate(
-    old: Annotated[str, typer.Argument(metavar="OLD", help="The deployed .cell file.")],
+    old: Annotated[
+        str,
+        typer.Argument(
+            metavar="OLD",
+            help="The deployed .cell file, a data directory, a backup, a node's HOST:PORT, or a "
+            "PostgreSQL URL (those of shards separated by spaces).",
+        ),
+    ],
     new: Annotated[str, typer.Argument(metavar="NEW", help="The new .cell file.")],
-    check: Annotated[bool, typer.Option("--check", help="Report what would change.")] = False,
+    check: Annotated[
+        bool, typer.Option("--check", help="Report what would change (the default).")
+    ] = False,
+    draft: Annotated[
+        bool, typer.Option("--draft", help="Print the declarations and migrations to write.")
+    ] = False,
     json: Json = False,
+    secret_file: SecretFile = None,
+    tls_cert: TlsCert = None,
+    tls_key: TlsKey = None,
+    tls_ca: TlsCa = None,
+    key_file: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="The key of [encrypted] slots.")
+    ] = None,
 ) -> None:
     """Check a schema migration against stored data."""
     from .migrate import check_migration
 
-    _done(check_migration(old, new, check, json))
+    source: Path | NodeEndpoint | DatabaseUrl = Path(old)
+    if old.startswith("postgres") and "://" in old:
+        source = _database_instead(old.split(), "OLD", None)
+    elif old.rpartition(":")[2].isdigit() and not Path(old).exists():
+        source = NodeEndpoint(old, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(check_migration(source, new, "json" if json else "draft" if draft else "text", key_file))

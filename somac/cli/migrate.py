@@ -1,53 +1,127 @@
-"""`soma migrate --check`: reports how a new program version would affect existing data."""
+"""`soma migrate`: reports how a new program version would affect existing data."""
 
 from __future__ import annotations
 
 import json
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
 
 from .process_setup import with_deep_stack
-from .terminal import print_error, print_stdout
+from .terminal import print_error, print_stdout, progress, report_diagnostics
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from somart.backends.postgres.url import DatabaseUrl
+
     from ..migration_check import MigrationFinding
+    from .bus_client import NodeEndpoint
+    from .compile_pipeline import CompilationUnit
+
+Form = Literal["text", "json", "draft"]
 
 _WORDS = {"breaks": "breaks", "stop": "not node by node", "adds": "adds"}
+_ROLLING = "compatible: nodes can be upgraded one by one"
+_FITS = "compatible: the stored data fits this program"
 
 
-def check_migration(old: str, new: str, check: bool, as_json: bool) -> int:
+def check_migration(
+    old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key_file: Path | None
+) -> int:
     """Print the differences that affect stored data. Return 1 if any is a breaking change."""
-    if not check:
-        print_error("soma migrate changes nothing itself: add --check to see what would change")
-        return 2
-    return with_deep_stack(partial(_check, old, new, as_json))
+    return with_deep_stack(partial(_check, old, new, form, key_file))
 
 
-def _check(old: str, new: str, as_json: bool) -> int:
+def _check(old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key: Path | None) -> int:
     from ..migration_check import compare
     from .compile_pipeline import compile_in_memory, read_runnable
 
-    before, after = read_runnable(old), read_runnable(new)
-    if before is None or after is None:
+    is_source = isinstance(old, Path) and _is_source(old)
+    before, after = read_runnable(str(old)) if is_source else None, read_runnable(new)
+    if after is None or (is_source and before is None):
         return 1
-    found = compare(compile_in_memory(before), compile_in_memory(after))
-    broken = any(one.weight == "breaks" for one in found)
-    if as_json:
-        rolling = all(one.weight == "adds" for one in found)
-        print_stdout(
-            json.dumps({"findings": [asdict(one) for one in found], "rolling": rolling}, indent=2)
-        )
+    found: Sequence[MigrationFinding] | None
+    if before is None:
+        found = _try_on_data(old, after, key)
     else:
-        _print(found)
-    return 1 if broken else 0
+        found = compare(compile_in_memory(before), compile_in_memory(after))
+    if found is None:
+        return 1
+    if form == "json":
+        # Data does not say whether the program that wrote it can run beside the new one.
+        rolling = all(one.weight == "adds" for one in found) if is_source else None
+        report = {"findings": [asdict(one) for one in found], "rolling": rolling}
+        print_stdout(json.dumps(report, indent=2))
+    elif form == "draft":
+        _print_drafts(found)
+    else:
+        _print(found, _ROLLING if is_source else _FITS)
+    return 1 if any(one.weight == "breaks" for one in found) else 0
 
 
-def _print(found: Sequence[MigrationFinding]) -> None:
+def _is_source(path: Path) -> bool:
+    """Return whether a path is to be read as a program, rather than a backup or a directory."""
+    if path.suffix == ".cell" or not path.exists():
+        return True
+    if path.is_dir():
+        return False
+    with path.open("rb") as file:
+        return file.read(1) != b"{"
+
+
+def _try_on_data(
+    source: Path | NodeEndpoint | DatabaseUrl, unit: CompilationUnit, key: Path | None
+) -> list[MigrationFinding] | None:
+    """Return the findings on a copy of the data, or print an error and return None."""
+    from tempfile import TemporaryDirectory
+
+    import trio
+
+    from somart.backends.sqlite.closed_directory import closed_directory
+    from somart.backends.sqlite.engine import StandaloneEngine
+    from somart.backends.placement import SCHEMA
+    from somart.model.slot_properties import SlotRules
+    from somart.errors import SomaError
+    from somart.executor.app import App
+
+    from ..data_check import DataCheck
+    from ..explore.properties import as_handlers, with_rules
+    from .compile_pipeline import compile_in_memory
+    from .data_copy import copy_data
+
+    program, errors = with_rules(unit.program, unit.manifest)
+    if report_diagnostics(errors):
+        return None
+    program, rules = as_handlers(program)
+    spec = compile_in_memory(replace(unit, program=program))
+    try:
+        with TemporaryDirectory(prefix="soma-migrate-") as work:
+            data = copy_data(source, spec, Path(work), key)
+            with closed_directory(data) as directory:
+                tables = list(directory.names)
+            engine = StandaloneEngine(data)
+            engine.table(SCHEMA, SlotRules(persistent=True))  # also if the program keeps nothing
+            with progress("examining a copy"), (spec.app_class or App)(spec, engine) as app:
+                return trio.run(DataCheck(app, rules, tables).findings)
+    except (SomaError, OSError) as error:
+        print_error(f"no verdict: {error}")
+        return None
+
+
+def _print_drafts(found: Sequence[MigrationFinding]) -> None:
+    reasons: dict[str, list[str]] = {}
+    for one in (one for one in found if one.weight == "breaks"):
+        reasons.setdefault(one.draft or f"// {one.hint}", []).append(f"// {one.text}\n")
+    for draft, comments in reasons.items():
+        print_stdout(f"{''.join(comments)}{draft}\n")
+
+
+def _print(found: Sequence[MigrationFinding], compatible: str) -> None:
     for one in found:
-        print_stdout(f"{_WORDS[one.weight]}: {one.text}")
+        rows = "" if one.rows is None else f" ({one.rows} {'row' if one.rows == 1 else 'rows'})"
+        print_stdout(f"{_WORDS[one.weight]}: {one.text}{rows}")
         if one.hint:
             print_stdout(f"  = hint: {one.hint}")
     weights = {one.weight for one in found}
@@ -59,4 +133,4 @@ def _print(found: Sequence[MigrationFinding]) -> None:
     elif "stop" in weights:
         print_stdout("compatible once all nodes have been stopped: not node by node")
     else:
-        print_stdout("compatible: nodes can be upgraded one by one")
+        print_stdout(compatible)

@@ -35,10 +35,10 @@ DATA_DIR = ".soma_data"
 
 
 def run_program(
-    path: str, args: Sequence[str], signal: str | None = None, record: bool = False
+    path: str, args: Sequence[str], signal: str | None = None, record: bool = False, fresh: bool = False
 ) -> int:
     """Call a handler and print its result (`soma run FILE [ARGS…] [--signal H]`)."""
-    return with_deep_stack(partial(_run, path, list(args), signal, record))
+    return with_deep_stack(partial(_run, path, list(args), signal, record, fresh))
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,7 @@ def watch_tests(tests: CellTestOptions) -> int:
         print_stderr(f"\n{changed} changed")
 
 
-def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
+def _run(path: str, args: list[str], signal: str | None, record: bool, fresh: bool) -> int:
     unit = read_runnable(path)
     if unit is None:
         return 1
@@ -91,10 +91,24 @@ def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
         for hint in call.hints:
             print_stderr(f"  = hint: {hint}")
         return call.code
+    if fresh and not _set_data_aside():
+        return 1
     if isinstance(call, InteriorRun):
         return _run_interior(spec, call)
     recorded = record or is_recorded(unit.program, call)
     return _call(unit.program, spec, call, log_path_of(path) if recorded else None)
+
+
+def _set_data_aside() -> bool:
+    from somart.errors import SomaError
+    from somart.node.fresh_start import set_aside
+
+    try:
+        print_stderr(set_aside(Path(DATA_DIR)))
+    except SomaError as error:
+        print_error(error.message)
+        return False
+    return True
 
 
 def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:

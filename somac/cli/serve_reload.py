@@ -31,6 +31,7 @@ def serve_watching(path: str, words: Sequence[str]) -> int:
         first = read_runnable(path)
     watch, known = FileWatcher(path, first), _errors(first)
     child = subprocess.Popen(command)
+    command = [word for word in command if word != "--fresh"]  # a reload keeps the new data
     try:
         while child.poll() != MISUSE:
             changed = watch.changed()

@@ -360,6 +360,11 @@ def _statuses(rule: n.DataRule) -> Iterator[str]:
                 yield from filter(None, [literal_string(state)])
 
 
+def uses_id(rule: n.DataRule) -> bool:
+    """Return whether a rule speaks of each entity, rather than of the data as a whole."""
+    return _extra_ids(rule) is not None
+
+
 def _extra_ids(rule: n.DataRule) -> tuple[str, ...] | None:
     """Return the values that `_id` ranges over besides keys, or None if the rule does not use it.
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import apsw
 
 from ..backends.placement import ADDED_FIELDS, SCHEMA, placements_of, strong_tables_of
+from ..backends.sqlite.closed_directory import open_exclusively
 from ..backends.sqlite.member_directory import MEMBERS, catalogue, other_members
 from ..base.timer_ticks import DUE, TICKS
 from ..protocols.wire.messages import MemberState
@@ -97,20 +98,10 @@ class DataPreflight:
             connection.close()
 
     def _open(self) -> apsw.Connection:
-        """Open the database exclusively.
-
-        For shared access SQLite would create a second file, which fails on a full disk.
-        """
         try:
-            connection = apsw.Connection(str(self._file))
-            connection.execute("PRAGMA locking_mode=EXCLUSIVE")
-            if self._file.with_name(f"{DATABASE}-wal").exists():
-                # After a checkpoint the engine would assume that another program has written to
-                # the data of a killed process, and rebuild the indexes.
-                connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+            return open_exclusively(self._file)
         except apsw.Error as error:
             raise OSError(f"cannot open '{self._file}': {error}") from error
-        return connection
 
 
 def _count(connection: apsw.Connection, table: str) -> int:

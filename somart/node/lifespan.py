@@ -24,7 +24,7 @@ from ..jobs.dispatcher import JobDispatcher
 from ..jobs.maintenance import sweep
 from ..jobs.migration_runner import run_migrations
 from ..jobs.timers import run_timers
-from ..schema.check import SchemaCheck
+from ..schema.startup import check_schema_once
 from ..txn.program import served_cell
 from .options import database_of, key_file_of
 
@@ -80,7 +80,7 @@ async def app_lifespan(
     policy = None if isinstance(storage, StandaloneEngine) else storage.policy
     async with _open_app(spec, storage, timers) as app:
         app.enable_time_slicing()
-        await SchemaCheck(app, _log_line).run()
+        await check_schema_once(app, _log_line)
         await _initialise(app)
         async with trio.open_nursery() as beside:
             if timers and app.migrations is not None:

@@ -59,6 +59,7 @@ class ServeOptions:
     key_file: Path | None = None
     """The key of the [encrypted] slots in `database`."""
     workers: int = 1
+    fresh: bool = False
     jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)
 
 
@@ -107,6 +108,11 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
         metavar="SIZE",
         help="memory for persistent slots; larger ones are read from disk on demand "
         f"(default {limits.CACHE_BYTES >> 20}MiB)",
+    )
+    add(
+        "--fresh",
+        action="store_true",
+        help="in development: set the stored data aside in a subdirectory, and start without it",
     )
     add("--node-id", metavar="ID", help="the name of this node")
     add("--verbose", action="store_true", help="log the arguments and response of each request")
@@ -193,7 +199,7 @@ def options_of(
     database = _database(parser, found, manifest)
     if database is not None:
         seeds = ()  # the same package may also run as a cluster of embedded nodes
-    return ServeOptions(
+    options = ServeOptions(
         port=port,
         host=_first(found.host, defaults.host, DEFAULT_HOST),
         data=found.data,
@@ -211,8 +217,12 @@ def options_of(
         database=database,
         key_file=None if database is None else key_file_of(found.key_file),
         workers=found.workers,
+        fresh=found.fresh,
         jobs=_job_switch(parser, found),
     )
+    if options.fresh and (database or options.etcd or options.cluster.join):
+        parser.error("--fresh is for a single node: other nodes share a database's or cluster's data")
+    return options
 
 
 def database_of(given: str | Sequence[str] | None) -> DatabaseUrl | None:

@@ -35,6 +35,7 @@ from ..schema.startup import check_schema
 from ..storage.interface import Store
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
+from .fresh_start import set_aside
 from .listeners import listen, websocket_port
 from .options import MAX_PORT, ServeOptions, make_parser, options_of
 from .otel_exporter import telemetry_of
@@ -180,6 +181,8 @@ async def _run_node(
     worker: Worker | None,
 ) -> int:
     try:
+        if options.fresh:
+            log.line(set_aside(options.data))
         node: ServerNode | None = ServerNode(spec, options, log, worker)
         while node is not None:
             await node.run(stopper)

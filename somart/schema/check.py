@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from ..backends.sqlite.database import DATABASE
 from ..errors import SomaError
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
@@ -97,6 +98,21 @@ class SchemaCheck:
                 self._write(table, record)
         return True
 
+    def report_abandoned_data(self) -> None:
+        """Report what the cells have stored in a directory that the program no longer opens.
+
+        The directory is not kept open, because other programs may use it. Raises SchemaMismatch.
+        """
+        folder = getattr(self._app.engine, "data_dir", None)
+        if self._tables or folder is None or not (folder / DATABASE).exists():
+            return
+        from .survey import abandoned_rows
+
+        found = abandoned_rows(folder, self._schema)
+        if found and self._app.spec.edition is not None:
+            raise SchemaMismatch(found)
+        self._warn(list(map(str, found)))
+
     def repeat_warnings(self) -> None:
         """Log the warnings of the last start, for a caller that does not wait for `run`."""
         for stored in filter(None, self._hinted(KEY)):
@@ -104,22 +120,14 @@ class SchemaCheck:
 
     async def run(self) -> None:
         """Check and record the schema. Raises SchemaMismatch, or SomaError if the store fails."""
-        while not await self._attempt():
+        while self._tables and not await self._attempt():
             pass  # another node has recorded its schema meanwhile
-
-    async def findings(self) -> list[Finding] | None:
-        """Return all that does not fit, or None if no schema is stored. Nothing is recorded."""
-        stored = await self._transact(partial(self._read, KEY))
-        if not any(stored):
-            return None
-        verdicts = await self._verdicts(stored, advances=False)
-        return [one for _, verdict in verdicts for one in (*verdict.fatal, *verdict.tolerated)]
 
     async def _attempt(self) -> bool:
         if set(await self._transact(partial(self._read, DIGEST))) <= {self._digest}:
             return True
         stored = await self._transact(partial(self._read, KEY))
-        verdicts = await self._verdicts(stored, advances=True)
+        verdicts = await self._verdicts(stored)
         if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
             raise SchemaMismatch(fatal)
         records = []
@@ -174,12 +182,10 @@ class SchemaCheck:
         highest = max((entry.value for entry in entries if entry is not None), default=0)
         transaction.write(tables[behind], "next_id", TableEntry(highest))
 
-    async def _verdicts(
-        self, stored: list[str | None], advances: bool
-    ) -> list[tuple[SchemaRecord, Verdict]]:
+    async def _verdicts(self, stored: list[str | None]) -> list[tuple[SchemaRecord, Verdict]]:
         from .judge import Judge
 
-        judge = Judge(self._app, self._schema, *await self.covered(), advances)
+        judge = Judge(self._app, self._schema, *await self.covered())
         found = []
         for table, text in zip(self._tables, stored, strict=True):
             text = text or stored[0]  # a node without a record of its own has new or restored data

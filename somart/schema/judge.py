@@ -30,23 +30,16 @@ class Judge:
     """Judges records for an app whose schema is `schema`.
 
     Pending migrations take care of the tables in `covered`, whose rows must have the types that
-    they expect as long as they are `untouched`. With `advances`, a counter that would repeat ids
-    is to be advanced, if it is this node's own.
+    they expect as long as they are `untouched`.
     """
 
     def __init__(
-        self,
-        app: App,
-        schema: Schema,
-        covered: Mapping[str, Covered],
-        untouched: bool,
-        advances: bool,
+        self, app: App, schema: Schema, covered: Mapping[str, Covered], untouched: bool
     ) -> None:
         self._app = app
         self._schema = schema
         self._covered = covered
         self._untouched = untouched
-        self._advances = advances
         self._survey = Survey(app)
 
     async def verdict(self, record: SchemaRecord, digest: str, shared: bool | None) -> Verdict:
@@ -96,7 +89,7 @@ class Judge:
 
         It does only if a single counter remains, and the cluster does not hand out its ids.
         """
-        if difference.harm != REUSES_IDS or not self._advances:
+        if difference.harm != REUSES_IDS:
             return []
         before, after = (one.tables[difference.table].counters for one in (old, self._schema))
         cells = [self._app.cells.get(path) for path in (*before, *after)]

@@ -57,6 +57,16 @@ class Table:
 
 
 @dataclass(frozen=True)
+class Scale:
+    """The `scale` section of a cell. `shards` are the stored names of its sharded slots."""
+
+    consistency: str
+    shards: tuple[str, ...]
+    replicas: int
+    tolerance: int
+
+
+@dataclass(frozen=True)
 class Schema:
     """The tables and handlers of a program by their stored names, and the types that they use.
 
@@ -68,6 +78,7 @@ class Schema:
     handlers: Mapping[str, Signature] = field(default_factory=dict)
     cells: tuple[str, ...] = ()
     edition: str | None = None
+    scales: Mapping[str, Scale] = field(default_factory=dict)
 
     def stored_fields(self) -> set[str]:
         """Return the stored names of all fields, as `Record.field`."""
@@ -84,7 +95,15 @@ def schema_of(spec: ProgramSpec) -> Schema:
     has_jobs = any(cell.soma_stores for cell in cells)
     handlers = dict(one for cell in cells if has_jobs for one in _signatures(cell))
     paths = tuple(cell.soma_path for cell in cells)
-    return Schema(tables, spec.types, handlers, paths, spec.edition)
+    return Schema(tables, spec.types, handlers, paths, spec.edition, dict(_scales(cells)))
+
+
+def _scales(cells: list[type[Cell]]) -> Iterator[tuple[str, Scale]]:
+    for cell in cells:
+        if (scale := cell.soma_scale) is not None:
+            stored = {name: slot.table.rpartition(".")[2] for name, slot in cell.soma_slots.items()}
+            shards = tuple(sorted(stored.get(name, name) for name in scale.shards))
+            yield cell.soma_path, Scale(scale.consistency, shards, scale.replicas, scale.tolerance)
 
 
 def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tuple[str, Table]]:

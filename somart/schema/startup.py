@@ -25,6 +25,7 @@ async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> None:
     import trio
 
     check = SchemaCheck(app, log)
+    check.report_abandoned_data()
     if check.is_settled:
         return
     tried, done, is_known = trio.Event(), trio.Event(), check.ran_last
@@ -56,6 +57,7 @@ async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> None:
 def check_schema_blocking(app: App, log: Log) -> None:
     """Check the schema of a standalone app without a running event loop. Raises SomaError."""
     check = SchemaCheck(app, log)
+    check.report_abandoned_data()
     if check.is_settled:
         return
     with suppress(SomaError):  # reading needs no room on the disk
@@ -63,13 +65,24 @@ def check_schema_blocking(app: App, log: Log) -> None:
             return
     import trio
 
-    async def run() -> None:
+    trio.run(_run_once, check, app)
+
+
+async def check_schema_once(app: App, log: Log) -> None:
+    """Check the schema of an app that needs no quorum. Raises SomaError."""
+    check = SchemaCheck(app, log)
+    check.report_abandoned_data()
+    if not check.is_settled:
+        await _run_once(check, app)
+
+
+async def _run_once(check: SchemaCheck, app: App) -> None:
+    import trio
+
+    try:
         with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS if check.ran_last else float("inf")):
             return await check.run()
         check.repeat_warnings()
-
-    try:
-        trio.run(run)
     except SomaError as error:
         if isinstance(error, SchemaMismatch) or app.spec.edition is not None:
             raise

@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..jobs.hints import hinted, pages
 from ..storage.interface import Reader, TableHandle
 from ..storage.rows import Item
-from .comparison import MOVES_ENTITIES, Difference
+from contextlib import suppress
+from pathlib import Path
+from ..backends.placement import SCHEMA
+from ..backends.sqlite.closed_directory import closed_directory
+from ..errors import SomaError
+from .model import Schema
+from .record import KEY, decode_record
+from .comparison import MOVES_ENTITIES, Difference, differences
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -42,11 +49,11 @@ class Survey:
                 self.tables[machine.table.name] = [machine.table]
                 self._homes[machine.table.name] = machine.home
 
-    async def findings(self, differences: Sequence[Difference]) -> list[Finding]:
+    async def findings(self, found: Sequence[Difference]) -> list[Finding]:
         """Return the differences that affect any row. Each table is scanned at most once."""
-        rows = dict.fromkeys(differences, 0)
-        for name in dict.fromkeys(one.table for one in differences):
-            own = [one for one in differences if one.table == name]
+        rows = dict.fromkeys(found, 0)
+        for name in dict.fromkeys(one.table for one in found):
+            own = [one for one in found if one.table == name]
             tests = [(one, one.affects) for one in own if one.affects is not None]
             for one in (one for one in own if one.affects is None):
                 count = self._without_state if one.harm == MOVES_ENTITIES else self._size
@@ -72,6 +79,20 @@ class Survey:
                 states = self.tables[machine][0]
                 count += await hinted(self._store, partial(_missing, states, page))
         return count
+
+
+def abandoned_rows(folder: Path, schema: Schema) -> list[Finding]:
+    """Return what the cells of a program that keeps nothing have left in a closed directory."""
+    with suppress(SomaError), closed_directory(folder) as directory:  # it may be another's
+        stored = directory.string(SCHEMA, KEY)
+        found = [
+            Finding(one, directory.count(one.table) + directory.count(f"{one.table}#log"))
+            for old in (decode_record(stored).schemas if stored else ())
+            for one in differences(old, schema)
+            if old.tables[one.table].cell in schema.cells
+        ]
+        return [one for one in found if one.rows]
+    return []
 
 
 def _missing(table: TableHandle, page: list[Item], reader: Reader) -> int:

@@ -1,0 +1,68 @@
+"""Makes a private copy of stored data, on which `soma migrate` can try a program."""
+
+from __future__ import annotations
+
+import io
+import shutil
+from contextlib import redirect_stdout
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from somart.backends.sqlite.closed_directory import closed_directory
+from somart.backends.sqlite.database import DATABASE
+from somart.cluster.backup import BackupError, restore
+from somart.cluster.data_preflight import DataPreflight
+from somart.errors import SomaError
+
+from .backup import back_up
+
+if TYPE_CHECKING:
+    from somart.backends.postgres.url import DatabaseUrl
+    from somart.txn.program import ProgramSpec
+
+    from .bus_client import NodeEndpoint
+
+KEY = "soma.key"
+
+
+def copy_data(
+    source: Path | NodeEndpoint | DatabaseUrl, spec: ProgramSpec, work: Path, key: Path | None
+) -> Path:
+    """Copy a data directory, backup, node or database into `work`, as a standalone directory.
+
+    Raises SomaError or OSError.
+    """
+    data = work / "data"
+    if isinstance(source, Path) and source.is_dir():
+        _copy_directory(source, spec, data)
+        key = key or next(source.glob(KEY), None)
+    else:
+        backup = source if isinstance(source, Path) else _backup_of(source, work, key)
+        try:
+            restore(backup, data)
+        except BackupError as error:
+            raise SomaError(str(error)) from None
+    if key is not None:
+        shutil.copy(key, data / KEY)
+    return data
+
+
+def _backup_of(source: NodeEndpoint | DatabaseUrl, work: Path, key: Path | None) -> Path:
+    with redirect_stdout(io.StringIO()):  # errors go to stderr
+        if back_up(source, str(work / "backup"), key):
+            raise SomaError("the data could not be copied")
+    return work / "backup"
+
+
+def _copy_directory(source: Path, spec: ProgramSpec, data: Path) -> None:
+    if not (source / DATABASE).exists():
+        raise SomaError(f"'{source}' is not a data directory: it has no {DATABASE}")
+    if spec.manifest.etcd is not None:
+        raise SomaError("the strong memory of this program is in etcd, not in a data directory")
+    data.mkdir()
+    try:
+        with closed_directory(source) as directory:
+            directory.connection.execute("VACUUM INTO ?", (str(data / DATABASE),))
+    except SomaError as error:
+        raise SomaError(f"{error.message}; if its node is running, give HOST:PORT") from None
+    DataPreflight(spec, data, counted=False).forget_cluster()

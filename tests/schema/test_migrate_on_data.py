@@ -1,0 +1,132 @@
+"""`soma migrate` with stored data in the place of the old program, and `--fresh`."""
+
+import json
+
+import pytest
+from schema_programs import changed, compiled, started
+
+from somac.cli import run_command
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.node.options import make_parser, options_of
+from somart.schema.check import SchemaMismatch
+
+OLD = """
+cell type Address { zip: Int }
+cell type User { mail: String, age: Int, home: Address }
+cell People {
+    memory { users: Map<String, User> [persistent] }
+    state account { fresh -> flagged }
+    on fill() {
+        for n in range(0, 5) {
+            users.set(n, User { mail: "m{n % 4}", age: n, home: Address { zip: 1 } })
+        }
+        transition("1", "flagged")
+        later greet() [in 1h]
+    }
+    on greet() { 1 }
+    on count() { users.len }
+}
+"""
+
+
+@pytest.fixture
+def data(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with started(tmp_path / ".soma_data", OLD, None) as app:
+        app.call("People", "fill")
+    return tmp_path / ".soma_data"
+
+
+@pytest.fixture
+def migrate(tmp_path, capsys):
+    def run(old, changes, *options):
+        (tmp_path / "new.cell").write_text(changed(OLD, changes))
+        code = run_command(["migrate", str(old), str(tmp_path / "new.cell"), *options])
+        return code, "".join(capsys.readouterr())
+
+    return run
+
+
+def test_the_rows_are_counted_and_the_directory_stays_as_it_is(data, migrate):
+    before = (data / "soma.db").read_bytes()
+    assert migrate(data, {}) == (0, "compatible: the stored data fits this program\n")
+    code, said = migrate(data, {"mail": "email"}, "--json")
+    (finding,) = json.loads(said)["findings"]
+    assert (code, finding["rows"], finding["draft"]) == (1, 5, "email: String [was mail]")
+    assert (data / "soma.db").read_bytes() == before
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        (
+            {"on greet": 'rule "adult" users.get(_id).age >= 2 on greet'},
+            "it is false for '0'; it is false for '1' (2 rows)",
+        ),
+        ({"on greet": 'rule "few" users.len < 3 on greet'}, 'rule "few" does not hold'),
+        ({"tent] }": "tent] invariant users.get(_key).age < 4 }"}, "false for '4' (1 row)"),
+        ({"tent]": "tent, unique(mail)]"}, "is violated for '4' (1 row)"),
+    ],
+)
+def test_rules_are_evaluated_on_the_stored_rows(data, migrate, changes, said):
+    code, text = migrate(data, changes)
+    assert code == 1
+    assert said in text
+
+
+def test_a_draft_declares_the_old_types(data, migrate):
+    assert migrate(data, {"zip: Int": "zip: String"}, "--draft")[1].splitlines()[1:4] == [
+        "cell type OldUser { mail: String, age: Int, home: OldAddress }",
+        "cell type OldAddress { zip: Int }",
+        "migrate N { convert users(old: OldUser) { … } }",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({}, "compatible: the stored data fits"),
+        ({"mail": "email"}, "is Map<String, User> now (5 rows)"),
+        ({"users": "members"}, "slot 'users' of 'People' is gone (5 rows)"),
+        ({"flagged": "reported"}, "state 'flagged' is gone (1 row)"),
+        ({"greet": "hail"}, "pending jobs would never run"),
+    ],
+)
+def test_data_without_a_schema_is_judged_by_its_rows(tmp_path, migrate, changes, said):
+    spec = compiled(OLD, None)
+    with spec.app_class(spec, StandaloneEngine(tmp_path / "data")) as app:
+        app.call("People", "fill")
+    code, text = migrate(tmp_path / "data", changes)
+    assert (code, said in text) == (bool(changes), True), text
+
+
+def test_a_directory_in_use_gives_no_verdict(data, migrate):
+    with started(data, OLD, None):
+        code, text = migrate(data, {})
+    assert code == 1
+    assert "give HOST:PORT" in text
+
+
+def test_a_program_that_keeps_nothing_any_more_is_noticed(data, migrate):
+    volatile = changed(OLD, {" [persistent]": ""})
+    assert migrate(data, {" [persistent]": ""})[0] == 1
+    with pytest.raises(SchemaMismatch, match=r"no longer be kept \(5 rows"), started(data, volatile):
+        pass
+    with started(data, "cell Other { on run() { 1 } }") as app:
+        assert app.warnings == []
+
+
+def test_fresh_sets_the_data_aside(data, tmp_path, capsys):
+    (tmp_path / "app.cell").write_text(OLD)
+    assert run_command(["run", "app.cell", "count", "--fresh"]) == 0
+    assert capsys.readouterr().out == "0\n"
+    with started(data / "set-aside-1", OLD, None) as app:
+        assert app.call("People", "count") == 5
+
+
+@pytest.mark.parametrize("shared", [["--join", "127.0.0.1:1"], ["--database", "postgresql:///x"]])
+def test_fresh_is_rejected_for_shared_data(shared, capsys):
+    parser = make_parser()
+    with pytest.raises(SystemExit):
+        options_of(parser, parser.parse_args(["--fresh", *shared]))
+    assert "--fresh is for a single node" in capsys.readouterr().err
