@@ -10,7 +10,7 @@ from hashlib import blake2b
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from somart.errors import FAILURES, SomaError, as_soma_error
+from somart.errors import FAILURES, as_soma_error
 from somart.executor.job_binding import missing_for
 from somart.jobs.hints import pages
 from somart.model.stored_types import ANY, parse_type
@@ -56,7 +56,7 @@ class DataCheck:
         self._survey = Survey(app)
 
     async def findings(self) -> list[MigrationFinding]:
-        """Return what would go wrong. Rules are evaluated only on rows that the program can read."""
+        """Return what would go wrong. Rules are evaluated only if the rows can be read."""
         found = list(dict.fromkeys([one async for one in self._of_schemas()]))
         if not any(one.weight == "breaks" for one in found):
             found += await self._of_migrations()

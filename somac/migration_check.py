@@ -37,7 +37,7 @@ _STOP = "stop all nodes, then start them with the new version"
 class MigrationFinding:
     """One difference, with its severity, description and an optional hint.
 
-    `draft` is the source text that settles it, and `rows` the number of stored rows that it affects,
+    `draft` is the source text that settles it, and `rows` the number of rows that it affects,
     if data was examined.
     """
 
@@ -48,7 +48,9 @@ class MigrationFinding:
     rows: int | None = None
 
 
-def finding_of(old: Schema, new: Schema, found: Difference, rows: int | None = None) -> MigrationFinding:
+def finding_of(
+    old: Schema, new: Schema, found: Difference, rows: int | None = None
+) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
     weight: Weight = "adds" if found.is_legacy and rows is None else "breaks"
     return MigrationFinding(weight, found.text, found.way_out, draft_of(old, new, found), rows)

@@ -29,7 +29,7 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
                 f"call `{cell.name}.init()` in `on init()` of '{served.name}'; to change stored"
                 " data once, use `[was old]` or `migrate`"
             )
-            yield warning("W383", "other", message, hook, fix)
+            yield warning("W383", message, hook, fix)
 
 
 def _served_cell(program: Program) -> n.Cell | None:

@@ -79,12 +79,12 @@ def _try_on_data(
 
     import trio
 
+    from somart.backends.placement import SCHEMA
     from somart.backends.sqlite.closed_directory import closed_directory
     from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.backends.placement import SCHEMA
-    from somart.model.slot_properties import SlotRules
     from somart.errors import SomaError
     from somart.executor.app import App
+    from somart.model.slot_properties import SlotRules
 
     from ..data_check import DataCheck
     from ..explore.properties import as_handlers, with_rules

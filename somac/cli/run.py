@@ -35,7 +35,11 @@ DATA_DIR = ".soma_data"
 
 
 def run_program(
-    path: str, args: Sequence[str], signal: str | None = None, record: bool = False, fresh: bool = False
+    path: str,
+    args: Sequence[str],
+    signal: str | None = None,
+    record: bool = False,
+    fresh: bool = False,
 ) -> int:
     """Call a handler and print its result (`soma run FILE [ARGS…] [--signal H]`)."""
     return with_deep_stack(partial(_run, path, list(args), signal, record, fresh))

@@ -221,7 +221,9 @@ def options_of(
         jobs=_job_switch(parser, found),
     )
     if options.fresh and (database or options.etcd or options.cluster.join):
-        parser.error("--fresh is for a single node: other nodes share a database's or cluster's data")
+        parser.error(
+            "--fresh is for a single node: other nodes share a database's or cluster's data"
+        )
     return options
 
 

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..jobs.hints import hinted, pages
-from ..storage.interface import Reader, TableHandle
-from ..storage.rows import Item
-from contextlib import suppress
-from pathlib import Path
 from ..backends.placement import SCHEMA
 from ..backends.sqlite.closed_directory import closed_directory
 from ..errors import SomaError
+from ..jobs.hints import hinted, pages
+from ..storage.interface import Reader, TableHandle
+from ..storage.rows import Item
+from .comparison import MOVES_ENTITIES, Difference, differences
 from .model import Schema
 from .record import KEY, decode_record
-from .comparison import MOVES_ENTITIES, Difference, differences
 
 if TYPE_CHECKING:
     from ..executor.app import App

@@ -110,7 +110,10 @@ def test_a_directory_in_use_gives_no_verdict(data, migrate):
 def test_a_program_that_keeps_nothing_any_more_is_noticed(data, migrate):
     volatile = changed(OLD, {" [persistent]": ""})
     assert migrate(data, {" [persistent]": ""})[0] == 1
-    with pytest.raises(SchemaMismatch, match=r"no longer be kept \(5 rows"), started(data, volatile):
+    with (
+        pytest.raises(SchemaMismatch, match=r"no longer be kept \(5 rows"),
+        started(data, volatile),
+    ):
         pass
     with started(data, "cell Other { on run() { 1 } }") as app:
         assert app.warnings == []

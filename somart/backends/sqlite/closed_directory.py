@@ -64,6 +64,8 @@ def closed_directory(folder: Path) -> Iterator[ClosedDirectory]:
         finally:
             connection.close()
     except (apsw.BusyError, apsw.LockedError) as error:
-        raise storage_error(f"the data directory '{folder}' is in use by another process") from error
+        raise storage_error(
+            f"the data directory '{folder}' is in use by another process"
+        ) from error
     except apsw.Error as error:
         raise storage_error(f"cannot read '{folder / DATABASE}': {error}") from error
