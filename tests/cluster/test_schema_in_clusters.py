@@ -1,0 +1,59 @@
+"""The stored schema on real nodes: refusal, renames node by node, and `soma migrate`."""
+
+import pytest
+from processes import MANIFEST, Cluster, build, until
+
+from somac.cli import run_command
+
+OLD = """
+cell type User { bio: String }
+cell People {
+    memory { users: Map<String, User> [persistent] }
+    state account { fresh -> flagged }
+    scale { replicas: 3, consistency: LEVEL }
+    on put(id: String) { users.set(id, User { bio: id })  transition(id, "flagged") }
+    on edit(id: String, row: Any) { users.set(id, with(users.get(id) ?? row, "bio", "edited")) }
+    on show(id: String) { [users.get(id)?.bio, get_status(id)] }
+}
+"""
+RENAMED = OLD.replace("bio", "about")
+DECLARED = (
+    RENAMED.replace("about: String", 'about: String [was bio], lang: String = "en"')
+    .replace("flagged", "reported")
+    .replace("fresh ->", "reported [was flagged] fresh ->")
+    .replace("users", "members")
+    .replace("[persistent", "[was users, persistent")
+    .replace("cell People", "cell Folk [was People]")
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("level", ["strong", pytest.param("eventual", marks=pytest.mark.soak)])
+def test_a_rename_is_refused_until_it_is_declared(level, tmp_path, capsys):
+    manifest = MANIFEST.replace("[package]", '[package]\nedition = "2027"')
+    old, renamed, declared = (
+        build(text.replace("LEVEL", level), tmp_path / str(at), manifest)
+        for at, text in enumerate((OLD, RENAMED, DECLARED))
+    )
+    with Cluster(old, tmp_path) as cluster:
+        first, second, last = cluster.of(3)
+        assert first.request("POST", "/put", {"id": "a"}).status == 200
+        until(lambda: last.get("/show/a") == ["a", "flagged"], "the row arrives")
+        assert last.stop() == 0
+        for source in (first.bus, last.data):
+            assert run_command(["migrate", str(source), str(renamed.parent / "nodes.cell")]) == 1
+            assert "'bio' of 'User' is gone (1 row)" in capsys.readouterr().out
+        last.package = renamed
+        last.start()
+        assert last.process.wait(60) == 1
+        assert "(1 row): write `about: String [was bio]`" in last.log
+        last.start("--fresh")
+        assert last.process.wait(60) != 0
+        last.package = declared
+        last.start()
+        last.wait_ready()
+        assert last.get("/show/a") == ["a", "reported"]
+        assert last.request("POST", "/put", {"id": "b"}).status == 200
+        until(lambda: second.get("/show/b") == ["b", "flagged"], "an old node reads the new row")
+        assert second.request("POST", "/edit", {"id": "b", "row": {}}).status == 200
+        until(lambda: last.get("/show/b") == ["edited", "reported"], "the edit arrives")
