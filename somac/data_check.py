@@ -10,14 +10,15 @@ from hashlib import blake2b
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from somart.errors import FAILURES, as_soma_error
+from somart.errors import FAILURES, SomaError, as_soma_error
 from somart.executor.job_binding import missing_for
 from somart.jobs.hints import pages
+from somart.jobs.migration_runner import run_pending
 from somart.model.stored_types import ANY, parse_type
 from somart.schema.check import SchemaCheck
-from somart.schema.comparison import REUSES_IDS, differences
+from somart.schema.judge import Judge
 from somart.schema.model import JOBS, MACHINE, SLOT, Schema, Table, schema_of
-from somart.schema.record import KEY, decode_record
+from somart.schema.record import KEY, SchemaRecord, decode_record
 from somart.schema.survey import Survey
 from somart.txn.job_outbox import decode_job
 from somart.txn.transaction import drive
@@ -77,11 +78,10 @@ class DataCheck:
             schemas = decode_record(entry.value).schemas
             for finding in scale_findings(schemas[0], self._schema):
                 yield finding
-        covered = await SchemaCheck(self._app, print).covered()
+        judge = Judge(self._app, self._schema, *await SchemaCheck(self._app, print).covered())
         for old in schemas:
-            found = differences(old, self._schema)
-            open_ones = [d for d in found if d.table not in covered or d.harm == REUSES_IDS]
-            for difference, rows in await self._survey.findings(open_ones):
+            verdict = await judge.verdict(SchemaRecord((old,)), "", None)
+            for difference, rows in (*verdict.fatal, *verdict.tolerated):
                 yield finding_of(old, self._schema, difference, rows)
 
     async def _inferred_schema(self) -> Schema:
@@ -116,7 +116,16 @@ class DataCheck:
         ]
 
     async def _of_migrations(self) -> list[MigrationFinding]:
-        return []
+        """Run the pending migrations, and return the outcome of each."""
+        lines: list[str] = []
+        try:
+            if self._app.migrations is not None:
+                await run_pending(self._app, lines.append)
+        except SomaError as error:
+            hint = "correct the row, or let the conversion handle it"
+            return [MigrationFinding("breaks", f"dry run: {error.message}", hint)]
+        last = {line.partition(":")[0]: line for line in lines}
+        return [MigrationFinding("adds", f"dry run: {line}") for line in last.values()]
 
     # --- rules ------------------------------------------------------------------------------------
 

@@ -13,7 +13,7 @@ cell People {
     scale { replicas: 3, consistency: LEVEL }
     on put(id: String) { users.set(id, User { bio: id })  transition(id, "flagged") }
     on edit(id: String, row: Any) { users.set(id, with(users.get(id) ?? row, "bio", "edited")) }
-    on show(id: String) { [users.get(id)?.bio, get_status(id)] }
+    on show(id: String) { [(users.get(id) ?? map()).bio, get_status(id)] }
 }
 """
 RENAMED = OLD.replace("bio", "about")

@@ -83,6 +83,20 @@ def test_a_draft_declares_the_old_types(data, migrate):
 
 
 @pytest.mark.parametrize(
+    ("age", "code", "said"),
+    [("old.age + 10", 0, "migration 1"), ("old.age", 1, "adult"), ("99 % old.age", 1, "zero")],
+)
+def test_a_dry_run_converts_a_copy_and_then_checks_it(data, migrate, tmp_path, age, code, said):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"')
+    migration = f"""
+    migrate 1 {{ convert users(old: User) {{ {{ ...old, age: {age} }} }} }}
+    rule "adult" users.get(_id).age >= 10
+    on greet"""
+    found, text = migrate(data, {"on greet": migration})
+    assert (found, said in text) == (code, True), text
+
+
+@pytest.mark.parametrize(
     ("changes", "said"),
     [
         ({}, "compatible: the stored data fits"),
