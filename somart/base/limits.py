@@ -725,8 +725,9 @@ SCHEMA_RETRY_SECONDS = 1.0
 """The pause before the stored schema is read again, after the store has failed."""
 
 MIGRATION_FEWEST_ROWS = 8
+MIGRATION_FEWEST_SHARED_ROWS = 32
 MIGRATION_ROWS = 500
-"""The rows in one step of a migration. A step must fit into one replicated commit."""
+"""The rows in one step of a migration. A replicated step costs a round trip, and is one commit."""
 
 MIGRATION_BUSY_SECONDS = 0.0005
 MIGRATION_IDLE_SECONDS = 0.01

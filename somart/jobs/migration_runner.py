@@ -6,12 +6,12 @@ import math
 from collections.abc import Callable
 from functools import partial
 from time import perf_counter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
 from ..base import limits
-from ..errors import STORAGE, SomaError
+from ..errors import SomaError
 from ..executor.migrations.cell_migrations import CellMigrations, Fence
 from ..executor.migrations.coordinator import Migrations
 from ..model.migration_spec import FENCE, WrongVersion
@@ -28,7 +28,16 @@ if TYPE_CHECKING:
 Log = Callable[[str], None]
 
 _CALL = "call "
-"""The key prefix of a roll call. Its value is the name of an older node that has answered."""
+"""The key prefix of the roll call for a version."""
+_UNKNOWN = "older nodes may be running"
+
+
+class RollCall(NamedTuple):
+    """One round of asking for older nodes. `node` is the last one that has answered any round."""
+
+    token: str
+    answered: bool
+    node: str
 
 
 async def run_pending(app: App, log: Log) -> None:
@@ -39,21 +48,26 @@ async def run_pending(app: App, log: Log) -> None:
     for runner in _runners(app, log):
         while await runner.step(limits.MIGRATION_ROWS, may_start=True):
             if runner.progress is not None and runner.progress.error:
-                raise SomaError(runner.progress.error, STORAGE)
+                raise SomaError(runner.progress.error)
 
 
 async def run_migrations(
     app: App,
     log: Log,
     on_fenced: Callable[[SomaError], None],
+    is_alone: Callable[[], bool] = lambda: False,
+    *,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Run the migrations until cancelled, or until this version is fenced.
 
     It reports its start once it is known whether older nodes are running, because some writes
-    depend on that. Until then, it raises WrongVersion instead of calling `on_fenced`.
+    depend on that. Until then, it raises WrongVersion instead of calling `on_fenced`. A node
+    that `is_alone` in its cluster need not wait for an answer.
     """
     runners = _runners(app, log)
+    for runner in runners:
+        runner.is_alone = is_alone
     with trio.move_on_after(2 * limits.MIGRATION_ROLL_CALL_SECONDS):
         while True:
             if all([await runner.poll() for runner in runners]):
@@ -92,9 +106,10 @@ class CellRunner:
         self.progress: Progress | None = None
         self._changed = self._logged = -math.inf
         self._logged_as: object = None
-        self._unanswered_since: float | None = None
-        self._older = "older nodes may be running" if cell.is_shared else ""
+        self._open_call = "", 0.0
+        self._older = _UNKNOWN if cell.is_shared else ""
         self._has_answer = False
+        self.is_alone: Callable[[], bool] = lambda: False
         self._seconds = 0.0
 
     @property
@@ -127,17 +142,18 @@ class CellRunner:
             progress = Progress(**rows[PROGRESS]) if PROGRESS in rows else None
             if self._fence is None or (cell.is_shared and not self._is_own(progress, fence)):
                 self._observe(fence, progress)
-            for key, answer in rows.items():
-                if key.startswith(_CALL) and not answer and int(key[len(_CALL) :]) > cell.version:
-                    await self._write(key, self._app.node or "an older node")
+            calls = {key: RollCall(**row) for key, row in rows.items() if key.startswith(_CALL)}
+            for key, call in calls.items():
+                if not call.answered and int(key.removeprefix(_CALL)) > cell.version:
+                    await self._write(key, RollCall(call.token, True, self._app.node or "a node"))
             if cell.is_shared and fence.started < cell.version:
-                await self._call_roll(rows.get(f"{_CALL}{cell.version}"))
+                await self._call_roll(calls.get(f"{_CALL}{cell.version}"))
                 return self._has_answer or not self._older
         except WrongVersion:
             raise
         except SomaError as error:
             if error.kind not in TRANSIENT:
-                raise
+                self._log(f"warning: the state of the migrations cannot be read: {error}")
         finally:
             self._report()
         return True
@@ -157,25 +173,33 @@ class CellRunner:
             transaction.write(self._cell.table, FENCE, fence.entry())
         return fence
 
-    async def _write(self, key: str, value: str) -> None:
-        await self._transact(lambda one: one.write(self._cell.table, key, TableEntry(value)))
+    async def _write(self, key: str, call: RollCall) -> None:
+        entry = call._asdict()
+        await self._transact(lambda one: one.write(self._cell.table, key, TableEntry(entry)))
 
-    async def _call_roll(self, answer: str | None) -> None:
-        if answer:
-            self._older, self._has_answer = f"{answer} runs an older version", True
-        if answer != "":
-            self._unanswered_since = None
-            await self._write(f"{_CALL}{self._cell.version}", "")
-        if self._unanswered_since is None:
-            self._unanswered_since = trio.current_time()
-        elif trio.current_time() - self._unanswered_since >= limits.MIGRATION_ROLL_CALL_SECONDS:
+    async def _call_roll(self, call: RollCall | None) -> None:
+        """Ask again after an answer. Another node may have done that since the last poll."""
+        if self.is_alone():
+            self._older = ""
+            return
+        if call is None or call.answered:
+            call = RollCall(self._app.new_key(), False, "" if call is None else call.node)
+            await self._write(f"{_CALL}{self._cell.version}", call)
+        token, since = self._open_call
+        if call.token != token:
+            self._open_call = call.token, trio.current_time()
+            self._has_answer = bool(token and call.node)
+            self._older = f"{call.node} runs an older version" if self._has_answer else _UNKNOWN
+        elif trio.current_time() - since >= limits.MIGRATION_ROLL_CALL_SECONDS:
             self._older = ""
 
     # --- working ----------------------------------------------------------------------------------
 
     async def work(self) -> None:
         """Make steps until all migrations are done. Raises WrongVersion."""
-        size, busy_until = limits.MIGRATION_FEWEST_ROWS, -math.inf
+        is_shared = self._cell.is_shared
+        fewest = limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
+        size, busy_until = fewest, -math.inf
         seen = self._migrations.transactions
         while not self._is_finished:
             if self._is_anothers_turn():
@@ -195,7 +219,7 @@ class CellRunner:
             if self._migrations.transactions > seen:
                 busy_until = trio.current_time() + limits.MIGRATION_POLL_SECONDS
             seen, is_busy = self._migrations.transactions, trio.current_time() < busy_until
-            size = _next_size(size, self._seconds, is_busy)
+            size = max(fewest, _next_size(size, self._seconds, is_busy))
             await give_way()
             if is_busy:
                 await trio.sleep(self._seconds)
@@ -290,5 +314,4 @@ class CellRunner:
 def _next_size(size: int, seconds: float, is_busy: bool) -> int:
     """Return the number of rows that fits into a step's time, given the time of the last one."""
     budget = limits.MIGRATION_BUSY_SECONDS if is_busy else limits.MIGRATION_IDLE_SECONDS
-    fitting = int(size * budget / max(seconds, budget / 2))
-    return max(limits.MIGRATION_FEWEST_ROWS, min(fitting, limits.MIGRATION_ROWS))
+    return min(int(size * budget / max(seconds, budget / 2)), limits.MIGRATION_ROWS)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import asdict, dataclass, replace
 
-from ..errors import STORAGE
 from ..executor.migrations.cell_migrations import CellMigrations, Fence, values_of
 from ..executor.migrations.converter import RowFailure
 from ..executor.migrations.stamps import unstamped
@@ -103,8 +102,7 @@ class MigrationStep:
             if self._transaction.keys(self._cell.slots[slot].log, KeyRange(limit=1)):
                 raise RowFailure(
                     f"migration {self._number} of {self._cell.cell.soma_name} cannot convert slot"
-                    f" '{slot}': it has records from `append`, which have no key",
-                    STORAGE,
+                    f" '{slot}': it has records from `append`, which have no key"
                 )
 
     def _convert(self, slot: str, page: list[Item], writes: bool) -> None:

@@ -8,11 +8,12 @@ from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import trio
 
 from ..backends.sqlite.disk_health import is_disk_full
+from ..base import limits
 from ..base.build_certificate import mismatch
 from ..base.gc_tuning import tuned_gc
 from ..base.standard_streams import replace_closed_streams
@@ -331,10 +332,21 @@ class ServerNode:
         def on_fenced(error: SomaError) -> None:
             self._fenced = error
             stopper.request()
+            nursery.start_soon(force_stop)
+
+        async def force_stop() -> None:  # its jobs would retry until the grace period ends
+            await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+            stopper.request()
+
+        def is_alone() -> bool:  # on PostgreSQL, the list of members may lag behind
+            members: Any = self._backend.status_source().status()["members"]
+            return self._options.database is None and len(members) == 1
 
         async def run(task_status: trio.TaskStatus[None]) -> None:
             with scope:
-                await run_migrations(app, self._log.line, on_fenced, task_status)
+                await run_migrations(
+                    app, self._log.line, on_fenced, is_alone, task_status=task_status
+                )
 
         if app.migrations is not None:
             await nursery.start(run)

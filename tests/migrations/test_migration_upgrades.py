@@ -98,6 +98,25 @@ def test_both_versions_serve_until_the_last_old_node_has_stopped():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("delay", [0.2, 0.5, 0.8])
+def test_a_node_waits_although_another_always_sees_the_answers_first(delay):
+    async def scenario():
+        database = RemoteDatabase(wall_clock)
+        old, first, second = (Node(s, database, n) for n, s in enumerate((OLD, NEW, NEW)))
+        async with old.running():
+            await fill(old.app)
+            await trio.sleep(delay / 2)
+            async with first.running():
+                await trio.sleep(delay / 4)
+                async with second.running():
+                    await trio.sleep(5 * limits.MIGRATION_ROLL_CALL_SECONDS)
+                    assert second.app.migrations.cells[0].blocker.endswith("an older version")
+                    assert await call(old.app, "one", "u01") == old_user(1)
+
+    in_virtual_time(scenario)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_steps_on_two_nodes_lose_no_concurrent_write(seed):
     async def client(node, key, rng):

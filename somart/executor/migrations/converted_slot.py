@@ -20,13 +20,13 @@ class _BrokenEntry(TableEntry):
     __slots__ = ("_failure",)
 
     def __init__(self, failure: RowFailure) -> None:
-        self._failure = failure.message, failure.kind
+        self._failure = failure.message
         self.written = self.expires = 0
         self.revision = 1
 
     @property
     def value(self) -> Any:
-        raise RowFailure(*self._failure)
+        raise RowFailure(self._failure)
 
 
 class ConvertedSlot:

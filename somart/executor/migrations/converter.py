@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import product
 from typing import NamedTuple
 
-from ...errors import FAILURES, STORAGE, SomaError, as_soma_error
+from ...errors import FAILURES, SomaError, as_soma_error
 from ...model.migration_spec import ConversionSpec, MigrationSpec
 from ...storage.rows import Key
 from ...storage.value_codec import storable
@@ -128,7 +128,7 @@ class Converter:
         except FAILURES as error:
             place = f"row {excerpt(slot.visible_key(key))} of slot '{step.source}'"
             message = f"migration {number} of {self._cell.soma_name} cannot convert {place}"
-            raise RowFailure(f"{message}: {as_soma_error(error).message}", STORAGE) from error
+            raise RowFailure(f"{message}: {as_soma_error(error).message}") from error
         finally:
             if token is not None:
                 CURRENT.reset(token)
