@@ -81,6 +81,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/simulate_campaign.py fifty
 	$(BIN)/python tests/soak/process_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES)
+	$(BIN)/python tests/soak/migration_campaign.py 100000
 	$(BIN)/python -m pytest -m soak
 	$(BIN)/python tests/soak/members_at_scale.py
 	PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)

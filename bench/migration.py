@@ -1,0 +1,113 @@
+"""Measures what a backfill costs other requests: `migration.py [ROWS]`.
+
+One node serves durable writes to a slot of ROWS records, first undisturbed and then while a
+migration adds a field to each. The report has the p99 and the node's memory in each phase.
+"""
+
+from __future__ import annotations
+
+import json
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections import defaultdict
+from pathlib import Path
+from typing import Any
+
+from serving import Server, started
+
+CLIENTS = 4
+SAMPLE_SECONDS = 2
+USUAL_SAMPLES = 5
+BATCH = 10_000
+USUAL = "usual"
+
+PROGRAM = """
+cell type Old {{ v: Int, body: String }}
+cell type Row {{ v: Int, body: String{field} }}
+cell Rows {{
+    memory {{ rows: Map<String, Row> [persistent] }}
+    on put(k: String, v: Int) {{ rows.set(k, {{ v, body: "one two three"{value} }}) }}
+    on fill(first: Int, last: Int) {{ for n in range(first, last) {{ put("e{{n}}", n) }} }}
+    {migration}
+}}
+"""
+BEFORE = PROGRAM.format(field="", value="", migration="")
+AFTER = PROGRAM.format(
+    field=", words: Int",
+    value=", words: 3",
+    migration='migrate 1 { convert rows(r: Old) { { ...r, words: len(split(r.body, " ")) } } }',
+)
+
+
+def get(server: Server, path: str) -> Any:
+    with urllib.request.urlopen(f"http://127.0.0.1:{server.port}{path}", timeout=60) as response:
+        return json.load(response)
+
+
+def sample(server: Server) -> dict[str, float]:
+    """Run the load for a moment. Return its statistics, and the node's memory in MiB."""
+    load = [
+        str(Path(__file__).with_name("load.py")),
+        server.port,
+        CLIENTS,
+        SAMPLE_SECONDS,
+        "spread",
+    ]
+    done = subprocess.run([sys.executable, *map(str, load)], capture_output=True, check=True)
+    status = Path(f"/proc/{server.process.pid}/status").read_text()
+    return {**json.loads(done.stdout), "mib": int(status.split("VmRSS:")[1].split()[0]) / 1024}
+
+
+def wait_until_ready(server: Server) -> None:
+    while server.process.poll() is None:
+        try:
+            get(server, "/__soma/ready")
+            return
+        except OSError:
+            time.sleep(0.1)
+
+
+def measure(folder: Path, rows: int) -> dict[str, list[dict[str, float]]]:
+    (folder / "soma.toml").write_text('[package]\nname = "backfill"\nedition = "2027"\n')
+    program, samples = folder / "app.cell", defaultdict(list)
+    command = [sys.executable, "-m", "somac", "serve", str(program), "-p", "PORT", "--quiet"]
+    command += ["--data", str(folder / "data")]
+    program.write_text(BEFORE)
+    with started("before", command) as server:
+        wait_until_ready(server)
+        for first in range(0, rows, BATCH):
+            get(server, f"/fill/{first}/{min(rows, first + BATCH)}")
+        samples[USUAL] = [sample(server) for _ in range(USUAL_SAMPLES)]
+    program.write_text(AFTER)
+    with started("after", command) as server:
+        wait_until_ready(server)
+        samples["first sample"].append(sample(server))
+        while running := get(server, "/__soma/state")["migrations"]:
+            samples[running[0]["phase"]].append(sample(server))
+    return samples
+
+
+def main() -> None:
+    rows = int(sys.argv[1]) if len(sys.argv) > 1 else 1_000_000
+    with tempfile.TemporaryDirectory() as folder:
+        samples = measure(Path(folder), rows)
+    usual = statistics.median(one["p99"] for one in samples[USUAL])
+    lines = [
+        f"{'phase':14}{'seconds':>8}{'req/s':>8}{'p99 ms':>8}{'ratio':>7}{'MiB':>6}{'errors':>7}"
+    ]
+    for phase, found in samples.items():
+        seconds, p99 = sum(s["seconds"] for s in found), statistics.median(s["p99"] for s in found)
+        lines.append(
+            f"{phase:14}{seconds:8.0f}{sum(s['requests'] for s in found) / seconds:8.0f}{p99:8.2f}"
+            f"{p99 / usual:7.1f}{max(s['mib'] for s in found):6.0f}"
+            f"{sum(s['errors'] for s in found):7.0f}"
+        )
+    sys.stdout.write("\n".join([f"{rows:,} rows, {CLIENTS} clients", *lines, ""]))
+
+
+if __name__ == "__main__":
+    main()

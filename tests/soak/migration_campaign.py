@@ -1,0 +1,309 @@
+"""Changes Conduit under load: `migration_campaign.py [ROWS] [BACKEND …]`.
+
+The backends are `single`, `raft` and `postgres`. Each change in `conduit_versions.py` is deployed
+node by node, with a SIGKILL in the middle. Clients compare every response with what they have
+written. After a failure, the nodes' logs remain in a directory, and the exit code is 1.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import random
+import shutil
+import signal
+import sqlite3
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import uuid
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Any
+
+sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("cluster", "postgres")]
+
+from conduit_versions import versions
+from postgres_server import PostgresServer
+from processes import PACKAGE, Node, free_ports, until
+
+BACKENDS = ("single", "raft", "postgres")
+CLIENTS = 4
+PATIENCE = 1800
+ENVIRONMENT = {"CONDUIT_SECRET": "a secret that is long enough for HS256"}
+LOGIN = {"user": {"email": "ann@example.org", "password": "tea with milk"}}
+
+
+def soma(*words: object) -> str:
+    done = subprocess.run(
+        [sys.executable, "-m", "somac", *map(str, words)],
+        capture_output=True,
+        text=True,
+        env=os.environ | ENVIRONMENT,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def build_versions(folder: Path) -> dict[str, Path]:
+    built = {}
+    for number, (title, files) in enumerate(versions()):
+        for name, text in files.items():
+            path = folder / f"v{number}" / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text)
+        built[title] = folder / f"v{number}" / "dist"
+        main = folder / f"v{number}" / "main.cell"
+        soma("build", main, "-o", built[title], "--runtime", "shared", "--package", PACKAGE)
+    return built
+
+
+class Client(threading.Thread):
+    """Uses the users whose number is `index` modulo CLIENTS, and their articles."""
+
+    def __init__(self, index: int, nodes: Sequence[Node], people: int) -> None:
+        super().__init__(daemon=True)
+        self.index, self.nodes, self.people = index, nodes, people
+        self.rng = random.Random(index)
+        self.written: dict[tuple[str, int], Any] = {}
+        self.touched: list[int] = []
+        self.notices: set[str] = set()
+        self.responses = self.retries = 0
+        self.wrong = ""
+        self.stopping = threading.Event()
+
+    def request(self, method: str, path: str, body: Any = None, token: str = "") -> Any:
+        """Return the body of the response, after retries if a node is down or says to retry."""
+        headers = {} if method == "GET" else {"Idempotency_Key": uuid.uuid4().hex}
+        headers |= {"Authorization": f"Token {token}"} if token else {}
+        while True:
+            node = self.rng.choice(self.nodes)
+            try:
+                answer = node.request(method, path, body, **headers)
+                if answer.status not in (409, 503, 504):
+                    assert answer.status < 300, f"{node.name}: {method} {path}: {answer}"
+                    self.responses += 1
+                    found = answer.body
+                    return found.get("result", found) if isinstance(found, dict) else found
+            except OSError:
+                pass
+            self.retries += 1
+            time.sleep(0.05)
+
+    def run(self) -> None:
+        try:
+            while not self.stopping.wait(0.02):
+                article = self.rng.randrange(self.index, 4 * self.people, CLIENTS)
+                if self.touched and self.rng.random() < 0.4:
+                    article = self.rng.choice(self.touched)
+                self.write(article, self.check(article))
+                self.touched.append(article)
+        except Exception as error:
+            self.wrong = repr(error)
+
+    def check(self, n: int) -> str:
+        """Compare an article's data with what was written. Return its author's token."""
+        who, known = n % self.people, self.written.get
+        secrets = self.request("GET", f"/credentials/u{who}")
+        article = self.request("GET", f"/api/articles/t-{n + 1}", token=secrets["token"])["article"]
+        comments = self.request("GET", f"/api/articles/t-{n + 1}/comments")["comments"]
+        body, liked = known(("body", n), f"body {n}"), known(("liked", n), n < 3 * self.people)
+        pairs = [
+            (secrets["hash"], f"h{who}"),
+            ((article["body"], article["words"]), (body, len(body.split(" ")))),
+            (article["lang"], "en"),
+            ((article["favorited"], article["favoritesCount"]), (liked, int(liked))),
+            (article["author"]["username"], f"u{who}"),
+            (article["author"]["bio"], known(("bio", who), f"b{who}")),
+            (sorted(one["body"] for one in comments), sorted(self.comments(n))),
+            (self.request("GET", f"/flags/{n}"), known(("flag", n), False)),
+        ]
+        assert all(found == wanted for found, wanted in pairs), f"article {n}: {pairs}"
+        return secrets["token"]
+
+    def comments(self, n: int) -> list[str]:
+        return self.written.get(("comments", n), [f"c{n}"] if n < 2 * self.people else [])
+
+    def write(self, n: int, token: str) -> None:
+        path, text = f"/api/articles/t-{n + 1}", f"{'w ' * self.rng.randrange(9)}{self.responses}"
+        kind = self.rng.choice(["body", "bio", "liked", "comments", "flag", "notice"])
+        chosen = self.rng.random() < 0.5
+        if kind == "body":
+            self.request("PUT", path, {"article": {"body": text}}, token)
+            self.written[kind, n] = text
+        elif kind == "bio":
+            self.request("PUT", "/api/user", {"user": {"bio": text}}, token)
+            self.written[kind, n % self.people] = text
+        elif kind == "liked":
+            self.request("POST" if chosen else "DELETE", f"{path}/favorite", None, token)
+            self.written[kind, n] = chosen
+        elif kind == "comments":
+            self.request("POST", f"{path}/comments", {"comment": {"body": text}}, token)
+            self.written[kind, n] = [*self.comments(n), text]
+        elif kind == "flag":
+            self.request("POST", f"/flags/{n}", {"wanted": chosen})
+            self.written[kind, n] = chosen
+        else:
+            self.request("POST", "/notices", {"article": n, "user": -self.responses})
+            self.notices.add(f"article {n} to user {1 - self.responses}")
+
+
+class Campaign:
+    """The nodes of one backend, and their clients."""
+
+    def __init__(self, folder: Path, count: int, url: str, people: int) -> None:
+        environment = ENVIRONMENT | ({"SOMA_DATABASE_URL": url} if url else {})
+        self.folder, self.url, self.people = folder, url, people
+        self.nodes = [
+            Node(folder, folder / f"n{n}", f"n{n}", free_ports(), environment=environment)
+            for n in range(count)
+        ]
+        self.clients = [Client(index, self.nodes, people) for index in range(CLIENTS)]
+        self.operator = Client(CLIENTS, self.nodes, people)
+
+    def wait(self, condition: Any, what: str) -> None:
+        def holds() -> Any:
+            assert not (wrong := [one.wrong for one in self.clients if one.wrong]), wrong
+            return condition()
+
+        until(holds, what, PATIENCE)
+
+    def start(self, node: Node, package: Path) -> None:
+        node.package = package
+        others = (
+            [] if self.url else [other for other in self.nodes if other.process and other != node]
+        )
+        node.start(*itertools.chain.from_iterable(("--join", other.bus) for other in others))
+        self.wait(node.ready, f"{node.name} is ready")
+
+    def serve_a_little(self) -> None:
+        goals = [(one, one.responses + 10) for one in self.clients]
+        self.wait(lambda: all(one.responses >= goal for one, goal in goals), "all are served")
+
+    def begin(self, package: Path) -> None:
+        for node in self.nodes:
+            self.start(node, package)
+        if self.nodes[1:] and not self.url:
+            self.wait(lambda: len(self.nodes[0].status()["consensus"]["voters"]) == 3, "all vote")
+        for first in range(0, 4 * self.people, 200):
+            last = min(first + 200, 4 * self.people)
+            self.operator.request(
+                "POST", "/seed", {"first": first, "last": last, "people": self.people}
+            )
+        self.operator.request("POST", "/api/users", {"user": {**LOGIN["user"], "username": "ann"}})
+        for client in self.clients:
+            client.start()
+        self.serve_a_little()
+
+    def replace(self, nodes: Sequence[Node], package: Path, kills: bool = False) -> None:
+        for node in nodes:
+            node.kill() if kills and node is nodes[len(nodes) // 2] else node.stop()
+            self.start(node, package)
+            self.serve_a_little()
+
+    def migrate(self, package: Path, name: str, pauses: bool = False) -> None:
+        """Deploy a migration, and kill a node that converts rows. A paused old node is fenced."""
+        *first, last = self.nodes
+        self.replace(first, package)
+        assert not any(f"{name}: converting" in node.log for node in first), "it did not wait"
+        pauses = pauses and bool(first)
+        last.signal(signal.SIGSTOP) if pauses else self.replace([last], package)
+
+        def logged(text: str) -> list[Node]:
+            return [node for node in self.nodes if f"{name}: {text}" in node.log]
+
+        self.wait(lambda: logged("converting"), f"{name} converts rows")
+        if pauses:
+            last.signal(signal.SIGCONT)
+            self.wait(lambda: last.process.poll() is not None, "the old node stops")
+            assert "this version of the program is too old" in last.log
+            self.start(last, package)
+        victim = logged("converting")[0]
+        victim.kill()
+        is_done = bool(logged("done"))
+        self.start(victim, package)
+        print(f"  killed {victim.name} {'after' if is_done else 'during'} {name}", flush=True)
+
+        def is_finished() -> bool:
+            return bool(logged("done")) or not victim.get("/__soma/state")["migrations"]
+
+        self.wait(is_finished, f"{name} is done")
+        self.serve_a_little()
+
+    def operate(self) -> None:
+        """Fix a row, export all rows and erase a user, with the operator's commands."""
+        node = [f"127.0.0.1:{self.nodes[0].port}", *(["--database", self.url] if self.url else [])]
+        ann = self.operator.request("POST", "/api/users/login", LOGIN)["user"]
+        find = f'let ann = first(users.values |> filter(u => u.email == "{ann["email"]}"))\n'
+        soma("eval", *node, "--write", find + 'users.set(ann.id, { ...ann, about: "fixed" })')
+        assert self.operator.request("GET", "/api/profiles/ann")["profile"]["bio"] == "fixed"
+        soma("export", *node[-2:], "-o", self.folder / "export.sqlite")
+        with closing(sqlite3.connect(self.folder / "export.sqlite")) as export:
+            query = "select count(*) from articles_articles where words > 0 and lang = 'en'"
+            assert export.execute(query).fetchone() == (4 * self.people,)
+        soma("eval", *node, "--write", find + "users.delete(ann.id) hashes.delete(ann.id)")
+        soma("purge", *node)
+        files = [path for one in self.nodes for path in one.data.rglob("*") if path.is_file()]
+        assert not [path for path in files if ann["email"].encode() in path.read_bytes()]
+        self.serve_a_little()
+
+    def finish(self) -> None:
+        for client in self.clients:
+            client.stopping.set()
+        self.wait(lambda: not any(client.is_alive() for client in self.clients), "the clients end")
+        for client in self.clients:
+            for article in set(client.touched):
+                client.check(article)
+        wanted = set().union(*(client.notices for client in self.clients))
+        until(lambda: set(self.operator.request("GET", "/notices")) == wanted, "the jobs have run")
+
+
+def run(backend: str, folder: Path, built: dict[str, Path], rows: int) -> None:
+    first, fields, names, retyped, split, held, backfill = built.values()
+    with ExitStack() as stack:
+        url = ""
+        if backend == "postgres":
+            url = stack.enter_context(stack.enter_context(PostgresServer()).database())
+        people = max(1, rows // 10 // CLIENTS) * CLIENTS
+        campaign = Campaign(folder, 1 if backend == "single" else 3, url, people)
+        nodes, began = campaign.nodes, time.monotonic()
+        for node in nodes:
+            stack.callback(node.kill)
+        steps = [
+            lambda: campaign.begin(first),
+            lambda: campaign.replace(nodes, fields, kills=True),
+            lambda: campaign.replace(nodes, names, kills=True),
+            lambda: campaign.migrate(retyped, "migration 1 of Articles", pauses=True),
+            lambda: campaign.migrate(split, "migration 1 of Users"),
+            lambda: (campaign.replace(nodes, held), campaign.replace(nodes, split, kills=True)),
+            lambda: campaign.migrate(backfill, "migration 2 of Articles"),
+            campaign.operate,
+            campaign.finish,
+        ]
+        titles = [title.replace("held", "held and rolled back") for title in built]
+        for title, step in zip(
+            [*titles, "fix a row, export, erase a user", "all writes are there"], steps, strict=True
+        ):
+            step()
+            responses = sum(client.responses for client in campaign.clients)
+            retries = sum(client.retries for client in campaign.clients)
+            counts = f"{responses:,} responses, {retries:,} retries"
+            print(f"{backend}, {time.monotonic() - began:.0f} s: {title} ({counts})", flush=True)
+
+
+def main() -> None:
+    rows = int(sys.argv[1]) if len(sys.argv) > 1 else 100_000
+    folder = Path(tempfile.mkdtemp(prefix="soma-migrations-"))
+    print(f"{rows:,} rows, logs in {folder}", flush=True)
+    built = build_versions(folder)
+    for backend in sys.argv[2:] or BACKENDS:
+        run(backend, folder / backend, built, rows)
+    print("no write was lost, and no response was wrong")
+    shutil.rmtree(folder)
+
+
+if __name__ == "__main__":
+    main()
