@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trio
 from etcd_apps import Node, nodes, run
 from etcd_members import Members, needs_etcd
 
@@ -39,16 +40,18 @@ Test = Callable[[Node, EtcdClient], Awaitable[None]]
 
 
 async def refused(node: Node, why: str, handler: str, *args: Any) -> None:
-    """Make a call that etcd rejects definitely.
+    """Make a call that etcd rejects immediately and definitely.
 
     On a busy machine a first attempt can go without a response, which leaves the outcome unknown.
     """
     for _ in range(10):
+        began = trio.current_time()
         with pytest.raises(SomaError, match=f"etcd refuses the transaction: .*{why}") as found:
             await node.app.invoke("Bank", handler, list(args))
         if found.value.kind != UNKNOWN:
             break
     assert found.value.kind == NO_QUORUM
+    assert trio.current_time() - began < 3
 
 
 def test_operators_may_allow_fewer_operations(spec: ProgramSpec, tmp_path: Path) -> None:
