@@ -700,6 +700,12 @@ SHARD_CONNECTIONS = 4
 SHARD_LOCK_SECONDS = 1.0
 """How long a cross-shard transaction waits for a lock. It then runs again, which ends deadlocks."""
 
+SHARD_TURN_SECONDS = 0.05
+SHARD_PAUSE_SECONDS = 0.25
+"""How long other commits wait at most for a starving cross-shard transaction, and for a snapshot
+that cannot get a database's lock.
+"""
+
 SHARD_PATIENCE_SECONDS = 3
 SHARD_RECOVERY_SECONDS = 0.5
 """When a small prepared transaction counts as abandoned, and how often a node looks for those."""

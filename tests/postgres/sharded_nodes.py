@@ -39,6 +39,7 @@ cell Bank {
         accounts.get(to_string(id))
     }
     on _welcome(id: Int) { lines.set((id, -1), 0) }
+    on is_welcome(id: Int) { lines.get((id, -1)) != () }
     on charge(data: Map) {
         let fee = _sum(fees.values)
         accounts.set(data.id, (accounts.get(data.id) ?? 0) - fee)

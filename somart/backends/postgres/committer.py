@@ -192,7 +192,11 @@ class Committer:
                 self._turns.popleft().end()
 
     async def _wait_for_held(self) -> None:
-        with trio.move_on_after(limits.POSTGRES_TURN_SECONDS):
+        """Keep a turn a little longer, so that a cross-shard transaction can use it too.
+
+        That one may be waiting for another, which in turn waits for this to end.
+        """
+        with trio.move_on_after(limits.SHARD_TURN_SECONDS):
             while any(member.is_held for member in self._queue):
                 self._wake = trio.Event()
                 await self._wake.wait()

@@ -204,7 +204,7 @@ async def paused_commits(shards: Sequence[Shard]) -> AsyncIterator[None]:
                 connection := await stack.enter_async_context(shard.pool.connection())
             )
             lock = {table_lock(shard.tables[PLACEMENT]): True}
-            await connection.run(*_locking(lock, limits.SHARD_LOCK_SECONDS))
+            await connection.run(*_locking(lock, limits.SHARD_PAUSE_SECONDS))
         yield
         for connection in connections:
             await connection.run(COMMIT)
