@@ -90,7 +90,7 @@ def _record(
     for key, field in fields.items():
         if key in meant_keys:
             continue  # reported as a misspelling
-        if key not in values and not field.type.optional and is_checked(field.type, program):
+        if key not in values and not field.may_be_missing and is_checked(field.type, program):
             message = f"field '{key}' of '{name}' is missing"
             yield TypeMismatch(value, message, f"add '{key}', of type {type_text(field.type)}")
 

@@ -91,6 +91,13 @@ def compile_in_memory(unit: CompilationUnit) -> ProgramSpec:
     return compile_modules(unit).load()
 
 
+def compile_for_models(unit: CompilationUnit) -> ProgramSpec:
+    """Compile a program for a tool that compares its rows with its source, so without `was`."""
+    from ..resolve.stored_names import without_former_names
+
+    return compile_in_memory(replace(unit, program=without_former_names(unit.program)))
+
+
 def compile_modules(unit: CompilationUnit) -> CompiledModules:
     """Generate a program's modules."""
     from ..codegen import generate, modules_of

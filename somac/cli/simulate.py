@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from ..frontend.printer import type_text
 from ..frontend.program import Program, handlers_of
 from ..manifest import VERIFY_KEYS
-from .compile_pipeline import compile_in_memory, read_runnable
+from .compile_pipeline import compile_for_models, read_runnable
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress
 
@@ -70,7 +70,7 @@ def _simulate(wanted: Wanted) -> int:
     unit = read_runnable(wanted.path)
     if unit is None:
         return 1
-    spec = compile_in_memory(unit)
+    spec = compile_for_models(unit)
     try:
         settings = replace(settings, config=_config(spec, settings))
     except ValueError as error:

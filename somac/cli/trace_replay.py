@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .build import build_package
-from .compile_pipeline import compile_in_memory, read_runnable
+from .compile_pipeline import compile_for_models, read_runnable
 
 if TYPE_CHECKING:
     from somart.executor.app import App
@@ -97,7 +97,7 @@ def compiled(source: Path | ProgramSpec) -> ProgramSpec:
     unit = read_runnable(str(source))
     if unit is None:
         raise ValueError(f"cannot read {source}")
-    return compile_in_memory(unit)
+    return compile_for_models(unit)
 
 
 def find_machine(app: App, machine: str) -> tuple[Cell, Machine]:

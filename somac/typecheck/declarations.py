@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -57,7 +58,22 @@ class Declarations:
             for item in face.declarations
             if isinstance(item, n.Signature) and item.kind == "signal"
         }
+        self._omissible: set[tuple[str, str]] = set()
         self._compared: dict[tuple[str, str], Misfit | None] = {}
+
+    @contextmanager
+    def storing(self) -> Iterator[None]:
+        """Let literals omit the fields that have a default, which a slot adds when it is read."""
+        self._omissible = {
+            (name, field.name)
+            for name, record in self.program.records.items()
+            for field in record.fields
+            if field.default is not None
+        }
+        try:
+            yield
+        finally:
+            self._omissible = set()
 
     def type(self, ref: n.TypeRef | None) -> Type:
         """Return the type that `ref` names. A name that is no type is documentation: `Any`."""
@@ -158,7 +174,8 @@ class Declarations:
                 fix = f"use a field of {record}: {', '.join(fields)}"
                 return Misfit(f"'{record}' has no field '{name}'{meant}", fix, field.origin)
         for name, field in fields.items():
-            if name not in given and not field.absence and not field.dynamic:
+            is_omissible = value.kind == "Shape" and (record, name) in self._omissible
+            if name not in given and not (field.absence or field.dynamic or is_omissible):
                 problem = f"field '{name}' of '{record}' is missing"
                 return Misfit(problem, f"add '{name}', of type {field}", value.origin)
         return None

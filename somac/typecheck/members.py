@@ -156,7 +156,8 @@ def _slot_operation(
     fits = not keyed or _check_key(context, slot, args[0], operation.name == "set")
     if operation.name in ("set", "append"):
         if fits:
-            context.expect(args[operation.arguments - 1], stored, f"slot '{slot.name}'")
+            with context.declarations.storing():
+                context.expect(args[operation.arguments - 1], stored, f"slot '{slot.name}'")
         if operation.name == "set":
             context.narrowing.establish(context.narrowing.entry(node.target, args[0]))
         return t.UNIT

@@ -718,6 +718,9 @@ SHARD_MOVE_CACHE_BYTES = 1024 * 1024
 SCHEMAS_KEPT = 50
 """The earlier programs that the stored schema remembers, for rollbacks and unsettled tables."""
 
+SCHEMA_SHAPES = 1_000
+"""The shapes of rows for which a comparison of types remembers its result."""
+
 SCHEMA_RECHECK_SECONDS = 1.0
 """How long an unchanged program waits for the rows of its warnings to be counted again."""
 

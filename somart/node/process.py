@@ -31,6 +31,7 @@ from ..jobs.timers import run_timers
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
+from ..schema.check import SchemaMismatch
 from ..schema.startup import check_schema
 from ..storage.interface import Store
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
@@ -189,7 +190,9 @@ async def _run_node(
             node = node.successor()
     except _START_ERRORS as error:
         if worker is None:
-            log.line(f"error: {error}")
+            is_list = isinstance(error, SchemaMismatch)
+            for line in str(error).splitlines() if is_list else [error]:
+                log.line(f"error: {line}")
         else:
             worker.fail(str(error))
         return 1

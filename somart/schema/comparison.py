@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
+from ..base import limits
 from ..model.stored_types import TypeName, parse_type
 from ..storage.rows import Key
 from ..values import Value
 from ..values.json_codec import looks_like_json
 from .model import JOBS, MACHINE, SLOT, Schema, Table
-from .type_changes import EVERY_VALUE, TypeChange, TypeChanges
+from .type_changes import EVERY_VALUE, TypeChange, TypeChanges, shape_of
 
 ORPHANS, MISREADS, REUSES_IDS, MOVES_ENTITIES = "orphans", "misreads", "ids", "initial"
 
@@ -122,10 +123,16 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
         fits = partial(_has_other_key, _layout(old), _layout(new))
         yield Difference(name, MISREADS, f"{after}: {whole.text}", advice=copy, affects=fits)
 
+    known: dict[Hashable, list[str]] = {}
+
     def affects(change: TypeChange, _key: Key, value: Value) -> bool:
         if type(value) is str and old.row.name != "String" != new.row.name:
             value = looks_like_json(value)  # as `get` does
-        return change.text in [one.text for one in changes.between(old.row, new.row, whole, value)]
+        if (shape := shape_of(value)) not in known:
+            if len(known) >= limits.SCHEMA_SHAPES:
+                known.clear()
+            known[shape] = [one.text for one in changes.between(old.row, new.row, whole, value)]
+        return change.text in known[shape]
 
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         harm, text = ORPHANS if change.orphans else MISREADS, f"{after}: {change.text}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -51,7 +52,7 @@ class Survey:
 
     async def findings(self, found: Sequence[Difference]) -> list[Finding]:
         """Return the differences that affect any row. Each table is scanned at most once."""
-        rows = dict.fromkeys(found, 0)
+        rows = Counter(dict.fromkeys(found, 0))
         for name in dict.fromkeys(one.table for one in found):
             own = [one for one in found if one.table == name]
             tests = [(one, one.affects) for one in own if one.affects is not None]
@@ -59,8 +60,9 @@ class Survey:
                 count = self._without_state if one.harm == MOVES_ENTITIES else self._size
                 rows[one] = await count(name)
             async for page in self._pages(name if tests else ""):
-                for one, affects in tests:
-                    rows[one] += sum(affects(key, entry.value) for key, entry in page)
+                rows.update(
+                    one for key, entry in page for one, affects in tests if affects(key, entry.value)
+                )
         return [Finding(one, count) for one, count in rows.items() if count]
 
     async def _pages(self, name: str) -> AsyncIterator[list[Item]]:

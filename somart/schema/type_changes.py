@@ -5,7 +5,7 @@ One walk answers this for all values of the old type, and for a single stored va
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from decimal import Decimal
 from typing import Any, NamedTuple
 
@@ -180,6 +180,16 @@ class TypeChanges:
     def _field_fits(self, field: StoredField, value: Value) -> bool:
         has_default = value is None and field.default is not None
         return has_default or self._fits(parse_type(field.type), value)
+
+
+def shape_of(value: Value) -> Hashable:
+    """Return all that decides which changes affect a value. Most rows of a slot have the same."""
+    kind = type(value)
+    if kind is dict:
+        return (*value, *map(shape_of, value.values()))
+    if kind is list:
+        return frozenset(map(shape_of, value))
+    return (kind, value.type_name, value.name, shape_of(_payload(value))) if kind is Variant else kind
 
 
 def _kind(types: StoredTypes, declared: TypeName) -> str:

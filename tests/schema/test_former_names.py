@@ -3,6 +3,9 @@
 import pytest
 from schema_programs import changed, compiled, started
 
+from somac.check import check
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
 from somac.formatter import format_text
 from somac.frontend.parser import parse
 from somac.frontend.printer import module_text
@@ -146,6 +149,14 @@ def test_rows_literals_and_input_get_the_defaults_of_missing_fields(tmp_path):
         contract = ContractRegistry(app.spec).of(app.People.soma_handlers["take_in"])
         (user,) = contract.values([{"mail": "m", "bio": "", "links": []}])
         assert user["lang"] == "en"
+
+
+def test_only_a_slot_completes_an_unnamed_literal():
+    text = """cell type Row { id: Int, lang: String = "en" }
+    cell A { memory { rows: Map<String, Row> } on keep(row: Row) { 1 } on run() { CALL } }"""
+    for call, count in (('rows.set("a", { id: 1 })', 0), ("keep({ id: 1 })", 1)):
+        found = check(load_text(text.replace("CALL", call)).program, Manifest())
+        assert sum("'lang' of 'Row' is missing" in one.message for one in found) == count
 
 
 def test_the_old_version_can_write_back_a_row_with_a_newer_field(tmp_path):
