@@ -61,7 +61,10 @@ class Survey:
                 rows[one] = await count(name)
             async for page in self._pages(name if tests else ""):
                 rows.update(
-                    one for key, entry in page for one, affects in tests if affects(key, entry.value)
+                    one
+                    for key, entry in page
+                    for one, affects in tests
+                    if affects(key, entry.value)
                 )
         return [Finding(one, count) for one, count in rows.items() if count]
 

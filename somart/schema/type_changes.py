@@ -189,7 +189,9 @@ def shape_of(value: Value) -> Hashable:
         return (*value, *map(shape_of, value.values()))
     if kind is list:
         return frozenset(map(shape_of, value))
-    return (kind, value.type_name, value.name, shape_of(_payload(value))) if kind is Variant else kind
+    return (
+        (kind, value.type_name, value.name, shape_of(_payload(value))) if kind is Variant else kind
+    )
 
 
 def _kind(types: StoredTypes, declared: TypeName) -> str:

@@ -4,12 +4,12 @@ import pytest
 from schema_programs import changed, compiled, started
 
 from somac.check import check
-from somac.frontend.load import load_text
-from somac.manifest import Manifest
 from somac.formatter import format_text
+from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.printer import module_text
 from somac.frontend.source import Source
+from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.membership.program_fingerprint import digests_of
 from somart.errors import SomaError
