@@ -5,7 +5,8 @@ consistency conditions 1 to 9 and 12, and that everything acknowledged is stored
 times, runs Delivery synchronously and is scaled down. Requires Linux.
 
 Targets: soma-plain (no `scale`), soma-N (N strong nodes), soma-N-shard (with `shard: stock`),
-soma-N-pg (N stateless nodes on PostgreSQL), postgres (SERIALIZABLE, with retries).
+soma-N-pg (N stateless nodes on PostgreSQL), soma-N-pgK (sharded.cell on K database servers),
+postgres (SERIALIZABLE, with retries).
 Environment: SOMA (the command), PYTHON (an interpreter with fastapi, asyncpg and uvicorn), PGBIN
 (the folder of PostgreSQL's programs).
 Exit status: 1 if a condition is violated or a request failed, 2 if a target could not be run.

@@ -55,9 +55,9 @@ class Target:
         log = self.folder / f"{name}.log"
         self.servers.append(Server(name, [*map(str, command)], port, log, LIFETIME_SECONDS, user))
 
-    def start_database(self):
-        """Start PostgreSQL, with the same settings for Soma and its opponent."""
-        self.bin, data, user = _postgres_programs(), self.folder / "pg", None
+    def start_database(self, name="postgres"):
+        """Start PostgreSQL, with the same settings for Soma and its opponent. Return its URL."""
+        self.bin, data, user = _postgres_programs(), self.folder / name, None
         data.mkdir()
         if os.geteuid() == 0:  # PostgreSQL does not run as root
             user = "nobody"
@@ -76,15 +76,17 @@ class Target:
             "random_page_cost": 1.1,
             "enable_seqscan": "off",
             "max_pred_locks_per_transaction": 1024,
+            "max_prepared_transactions": 100,
             "log_min_error_statement": "fatal",
             "log_min_messages": "fatal",
         }
         flags = [f"--{name}={value}" for name, value in settings.items()]
-        self.spawn("postgres", [self.bin / "postgres", "-D", data, *flags], port, user)
+        self.spawn(name, [self.bin / "postgres", "-D", data, *flags], port, user)
         self.dsn = f"postgresql://bench@127.0.0.1:{port}/postgres"
         self.data.append(data / "base")
         probe = [self.bin / "pg_isready", "-q", "-d", self.dsn]
         wait_for(lambda: subprocess.run(probe).returncode == 0, "PostgreSQL", START_SECONDS)
+        return self.dsn
 
     def start_opponent(self, folder):
         """Start PostgreSQL and the FastAPI service in a folder's `opponent.py`."""
@@ -113,7 +115,13 @@ class Target:
 
 
 class Soma(Target):
-    """`soma-plain` (no `scale`), `soma-N` (N strong nodes), `soma-N-shard` or `soma-N-pg`."""
+    """`soma-plain` (no `scale`), `soma-N` (N strong nodes), `soma-N-shard`, `soma-N-pg` or
+    `soma-N-pgK` (K database servers)."""
+
+    @property
+    def shards(self):
+        """The K of `soma-N-pgK`, or else 0."""
+        return int(self.name.partition("-pg")[2] or 0)
 
     def start(self):
         size = self.name.split("-")[1]
@@ -121,14 +129,14 @@ class Soma(Target):
         program = self.folder / Path(self.options.program).name
         program.write_text(self._source(None if size == "plain" else nodes))
         soma = shlex.split(os.environ.get("SOMA", "")) or [sys.executable, "-m", "somac"]
-        if on_postgres := self.name.endswith("-pg"):
-            self.start_database()
+        urls = [self.start_database(f"pg{number + 1}") for number in range(self.shards)]
+        urls += [self.start_database()] if self.name.endswith("-pg") else []
         for number in range(1, nodes + 1):
             name, port = f"n{number}", self.free_port()
             command = ["env", "PYTHONUNBUFFERED=1", *soma, "serve", program, "-p", port, "--quiet"]
             command += ["--node-id", name, "--cache", self.options.cache]
-            if on_postgres:
-                command += ["--database", self.dsn]
+            if urls:
+                command += [word for url in urls for word in ("--database", url)]
             else:
                 command += ["--data", self.folder / name]
                 command += ["--join", f"127.0.0.1:{self.ports[0]}"] if self.ports else []
@@ -136,7 +144,7 @@ class Soma(Target):
             self.spawn(name, command, port)
             self.ports.append(port)
             wait_for(lambda: request(self.ports[-1], "/__soma/ready", None, 5), name, START_SECONDS)
-        if nodes > 1 and not on_postgres:
+        if nodes > 1 and not urls:
             wait_for(lambda: complete(self.servers[0], nodes), "all voters", START_SECONDS)
 
     def _source(self, nodes):
@@ -147,6 +155,8 @@ class Soma(Target):
                 f"scale {{ replicas: {max(3, nodes)}, {shard}consistency: strong, tolerance: 1 }}"
             )
         source = re.sub(r"scale \{.*\}", scale, Path(self.options.program).read_text())
+        if self.shards:
+            source = (HERE / "sharded.cell").read_text()
         if not self.options.count_runs:
             return source
         # Output is not rolled back, so a handler prints once for every run.
