@@ -44,6 +44,8 @@ class Backend:
     local_memory: bool = True
     on_postgres: bool = False
     """There, all replicated memory is `strong`, and other persistent memory must say `local`."""
+    databases: int = 1
+    """With several, the program shards its Maps."""
 
     @property
     def serializable(self):
@@ -125,12 +127,14 @@ BACKENDS = {
         _postgres("postgres-1", consistency="strong"),
         _postgres("postgres-3", consistency="strong", nodes=3),
         _postgres("postgres-eventual", consistency="eventual", nodes=3),
+        _postgres("postgres-sharded", consistency="strong", nodes=3, databases=3),
         Backend("eventual-1", _members, "eventual", 1, NODE_FAULTS),
         Backend("eventual-3", _members, "eventual", 3, CLUSTER_FAULTS),
         Backend("causal-3", _members, "causal", 3, CLUSTER_FAULTS),
     )
 }
 SLOW_BACKENDS = {
-    "postgres-timed": _postgres("postgres-timed", consistency="strong", nodes=3, timed=True)
+    name: _postgres(name, consistency="strong", nodes=3, timed=True, databases=databases)
+    for name, databases in (("postgres-timed", 1), ("postgres-sharded-timed", 3))
 }
 """Backends on which a run takes half a minute of real time."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import atexit
 import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
 from random import Random
@@ -36,7 +36,7 @@ CUT_RATE = 0.2
 @cache
 def _server():
     """Return a server for these runs alone, because they kill it."""
-    server = PostgresServer()
+    server = PostgresServer(max_prepared_transactions="100")
     atexit.register(server.close)
     return server
 
@@ -52,11 +52,11 @@ class Process:
 class PostgresCluster:
     """The interface that `play` needs."""
 
-    def __init__(self, backend, specs, seed, database, folder):
+    def __init__(self, backend, specs, seed, databases, folder):
         self.size, self._timed = backend.nodes, backend.timed
         self.time_scale = 1 if backend.timed else 0.1
         self.clock = MockClock(rate=1)
-        self._specs, self._database, self._folder = specs, database, folder
+        self._specs, self._databases, self._folder = specs, databases, folder
         self._rng = Random(seed)
         self._processes = [None] * self.size
         self._upgraded = False
@@ -74,7 +74,7 @@ class PostgresCluster:
     async def _run_node(self, node, task_status):
         spec, process = self._specs(self._upgraded), None
         with Proxy(_server().port) as proxy:
-            url = DatabaseUrl(url_of(self._database, proxy.port))
+            url = DatabaseUrl.of([url_of(name, proxy.port) for name in self._databases])
             # One node's cache is so small that all its reads go to the database.
             size = 1 if node == 2 else 1 << 24
             settings = DatabaseSettings(url, self._folder / str(node), None, size)
@@ -185,9 +185,9 @@ class TransactionClock:
 
 
 def record_on_postgres(backend, specs, seed, scenario, program):
-    """Run a scenario against a new database, and return its `History`."""
+    """Run a scenario against new databases, and return its `History`."""
     with (
-        _server().database() as url,
+        ExitStack() as stack,
         tempfile.TemporaryDirectory(prefix="soma-model-") as folder,
         pytest.MonkeyPatch.context() as patch,
     ):
@@ -195,5 +195,6 @@ def record_on_postgres(backend, specs, seed, scenario, program):
         if backend.timed:
             stops = any(feature.reads_clock for feature in program.features.values())
             TransactionClock(stops).install(patch)
-        cluster = PostgresCluster(backend, specs, seed, database_name(url), Path(folder))
+        urls = [stack.enter_context(_server().database()) for _ in range(backend.databases)]
+        cluster = PostgresCluster(backend, specs, seed, [*map(database_name, urls)], Path(folder))
         return trio.run(cluster.run, scenario, program, clock=cluster.clock)

@@ -7,6 +7,7 @@ serial order that the model must explain. Transactions on node-local memory use 
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from functools import partial
 from random import Random
@@ -126,13 +127,23 @@ class Program:
         """Return the source. The upgraded version has its timer blocks in reverse order."""
         backend = self._backend
         journals = "journal: List<List> [persistent]\nlocal_journal: List<List> [persistent, local]"
-        scale = f"scale {{ replicas: 3, consistency: {backend.consistency}, tolerance: 1 }}"
+        sections, shard = self._sharded() if backend.databases > 1 else (self._sections, "")
+        scale = f"scale {{ replicas: 3, {shard}consistency: {backend.consistency}, tolerance: 1 }}"
         lines = [f"cell {CELL} {{", f"memory {{\n{journals}\n}}"]
         lines += [scale] if backend.consistency else []
-        lines += self._sections + self._timer_blocks[:: -1 if upgraded else 1]
+        lines += sections + self._timer_blocks[:: -1 if upgraded else 1]
         lines += map(self._handler_source, self.transactions.values())
         lines.append(self._handler_source(self.contents, "[journal.list, local_journal.list, %s]"))
         return _indented("\n".join([*lines, "}", *self._other_cells]))
+
+    def _sharded(self):
+        """Return the sections and the `shard` entry. A second plain Map is a reference slot."""
+        text = "\n".join(["memory { unused: Map<String, Int> [persistent] }", *self._sections])
+        slots = dict(re.findall(r"(\w+): Map<.*> \[(?!.*local)(.*)\]", text))
+        for name in [name for name in slots if slots[name] == "persistent"][2:3]:
+            text = re.sub(rf"\b({name}: Map<.*> \[persistent)", r"\1, reference", text)
+            del slots[name]
+        return [text], f"shard: {', '.join(slots)}, "
 
     def _handler_source(self, transaction, result="%s"):
         annotation = " [outside, public]" if transaction.outside else ""
