@@ -74,6 +74,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/model_campaign.py all 300
 	$(BIN)/python tests/soak/model_campaign.py raft-3 100 1000 --crowd 5
 	$(BIN)/python tests/soak/model_campaign.py postgres-timed 50
+	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed 50
 	$(BIN)/python tests/soak/model_campaign.py reverted 300
 	$(BIN)/python tests/soak/raft_campaign.py 1000
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)
@@ -81,6 +82,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/simulate_campaign.py fifty
 	$(BIN)/python tests/soak/process_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES)
+	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES) --sharded
 	$(BIN)/python -m pytest -m soak
 	$(BIN)/python tests/soak/members_at_scale.py
 	PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)

@@ -25,6 +25,7 @@ STRONG_NOT_SHARDED = (
 )
 _HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
 _DATABASE_HEAD = ("node", "status", "http", "started")
+_SHARD_HEAD = ("shard", "database", "ring", "rows", "status")
 
 
 def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
@@ -134,6 +135,10 @@ def health_summary(status: Mapping[str, Any]) -> str:
         return str(halted)
     members = status["members"]
     if database := status.get("database"):
+        shards = status.get("shards", ())
+        if len(shards) > 1:
+            down = sum(bool(shard["problem"]) for shard in shards)
+            database = f"{len(shards)} databases" + f", {down} of them unavailable" * bool(down)
         return f"{len(members)} {'node' if len(members) == 1 else 'nodes'} on {database}"
     alive = sum(member["status"] == "alive" for member in members)
     consensus = status.get("consensus")
@@ -168,8 +173,33 @@ def _print_status(status: Mapping[str, Any]) -> None:
         print_stdout(STRONG_NOT_SHARDED)
     print_stdout("")
     head, row_of = (_DATABASE_HEAD, _database_row) if status.get("database") else (_HEAD, _row)
-    rows = [head, *map(row_of, status["members"])]
-    widths = [max(len(row[column]) for row in rows) for column in range(len(head))]
+    _print_table([head, *map(row_of, status["members"])])
+    if status.get("shards"):
+        _print_shards(status)
+
+
+def _print_shards(status: Mapping[str, Any]) -> None:
+    shards, commits, spanning = status["shards"], status["commits"], status["cross_shard_commits"]
+    total = sum(shard["rows"] for shard in shards)
+    print_stdout("")
+    _print_table([_SHARD_HEAD, *(_shard_row(shard, total) for shard in shards)])
+    rate = f" ({spanning / commits:.1%})" if commits else ""
+    print_stdout(f"\ncross-shard commits: {spanning:,} of {commits:,}{rate} since this node started")
+
+
+def _shard_row(shard: Mapping[str, Any], total: int) -> tuple[str, ...]:
+    share, target, rows = shard["share"], shard["target_share"], shard["rows"]
+    return (
+        shard["name"],
+        shard["database"],
+        f"{share:.1%}" + f" -> {target:.1%}" * (target != share),
+        f"{rows:,} ({rows / total:.1%})" if total else "0",
+        shard["problem"] or "available",
+    )
+
+
+def _print_table(rows: Sequence[tuple[str, ...]]) -> None:
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
         shown = "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))
         print_stdout(shown.rstrip())

@@ -49,10 +49,12 @@ RANGE_STEP = """
     on _point_step("""
 
 
-def build_histories(folder: Path) -> Path:
+def build_histories(folder: Path, sharded: bool = False) -> Path:
     """Build `strong_histories.cell`, with two of its three lists stored as ranges of rows."""
     source = PROGRAM.read_text("utf-8").replace("\n    on _step(", RANGE_STEP)
     source = source.replace("memory {", "memory {\nitems: Map<String, Map> [persistent]")
+    if sharded:
+        source = source.replace("scale {", "scale { shard: registers, accounts, lists, items,")
     return build(source, folder, MANIFEST)
 
 

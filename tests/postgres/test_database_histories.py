@@ -16,6 +16,7 @@ from database_faults import (
 from postgres_server import PostgresServer, database_name, url_of
 from postgres_setups import pgbouncer, require_tls
 from processes import Cluster
+from sharded_faults import COMMIT_FAULTS, SHARDED_FAULTS, ShardedDeployment, sharded_deployment
 
 pytestmark = pytest.mark.slow
 
@@ -43,3 +44,18 @@ def test_pgbouncer_tls_and_another_default_isolation(package, tmp_path):
             nodes = start_nodes(cluster, pooled, pooled, url + tls)
             load = record(nodes, [lambda _: server.restart()])
     assert not violations(load, tmp_path)
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        pytest.param(
+            [COMMIT_FAULTS["kill_node after prepare"], ShardedDeployment.reshard], id="short"
+        ),
+        pytest.param(SHARDED_FAULTS, id="all", marks=pytest.mark.soak),
+    ],
+)
+def test_faults_on_three_servers_cause_no_anomaly_and_leave_nothing_prepared(faults, tmp_path):
+    package = build_histories(tmp_path / "built", sharded=True)
+    with sharded_deployment(package, tmp_path, seed=1) as deployed:
+        assert not violations(deployed.record(faults), tmp_path)

@@ -32,6 +32,7 @@ T = TypeVar("T")
 
 BAD, WARN, OK = "bad", "warn", "ok"
 _FAR = ("suspect", "dead")
+_SHARD_KEYS = ("shards", "commits", "cross_shard_commits")
 
 
 def state_of(
@@ -88,6 +89,7 @@ def state_of(
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
         "nodes": [_node(member, reports.get(member["id"])) for member in members],
+        **{key: cluster[key] for key in _SHARD_KEYS if key in cluster},
         "unheard": sorted((others or {}).keys() - heard.keys()),
         "changes": _changes(news, actions, reports),
     }
@@ -136,6 +138,9 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
     if away:
         names = " and ".join(away)
         text = f"{names} cannot be reached; the other {whole - len(away)} of {whole} serve."
+        return {"level": WARN, "word": "Degraded", "text": text}
+    if down := [shard["name"] for shard in cluster.get("shards", ()) if shard["problem"]]:
+        text = f"Shard {' and '.join(down)} cannot be reached; calls that use only others work."
         return {"level": WARN, "word": "Degraded", "text": text}
     worst = sum(item["level"] == BAD for item in attention)
     if worst:

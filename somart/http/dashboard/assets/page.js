@@ -235,6 +235,20 @@ function node(one) {
     h("td", { class: "hide" }, one.lag_ms ? span(one.lag_ms) : ""));
 }
 
+function shards() {
+  const total = state.shards.reduce((sum, one) => sum + one.rows, 0);
+  const percent = share => `${(100 * share).toFixed(1)}%`;
+  const row = one => h("tr", null, h("td", { title: one.database }, code(one.name)),
+    h("td", { title: one.problem }, one.problem ? tag("bad", "unavailable") : tag("ok", "available")),
+    h("td", { class: "n" }, percent(one.share), one.target_share === one.share ? "" : ` → ${percent(one.target_share)}`),
+    h("td", { class: "n" }, number(one.rows), total ? dim(` ${percent(one.rows / total)}`) : ""));
+  return [h("h2", null, "Shards"), h("table", null, h("thead", null, h("tr", null,
+    h("th", null, "shard"), h("th", null, "state"), h("th", { class: "n" }, "ring"), h("th", { class: "n" }, "rows"))),
+  h("tbody", null, state.shards.map(row))),
+  h("p", null, state.commits ? `${percent(state.cross_shard_commits / state.commits)} of this node's ${number(state.commits)} commits spanned shards.`
+    : "This node has not committed yet.")];
+}
+
 function portrait(one) {
   const steps = one.history || [];
   return h("div", null, h("p", null, code(one.id), " ",
@@ -276,6 +290,8 @@ function draw() {
   put("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
     h("th", null, "node"), h("th", null, "state"), h("th", { class: "n" }, "unsent"),
     h("th", { class: "hide" }, "lag"))), h("tbody", null, state.nodes.map(node))));
+  document.getElementById("shards").hidden = !state.shards;
+  if (state.shards) put("shards", ...shards());
   put("changes", h("h2", null, "Recent changes"), h("ol", { class: "line" }, state.changes.map(one =>
     h("li", null, h("b", null, clock(one.at)), ` ${one.what.replace(/\b(every|after) \d+ms/, title)}`))));
   put("proofs", h("span", { class: `tag ${state.proofs.level}` }, SIGNS[state.proofs.level]), ` ${state.proofs.text}`);
