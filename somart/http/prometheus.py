@@ -164,6 +164,20 @@ def _cluster(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
     if consensus:
         text = "The revision of strong memory: nodes behind have a lower one."
         yield MetricFamily("soma_revision", GAUGE, text, [MetricSample(consensus["revision"])])
+    if "shards" in status:
+        yield from _shards(status)
+
+
+def _shards(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
+    up = [MetricSample(not one["problem"], {"shard": one["name"]}) for one in status["shards"]]
+    yield MetricFamily("soma_shard_up", GAUGE, "Whether this node reaches a database.", up)
+    rows = [MetricSample(one["rows"], {"shard": one["name"]}) for one in status["shards"]]
+    yield MetricFamily("soma_shard_rows", GAUGE, "Rows of sharded slots in a database.", rows)
+    for key, text in (
+        ("commits", "Transactions of this node that wrote to a database."),
+        ("cross_shard_commits", "Those of them that used several databases."),
+    ):
+        yield MetricFamily(f"soma_{key}", COUNTER, text, [MetricSample(status[key], {}, "_total")])
 
 
 def _process() -> Iterator[MetricFamily]:

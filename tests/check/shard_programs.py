@@ -51,7 +51,8 @@ cell Shop {
     on one_branch(a: Int, b: Int) { if a < b { rows.set(a, 1) } else { rows.set(b, 1) } }
     on one_call(a: Int, b: Int) { several_keys(a, a) }
     on one_recursive(a: Int, b: Int) { stock.set((a, b), 1)  if b > 0 { one_recursive(a, b - 1) } }
-    on one_reference(a: Int, b: Int) { rows.set(a, items.get(b) ?? len(items.keys)) }
+    on one_reference(a: Int, b: Int) { rows.get(a)  rows.set(a, items.get(b) ?? len(items.keys)) }
+    on one_reference_first(a: Int, b: Int) { rows.set(a, items.get(b) ?? len(items.keys)) }
     on one_first(a: Int, b: Int) { plain.set(a, b)  plain.len }
     on one_evicting(a: Int, b: Int) { recent.set(a, 1)  recent.set(b, 1) }
     on one_invariant(a: Int, b: Int) { balances.set(a, b) }

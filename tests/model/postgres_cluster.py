@@ -36,7 +36,7 @@ CUT_RATE = 0.2
 @cache
 def _server():
     """Return a server for these runs alone, because they kill it."""
-    server = PostgresServer(max_prepared_transactions="100")
+    server = PostgresServer()
     atexit.register(server.close)
     return server
 

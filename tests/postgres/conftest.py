@@ -4,4 +4,4 @@ import sys
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / name) for name in ("cluster", "cluster_unit", "docs", "etcd")]
+sys.path += [str(TESTS / name) for name in ("check", "cluster", "cluster_unit", "docs", "etcd")]

@@ -142,19 +142,18 @@ class ShardedDeployment:
         self.reshard(load, disturb)
 
 
-def _commit_faults() -> Iterator[tuple[str, Callable[[ShardedDeployment, Load], None]]]:
+def _commit_faults() -> Iterator[Callable[[ShardedDeployment, Load], None]]:
     kinds = ShardedDeployment.kill_node, ShardedDeployment.kill_server, ShardedDeployment.cut
     for kind in kinds:
         for step in STEPS:
             for when in ("before", "after"):
                 fault = partial(kind, step=step, after=when == "after")
                 fault.__name__ = f"{kind.__name__} {when} {step}"
-                yield fault.__name__, fault
+                yield fault
 
 
-COMMIT_FAULTS = dict(_commit_faults())
 SHARDED_FAULTS = (
-    *COMMIT_FAULTS.values(),
+    *_commit_faults(),
     ShardedDeployment.kill_while_resharding,
     ShardedDeployment.reshard,
     ShardedDeployment.kill_resharding,
@@ -164,8 +163,7 @@ SHARDED_FAULTS = (
 @contextmanager
 def sharded_deployment(package: Path, folder: Path, seed: int) -> Iterator[ShardedDeployment]:
     with ExitStack() as stack:
-        start = partial(PostgresServer, max_prepared_transactions="100")
-        servers = [stack.enter_context(start()) for _ in range(4)]
+        servers = [stack.enter_context(PostgresServer()) for _ in range(4)]
         urls = [server.create_database() for server in servers[:3]]
         rows = [[stack.enter_context(Proxy(one.port)) for one in servers[:3]] for _ in range(3)]
         name = database_name(urls[0])

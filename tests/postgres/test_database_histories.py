@@ -16,7 +16,7 @@ from database_faults import (
 from postgres_server import PostgresServer, database_name, url_of
 from postgres_setups import pgbouncer, require_tls
 from processes import Cluster
-from sharded_faults import COMMIT_FAULTS, SHARDED_FAULTS, ShardedDeployment, sharded_deployment
+from sharded_faults import SHARDED_FAULTS, sharded_deployment
 
 pytestmark = pytest.mark.slow
 
@@ -46,16 +46,11 @@ def test_pgbouncer_tls_and_another_default_isolation(package, tmp_path):
     assert not violations(load, tmp_path)
 
 
-@pytest.mark.parametrize(
-    "faults",
-    [
-        pytest.param(
-            [COMMIT_FAULTS["kill_node after prepare"], ShardedDeployment.reshard], id="short"
-        ),
-        pytest.param(SHARDED_FAULTS, id="all", marks=pytest.mark.soak),
-    ],
-)
-def test_faults_on_three_servers_cause_no_anomaly_and_leave_nothing_prepared(faults, tmp_path):
+@pytest.mark.soak
+@pytest.mark.timeout(1200)
+def test_faults_on_three_servers_cause_no_anomaly_and_leave_nothing_prepared(tmp_path):
     package = build_histories(tmp_path / "built", sharded=True)
     with sharded_deployment(package, tmp_path, seed=1) as deployed:
-        assert not violations(deployed.record(faults), tmp_path)
+        for first in range(0, len(SHARDED_FAULTS), 4):
+            faults = SHARDED_FAULTS[first : first + 4]
+            assert not violations(deployed.record(faults), tmp_path), faults

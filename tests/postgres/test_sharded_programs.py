@@ -3,48 +3,70 @@
 from __future__ import annotations
 
 import re
-from contextlib import ExitStack
 
 import pytest
 from etcd_apps import ROOT
 from node_processes import NodeProcess
-from postgres_server import PostgresServer, database_name, wait_until
 from shard_programs import SHARDED
+from sharded_nodes import node, run, sql
 
+from somac.check.shard_routing import ALL, NONE, ONE, routings
 from somac.cli import run_command
+from somac.frontend.load import load_text
+from somart.backends.sharded.reader import ShardedReader
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture(scope="module")
-def server():
-    with PostgresServer(max_prepared_transactions="100") as found:
-        yield found
+def test_handlers_use_the_databases_that_the_compiler_says(shard_urls, monkeypatch):
+    """Only a single shard is a guarantee, but each other verdict has a witness here too."""
+    found = routings(load_text(SHARDED, "shop.cell").program)
+    verdicts = {one.name: one.scope for one in found if one.cell == "Shop"}
+    del verdicts["several_job"]  # it spans shards only as a job
+    part, used, most = ShardedReader.part, set(), {}
+    monkeypatch.setattr(ShardedReader, "part", lambda *args: used.add(args[1]) or part(*args))
+
+    async def test():
+        async with node(shard_urls, SHARDED) as shop:
+            for a, b in [(1, 2), (2, 5), (3, 4), (7, 3), (9, 6), (12, 8)]:
+                for name in verdicts:
+                    used.clear()
+                    before = shop.store.status()["cross_shard_commits"]
+                    await shop.app.invoke("Shop", name, [a, b])
+                    spanned = shop.store.status()["cross_shard_commits"] > before
+                    assert not (spanned and verdicts[name] == ONE), name
+                    most[name] = max(most.get(name, 0), len(used))
+
+    run(test)
+    del most["one_reference_first"]  # before its first key, any copy may serve a read
+    expected = {NONE: [0], ONE: [1], ALL: [3]}
+    assert {
+        name: count
+        for name, count in most.items()
+        if count not in expected.get(verdicts[name], [2, 3])
+    } == {}
 
 
-@pytest.fixture
-def urls(server):
-    with ExitStack() as stack:
-        yield [stack.enter_context(server.database()) for _ in range(3)]
-
-
-def test_the_papers_trades_are_spread_evenly(server, urls, tmp_path, capsys):
+def test_the_papers_trades_are_spread_evenly(shard_urls, tmp_path, capsys):
+    urls = " ".join(shard_urls)
     program, trades = ROOT / "examples" / "pricing-paper" / "app.cell", 900
     query = """select count(*) from soma.rows join soma.tables t on t.id = table_id
         where t.name = 'PricingEngine.trades' and key like 'T%'"""
-    with NodeProcess(tmp_path, "n1", " ".join(urls), program=program) as node:
-        node.ready()
+    with NodeProcess(tmp_path, "n1", urls, program=program) as served:
+        served.ready()
         for number in range(trades):
             trade = {"id": f"T{number}", "symbol": "ACME", "quantity": 1, "price": 2.0}
-            node.call("book_trade", data=trade)
-        status = node.get("/__soma/cluster")
+            served.call("book_trade", data=trade)
+        status = served.get("/__soma/cluster")
         assert status["commits"] >= trades > 100 * status["cross_shard_commits"]
-        assert node.call("execute", id="T7")["status"] == "executed"
-        assert len(node.call("blotter")) == node.call("revalue") == trades
-        for url in urls:
-            ((count,),) = server.execute(query, database_name(url))
+        assert served.call("execute", id="T7")["status"] == "executed"
+        assert len(served.call("blotter")) == served.call("revalue") == trades
+        for url in shard_urls:
+            ((count,),) = sql(url, query)
             assert count == pytest.approx(trades / 3, rel=0.15)
-        assert run_command(["cluster", "status", node.address, "--database", " ".join(urls)]) == 0
+        assert "\nsoma_cross_shard_commits_total " in served.get("/__soma/metrics")
+        assert len(served.get("/__soma/state")["shards"]) == 3
+        assert run_command(["cluster", "status", served.address, "--database", urls]) == 0
     printed = capsys.readouterr().out
     assert "1 node on 3 databases" in printed
     assert len(re.findall(r"^\d +postgresql://\S+ +3\d\.\d% +\d+ \(\d+\.\d%\)", printed, re.M)) == 3
