@@ -1,0 +1,73 @@
+"""Programs on three databases: the compiler's verdicts hold, and the paper's trades are spread."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from etcd_apps import ROOT
+from node_processes import NodeProcess
+from shard_programs import SHARDED
+from sharded_nodes import node, run, sql
+
+from somac.check.shard_routing import ALL, NONE, ONE, routings
+from somac.cli import run_command
+from somac.frontend.load import load_text
+from somart.backends.sharded.reader import ShardedReader
+
+pytestmark = pytest.mark.slow
+
+
+def test_handlers_use_the_databases_that_the_compiler_says(shard_urls, monkeypatch):
+    """Only a single shard is a guarantee, but each other verdict has a witness here too."""
+    found = routings(load_text(SHARDED, "shop.cell").program)
+    verdicts = {one.name: one.scope for one in found if one.cell == "Shop"}
+    del verdicts["several_job"]  # it spans shards only as a job
+    part, used, most = ShardedReader.part, set(), {}
+    monkeypatch.setattr(ShardedReader, "part", lambda *args: used.add(args[1]) or part(*args))
+
+    async def test():
+        async with node(shard_urls, SHARDED) as shop:
+            for a, b in [(1, 2), (2, 5), (3, 4), (7, 3), (9, 6), (12, 8)]:
+                for name in verdicts:
+                    used.clear()
+                    before = shop.store.status()["cross_shard_commits"]
+                    await shop.app.invoke("Shop", name, [a, b])
+                    spanned = shop.store.status()["cross_shard_commits"] > before
+                    assert not (spanned and verdicts[name] == ONE), name
+                    most[name] = max(most.get(name, 0), len(used))
+
+    run(test)
+    del most["one_reference_first"]  # before its first key, any copy may serve a read
+    expected = {NONE: [0], ONE: [1], ALL: [3]}
+    assert {
+        name: count
+        for name, count in most.items()
+        if count not in expected.get(verdicts[name], [2, 3])
+    } == {}
+
+
+def test_the_papers_trades_are_spread_evenly(shard_urls, tmp_path, capsys):
+    urls = " ".join(shard_urls)
+    program, trades = ROOT / "examples" / "pricing-paper" / "app.cell", 900
+    query = """select count(*) from soma.rows join soma.tables t on t.id = table_id
+        where t.name = 'PricingEngine.trades' and key like 'T%'"""
+    with NodeProcess(tmp_path, "n1", urls, program=program) as served:
+        served.ready()
+        for number in range(trades):
+            trade = {"id": f"T{number}", "symbol": "ACME", "quantity": 1, "price": 2.0}
+            served.call("book_trade", data=trade)
+        status = served.get("/__soma/cluster")
+        assert status["commits"] >= trades > 100 * status["cross_shard_commits"]
+        assert served.call("execute", id="T7")["status"] == "executed"
+        assert len(served.call("blotter")) == served.call("revalue") == trades
+        for url in shard_urls:
+            ((count,),) = sql(url, query)
+            assert count == pytest.approx(trades / 3, rel=0.15)
+        assert "\nsoma_cross_shard_commits_total " in served.get("/__soma/metrics")
+        assert len(served.get("/__soma/state")["shards"]) == 3
+        assert run_command(["cluster", "status", served.address, "--database", urls]) == 0
+    printed = capsys.readouterr().out
+    assert "1 node on 3 databases" in printed
+    assert len(re.findall(r"^\d +postgresql://\S+ +3\d\.\d% +\d+ \(\d+\.\d%\)", printed, re.M)) == 3
+    assert re.search(r"cross-shard commits: \d of 9\d\d \(0\.\d%\)", printed)
