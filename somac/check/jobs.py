@@ -27,7 +27,7 @@ from .slot_properties import implied_properties
 STORING = ("handler", "every", "after", "effect")
 """The kinds of body that run in a transaction and may write, and so may enqueue jobs."""
 
-_WRITING = frozenset({"transition", "next_id", "publish", "sign_in", "sign_out"})
+_WRITING = frozenset({"transition", "forget", "next_id", "publish", "sign_in", "sign_out"})
 
 
 def check_later(context: CheckContext) -> Iterator[Diagnostic]:

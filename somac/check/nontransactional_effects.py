@@ -22,6 +22,8 @@ SENDING = ("http_post", "http_request", "ws_send")
 KEY = "call_key"
 BEGINNINGS = ("handler", "every", "after")
 
+_MOVES = ("transition", "forget")
+
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on transactions that send and write, and on jobs that send no idempotency key."""
@@ -75,7 +77,7 @@ def _in_transaction(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
     resolution = graph.resolution
     found = [site for part in parts for site in _builtins(part, resolution)]
     sent = _first_external_effect(found)
-    moves = any(name == "transition" for name, _ in found)
+    moves = any(name in _MOVES for name, _ in found)
     if sent is not None and (moves or any(_writes(part, resolution) for part in parts)):
         who = f"handler '{body.name}'" if body.kind == "handler" else f"`{body.kind}`"
         yield advice(
@@ -114,7 +116,7 @@ def reachable_bodies(body: Body, graph: CallGraph) -> list[Body]:
 def _builtins(body: Body, resolution: Resolution) -> Iterator[tuple[str, n.Node]]:
     yield from ((node.target, node) for node in impure_python(resolution.nodes(body)))
     for name, args, node in calls(resolution.nodes(body)):
-        if name not in (*SENDING, KEY, "transition") or _is_read_only_request(name, args):
+        if name not in (*SENDING, KEY, *_MOVES) or _is_read_only_request(name, args):
             continue
         if isinstance(resolution.call(body, node, name, args), BuiltinCall):
             yield name, node

@@ -24,7 +24,7 @@ from .context import CheckContext, advice
 from .nontransactional_effects import effect_hint, impure_python
 from .slot_properties import implied_properties
 
-MACHINE_CALLS = frozenset({"transition", "get_status", "valid_transitions"})
+MACHINE_CALLS = frozenset({"transition", "get_status", "valid_transitions", "forget"})
 BEGINNINGS = ("handler", "every", "after")  # kinds of body that can start a transaction
 FIX = "have it done after the commit: move it into an `[outside]` handler, and write `later f(…)`"
 

@@ -21,7 +21,7 @@ from ..resolve.name_resolution import BuiltinCall
 from .context import CheckContext, advice
 
 HOOKS = ("init", "start")
-_LEAVE_SOMETHING = {"transition", "next_id", "publish", "progress"}
+_LEAVE_SOMETHING = {"transition", "forget", "next_id", "publish", "progress"}
 
 
 def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:

@@ -86,7 +86,7 @@ def ask_node(
             database = database_of(endpoint.database)
         except ValueError as error:
             raise SomaError(str(error)) from None
-        response = send_command(endpoint.address, command or Command(STATUS), database)
+        response = send_command(endpoint.address, command or Command(STATUS), database, seconds)
         if isinstance(response, Done) and kind is not Done:
             raise SomaError(response.text)
         answers.append(response)

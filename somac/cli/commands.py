@@ -536,6 +536,20 @@ def backup(
 
 
 @app.command()
+@connects_to_node
+def purge(
+    endpoint: NodeEndpoint,
+    vacuum: Annotated[
+        bool, typer.Option(help="Rewrite the tables of PostgreSQL, which locks them meanwhile.")
+    ] = True,
+) -> None:
+    """Erase deleted data from all nodes, and release its space."""
+    from .purge import purge_cluster
+
+    _done(purge_cluster(endpoint, vacuum))
+
+
+@app.command()
 def restore(
     file: Annotated[str, typer.Argument(metavar="FILE", help="A file from `soma backup`.")],
     data: Annotated[

@@ -32,7 +32,7 @@ def takes_http_commands(address: str) -> bool:
         return False
 
 
-def send_command(address: str, command: Command, database: DatabaseUrl | None) -> Done | Status:
+def send_command(address: str, command: Command, database: DatabaseUrl | None, seconds: float = 0) -> Done | Status:
     """Run a command on a node. Raises SomaError.
 
     It is signed only if the node insists, so that a status can be read while the database is down.
@@ -40,9 +40,9 @@ def send_command(address: str, command: Command, database: DatabaseUrl | None) -
     from somart.protocols.wire.messages import Done, Status
 
     body = json.dumps({"name": command.name, "member": command.member}).encode()
-    status, text = _post(address, body, {})
+    status, text = _post(address, body, {}, seconds)
     if status == HTTPStatus.FORBIDDEN and database is not None:
-        status, text = _post(address, body, _signed(body, database))
+        status, text = _post(address, body, _signed(body, database), seconds)
     if status != HTTPStatus.OK:
         hint = f": {_SIGN}" if status == HTTPStatus.FORBIDDEN else ""
         raise SomaError(f"{address} responded with {status} {printable(text[:1000])}{hint}")
@@ -50,11 +50,11 @@ def send_command(address: str, command: Command, database: DatabaseUrl | None) -
     return Status(found["status"]) if "status" in found else Done(found["done"], found["rejected"])
 
 
-def _post(address: str, body: bytes, headers: dict[str, str]) -> tuple[int, str]:
+def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) -> tuple[int, str]:
     headers = {"Content-Type": "application/json", **headers}
     request = urllib.request.Request(f"http://{address}/__soma/command", body, headers)
     try:
-        with _opener().open(request, timeout=_SECONDS) as response:
+        with _opener().open(request, timeout=max(seconds, _SECONDS)) as response:
             return response.status, response.read().decode(errors="replace")
     except urllib.error.HTTPError as error:
         with error:

@@ -205,10 +205,10 @@ class EffectAnalysis:
     def context(self, routine: Routine, name: str, args: tuple[n.Expr, ...]) -> Effect:
         """Return the effect of a builtin that acts on the cell, such as `transition`."""
         reached = self._of_bodies(self.routines.graph.run_by_builtin(routine.source, name, args))
-        if name in ("transition", "get_status", "valid_transitions"):
+        if name in ("transition", "get_status", "valid_transitions", "forget"):
             owner = self.routines.resolution.machine_cell(routine.cell)
             shared = owner is not None and bool(sections(owner, n.Scale))
-            moves = name == "transition"
+            moves = name in ("transition", "forget")
             return Effect(shared or reached.waits, moves, reached.outside, changes=moves)
         if name in PROGRESS:
             return Effect(True, True, changes=True) if name == "progress" else NOTHING

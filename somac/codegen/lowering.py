@@ -107,6 +107,7 @@ _COUNTS = {
     "transition": (2, "transition(id, target_state) requires 2 args"),
     "get_status": (1, "get_status(id) requires 1 arg"),
     "valid_transitions": (1, "valid_transitions(id) requires 1 arg"),
+    "forget": (1, ""),
     "next_id": (0, ""),
     "job_status": (1, "job_status(key) requires 1 arg"),
     "publish": (2, "publish(stream_name, data) requires 2 args"),
@@ -1470,7 +1471,7 @@ class RoutineLowering:
         method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
         if name in PROGRESS:  # the prefix leaves these names to the program's handlers
             method = f"self.soma_{name}"
-        elif name == "job_status":
+        elif name in ("job_status", "forget"):
             method = f"self.soma_{name}{'_async' if waits else ''}"
         ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
         if name in ("publish", "progress"):

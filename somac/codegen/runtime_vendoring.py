@@ -72,6 +72,11 @@ FEATURES = (
             ),
             "cluster.bootstrap": ("ClusterNode",),
             "cluster.data_preflight": ("DataPreflight",),
+            "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
+            "cluster.quorum_loss_recovery": (
+                *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
+            ),
+            "txn.async_slot": ("SharedSlot",),
             "cluster.membership.cluster_id": ("ClusterIdentity",),
             "cluster.membership.member_table": (),
             "protocols.replica.id_allocator": ("IdAllocator",),
@@ -123,7 +128,7 @@ FEATURES = (
             "executor.job_binding": ("missing_for",),
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
-            "txn.job_status": ("is_key_taken", "status_of", "take_key", "unique_key"),
+            "txn.job_status": ("is_key_taken", "purged_status", "status_of", "take_key", "unique_key"),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job"),
@@ -137,7 +142,7 @@ FEATURES = (
         boundary={
             "executor.progress_streams": ("ProgressStreams",),
             "http.progress_follower": ("ProgressFollower",),
-            "txn.progress_log": (),
+            "txn.progress_log": ("purged_event",),
         },
         error="this package has no progress streams because its program uses none",
     ),

@@ -40,7 +40,7 @@ LIMIT_MAX = 100
 ROUND = (10, 100, 1_000, 1_000_000)
 
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
-_INSTANCES = frozenset({"transition", "get_status", "valid_transitions"})
+_INSTANCES = frozenset({"transition", "get_status", "valid_transitions", "forget"})
 _AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
 _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})

@@ -143,5 +143,5 @@ def _writes(root: n.Node) -> Iterator[str]:
         match node:
             case n.Method(n.Name(slot) | n.Field(_, slot), name, _) if name in WRITES:
                 yield slot
-            case n.Call("transition", _):
+            case n.Call("transition" | "forget", _):
                 yield STATES

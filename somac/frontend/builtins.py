@@ -92,7 +92,7 @@ _EFFECTS: dict[tuple[str, str], str] = {
         par_read_files 0 List""",
     ("templates", "file"): "load_template 0 String, load 0 String, include 0 String",
     ("state machines", "context"): """
-        transition 0 Map, get_status 0 String, valid_transitions 0 List""",
+        transition 0 Map, get_status 0 String, valid_transitions 0 List, forget 1 Bool""",
     ("core", "context"): "next_id 0 Int",
     ("events", "context"): "publish 0 Unit, delegate 0",
     ("background jobs", "context"): "job_status 1, progress 2 Unit, sse_progress 1 Map",
@@ -110,7 +110,7 @@ _LATE = """
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
     drop slice first last progress sse_progress regex_test regex_find regex_find_all regex_split
-    regex_replace regex_count regex_match format_number normalize decimal job_status"""
+    regex_replace regex_count regex_match format_number normalize decimal job_status forget"""
 _LATE_NAMES = frozenset(_LATE.split())
 
 _LAMBDA_ONLY = "filter 0 List, find 0, any 0 Bool, all 0 Bool, count 0 Int, reduce 0"
@@ -141,7 +141,7 @@ _MOST: dict[int, str] = {
         exp bnot bit_len sqrt_int len lowercase uppercase trim escape_html str_len reverse flatten
         enumerate format_date sleep word_count par_word_count redirect get_status
         valid_transitions link subscribe ws_connect ws_send hash_password markup base64_decode
-        env first last sign_out sse_progress job_status""",
+        env first last sign_out sse_progress job_status forget""",
     2: """
         is_type is_a pow min max idiv band bor bxor shl shr bit_test bit_set bit_clr bit_next
         gcd concat split contains starts_with ends_with index_of str_at str_eq nth range sort

@@ -185,7 +185,8 @@ class EachSources:
         written = {id(use.slot) for use in self._slot_uses(between) if use.writes}
         if any(id(use.slot) in written for use in self._slot_uses(nodes)):
             return True
-        return "transition" in self._called(between) and bool(_STATE_READS & self._called(nodes))
+        moves = not {"transition", "forget"}.isdisjoint(self._called(between))
+        return moves and bool(_STATE_READS & self._called(nodes))
 
     def _is_row_lookup(self, node: n.Field | n.Method) -> bool:
         """Return whether a slot is read by a key that depends on the filter's row."""

@@ -60,7 +60,7 @@ _PARAMETERS = {
         "m": "with without",
         "MM": "merge",
         "i": "response",
-        "k": "get_status valid_transitions sign_in",
+        "k": "get_status valid_transitions forget sign_in",
         "kk": "transition",
     }.items()
     for name in names.split()

@@ -9,7 +9,7 @@ from ..frontend import nodes as n
 from ..frontend.program import LIVE_KINDS, Program, sections
 from ..resolve.bodies import Body, all_bodies, statement_bodies
 from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import resolve
+from ..resolve.name_resolution import BuiltinCall, resolve
 from .constant_propagation import ConstantPropagation
 from .reachable_code import Reachability
 from .state_graph import state_names
@@ -59,6 +59,17 @@ class MachineOwner:
     def _is_driven_by(self, cell: n.Cell) -> bool:
         return resolve(self.program).machine_cell(cell) is self.cell
 
+    @cached_property
+    def forgets(self) -> bool:
+        """Whether the program may `forget` an instance, which returns it to the initial state."""
+        resolution = resolve(self.program)
+        return any(
+            name == "forget" and isinstance(resolution.call(body, node, name, args), BuiltinCall)
+            for body in resolution.bodies()
+            if body.cell.kind in LIVE_KINDS and self._is_driven_by(body.cell)
+            for name, args, node in calls(resolution.nodes(body))
+        )
+
     def _transitioning_bodies(self, cell: n.Cell) -> list[Body]:
         """Return the bodies that may call `transition` directly, including such guards.
 
@@ -77,7 +88,7 @@ class MachineOwner:
         known = self.constants.of(body.handler)
         entered = self._effect_states.get(id(body.root), "")
         found = self._timeout_states.get(id(body.root), "")
-        return transition_calls(
+        moves = transition_calls(
             self.program,
             body,
             self._status_values,
@@ -86,6 +97,9 @@ class MachineOwner:
             entered,
             found,
         )
+        if self.forgets:  # what a body has learnt about the state may be outdated by the call
+            return [move._replace(sources=None, follows=frozenset()) for move in moves]
+        return moves
 
     @cached_property
     def _effect_states(self) -> dict[int, str]:

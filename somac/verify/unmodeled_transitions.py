@@ -1,7 +1,8 @@
 """State changes outside the graph that can violate a property that holds on it.
 
 A restart loses the states of a program with no persistent memory. A guard that calls `transition`
-changes a state between its check and its write. An affected property is inconclusive.
+changes a state between its check and its write, and `forget` returns an instance to the initial
+state. An affected property is inconclusive.
 """
 
 from __future__ import annotations
@@ -28,6 +29,8 @@ class Interference(Frozen):
     machine: n.Machine
     forgotten: bool = False
     guards: tuple[str, ...] = ()
+    erased: bool = False
+    """Whether the program calls `forget`."""
 
     def of(self, demand: TemporalProperty, checker: CtlChecker) -> str:
         """Return why a property that holds on the checker's graph is inconclusive, or ""."""
@@ -35,6 +38,10 @@ class Interference(Frozen):
             return ""  # Neither a restart nor a guard makes new states reachable.
         if self.guards:
             return f"not proved: the guard of {self.guards[0]} may move an instance itself"
+        if self.erased and not (
+            demand.kind == "after_never" and _survives_a_restart(demand, checker)
+        ):
+            return "not proved: `forget` may return an instance to its initial state at any time"
         if self.forgotten and not _survives_a_restart(demand, checker):
             return RESTART
         return ""
@@ -53,7 +60,8 @@ class Interference(Frozen):
 def interference_of(driver: MachineOwner, machine: n.Machine) -> Interference:
     """Return the interference with one machine of a program."""
     forgotten = any(found is machine for _, found in volatile_machines(driver.program))
-    return Interference(machine, forgotten, tuple(_transitioning_guards(driver, machine)))
+    guards = tuple(_transitioning_guards(driver, machine))
+    return Interference(machine, forgotten, guards, driver.forgets)
 
 
 def _transitioning_guards(driver: MachineOwner, machine: n.Machine) -> Iterator[str]:

@@ -255,6 +255,17 @@ FAILED_RANGES = 64
 LOCK_WAIT_MS = 2_000
 """How long to wait for another process to release the data directory; covers a quick restart."""
 
+PURGE_SECONDS = 600.0
+"""How long a purge waits for the other members, beyond the minimum age of a tombstone."""
+
+PURGE_INDEX_STEPS = 100
+PURGE_STEP_SECONDS = 0.05
+"""How often, and at what interval, a purge tries to rewrite an index file before rebuilding it."""
+
+STOP_PURGE_BYTES = 64 * 1024 * 1024
+STOP_PURGE_SECONDS = 1.5
+"""The largest database that an orderly stop rewrites, and how long the stop waits for a quorum."""
+
 SWEEP_SECONDS = 30.0
 """Interval between sweeps of expired entries. Reads never return expired entries in any case."""
 

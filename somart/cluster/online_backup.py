@@ -108,7 +108,7 @@ async def _catch_up(member: ClusterNode) -> bool:
     engine, service = member.engine, member.engine.log.service
     if engine.order is engine.log and service is None:
         return True  # the program has no strong memory
-    if (service is None or service.raft.leader) and await _confirm_read(member):
+    if (service is None or service.raft.leader) and await confirm_read(member):
         return True
     if service is not None:
         raft = service.raft
@@ -121,7 +121,8 @@ async def _catch_up(member: ClusterNode) -> bool:
     )
 
 
-async def _confirm_read(member: ClusterNode) -> bool:
+async def confirm_read(member: ClusterNode) -> bool:
+    """Return whether a quorum confirms that this node has applied every acknowledged write."""
     decided, failures = trio.Event(), []
 
     def ready(failure: ConsensusFailure | None) -> None:

@@ -49,6 +49,11 @@ class ProgressStreams:
             app.engine.watch(table, self._on_change)
             self._logs[cell] = ProgressLog(app.engine, table)
 
+    @property
+    def tables(self) -> list[TableHandle]:
+        """The tables of the streams."""
+        return [log.table for log in self._logs.values()]
+
     def _log(self, cell: Cell) -> ProgressLog:
         log = self._logs[cell]
         is_merged = self._app.node and cell.soma_scale is not None and not log.table.strong

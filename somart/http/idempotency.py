@@ -28,7 +28,7 @@ from ..txn.transaction import CURRENT, SESSION, Transaction, fetched
 from ..values import Value
 from ..values.json_codec import to_json
 from .authenticator import Caller
-from .message import Request, RequestRejected, Response
+from .message import JSON_TYPE, Request, RequestRejected, Response
 from .response_builder import reply
 
 if TYPE_CHECKING:
@@ -135,6 +135,11 @@ class IdempotencyStore:
         if ANSWERS in self._strong_names and not shared:
             self._strong = engine.table(ANSWERS, rules)
 
+    @property
+    def tables(self) -> list[TableHandle]:
+        """The tables of the stored responses."""
+        return [table for table in (self._near, self._strong) if table is not None]
+
     def idempotent(
         self, body: Callable[..., Any], identity: RequestIdentity, status: int = 200
     ) -> Callable[..., Any]:
@@ -198,6 +203,12 @@ class IdempotencyStore:
         if strong is None or (wrote and not any(t.name in self._strong_names for t in wrote)):
             return self._near
         return strong
+
+
+def purged_record(record: Sequence[Any]) -> list[Any]:
+    """Return a record without its response, which still keeps a retry from running again."""
+    error = "this request has been processed already, and its response was purged"
+    return [record[0], 410, JSON_TYPE, [], to_json({"error": error})]
 
 
 def _text_or_bytes(body: bytes) -> str | bytes:

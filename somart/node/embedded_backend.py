@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from ..backends.sqlite.engine import StandaloneEngine
+from ..backends.sqlite.file_rewrite import rewrite_if_small
 from ..cluster.bus.program_links import Links
 from ..cluster.bus.server import Bus
 from ..cluster.peer_errors import fetch_peer_errors
@@ -27,10 +28,11 @@ from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..protocols.wire.clocks import SystemClock
 from ..protocols.wire.cluster_options import BUS_OFFSET
 from ..protocols.wire.handshake import Hello
-from ..protocols.wire.messages import Command, Done, Status
+from ..protocols.wire.messages import PURGE_STEPS, Command, Done, Status
 from ..protocols.wire.transport_security import bus_security_of, check_bus_security
 from .backend_interface import Listeners, StartupError, advertised_address, port_of
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions
+from .purge import run_purge
 
 if TYPE_CHECKING:
     from ..cluster.bootstrap import ClusterNode
@@ -178,8 +180,12 @@ class EmbeddedBackend:
 
     async def stop(self) -> None:
         if self._member is not None:
+            from ..cluster.log_purge import purge_before_stop
+
+            await purge_before_stop(self._member)
             await self._member.leave()
         self._bus.stop()
+        await rewrite_if_small(self._engine)
 
     def successor(self) -> ServeOptions | None:
         """See `NodeBackend.successor`.
@@ -269,6 +275,8 @@ class EmbeddedBackend:
             return Status(self._dashboard.troubles())
         if wanted.name in JOB_COMMANDS:
             return await run_job_command(app, wanted)
+        if wanted.name in PURGE_STEPS:
+            return await run_purge(app, wanted, self.answers, self._engine, self._member)
         if self._member is None:
             return Done("this is not a node of a cluster", True)
         from ..cluster.quorum_loss_recovery import RECOVER

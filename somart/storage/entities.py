@@ -74,6 +74,9 @@ class Entities(Protocol):
     def entry(self, transaction: Overlay, move: Move) -> TableEntry:
         """Return the entry whose commit stores a transition and adds it to the history."""
 
+    def forget(self, transaction: Overlay, entity: str) -> None:
+        """Delete an entity's history, in the transaction that deletes its state."""
+
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
         """Return an entity's known transitions, oldest first."""
 

@@ -399,6 +399,14 @@ class Cell:
     async def valid_transitions_async(self, instance: Value) -> list[Value]:
         return await fetched(self.valid_transitions, instance)
 
+    def soma_forget(self, instance: Value) -> bool:
+        """Delete an entity from all of the cell's machines. Return whether it had a state."""
+        return any([one.forget(instance) for one in self.soma_bound or [self._soma_machine()]])
+
+    async def soma_forget_async(self, instance: Value) -> bool:
+        machines = self.soma_bound or [self._soma_machine()]
+        return any([await fetched(one.forget, instance) for one in machines])
+
     def _soma_machine(self) -> Machine:
         machines = self.soma_bound or self.app.only_machine
         if not machines:

@@ -80,6 +80,17 @@ class Machine:
                 await outcome
         return _transition_result(names)
 
+    def forget(self, instance: Value) -> bool:
+        """Delete an entity's state, history and timeouts. Return whether it had a state."""
+        transaction, name = CURRENT.get(), text(instance)
+        if transaction.get(self.table, name) is None:
+            return False
+        self.entities.forget(transaction, name)
+        transaction.write(self.table, name, None)
+        if self.since is not None:
+            transaction.write(self.since, arrival_key(name), None)
+        return True
+
     def _begin(self, instance: Value, to: Value) -> tuple[dict[str, str], Arrow]:
         current, target = self.status(instance), text(to)
         for arrow in self.decl.arrows:

@@ -124,6 +124,14 @@ def record_end(app: Host, ref: tuple[TableHandle, Key], job: Job, result: Value 
     transaction.write(app.status_tables[ref[0]], key_digest(job.unique), entry)
 
 
+def purged_status(row: dict[str, Any]) -> dict[str, Any]:
+    """Return a key's row without the result and the error message of its finished job."""
+    status = row.get("status")
+    if status is None or (status["result"] is None and status["error"] is None):
+        return row
+    return {**row, "status": {**status, "result": None, "error": "the result was purged"}}
+
+
 def _status(job_key: Key, job: Job, state: str) -> dict[str, Value]:
     attempts, error = job.tried + (state in (RUNNING, DONE)), job.error
     if job.stage == ANSWER:

@@ -156,5 +156,12 @@ class ProgressLog:
         return bool(self.segment) and not is_expired and number > last - limits.PROGRESS_EVENTS
 
 
+def purged_event(row: list[Value]) -> list[Value]:
+    """Return a row without its event's value. Deleting it would leave followers waiting for it."""
+    if not isinstance(row[2], str):  # a head or a job
+        return row
+    return [*row[:2], '{"job": null, "attempt": null, "value": null}']
+
+
 def _event_key(stream: str, segment: str, number: int) -> str:
     return f"{stream}.event.{segment}.{number:018}"

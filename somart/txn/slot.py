@@ -107,6 +107,11 @@ class Slot:
         """The table of records added by `append`."""
         return self._log
 
+    @property
+    def versions(self) -> TableHandle | None:
+        """The table of replaced values, if the slot is `versioned`."""
+        return self._history
+
     # --- reading ---------------------------------------------------------------------------------
 
     def get(self, key: Value) -> Value:

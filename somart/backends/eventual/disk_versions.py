@@ -158,6 +158,9 @@ class VersionsOnDisk:
         due = self._due_keys(_DELETED, before.physical, lambda held: held.version.stamp < before)
         return list(islice(due, most))
 
+    def has_deleted(self, before: HlcTimestamp) -> bool:
+        return bool(self.take_deleted(before, 1))  # on disk, taking a key does not remove it
+
     def _due_keys(
         self, kind: str, until: int, over: Callable[[VersionInfo], bool]
     ) -> Iterator[str]:

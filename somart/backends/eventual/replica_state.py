@@ -505,7 +505,7 @@ def write_from(
     Raises SomaError if the value cannot be encoded.
     """
     if entry is None:
-        return Write(table, key, to_wire(version), None, "", 0, expires)
+        return Write(table, key, to_wire(version), None, "", 0, expires, past)
     kind, text = encode(entry.value)
     return Write(table, key, to_wire(version), kind, text, entry.written, entry.expires, past)
 

@@ -357,7 +357,7 @@ class ReplicatedStore:
             _check_size_limit(writes)
         expected = self.next_ticket
         rows = {} if self._core is None else self._core.on_batch(writes)
-        undo = self._local.apply(transaction)
+        undo = self._local.apply(transaction, self._versions)
         for change, write in zip(plan, writes, strict=True):
             if write.past and (beside := change.table.beside) is not None:
                 beside.add(write.past, expected)
@@ -438,6 +438,9 @@ class ReplicatedStore:
             return Write(
                 table.name, key, wire, "string", entry.value, entry.written, 0, past, after
             )
+        if entry is None and table.beside is not None:
+            past = table.beside.tell([table.beside.ending(key)])
+            return write_from(table.name, key, version, None, past=past)
         if row is None:
             return write_from(table.name, key, version, entry)
         return Write(table.name, key, to_wire(version), row[2], row[1], row[3], row[4])

@@ -110,6 +110,9 @@ class VersionTable(Protocol):
     def take_deleted(self, before: HlcTimestamp, most: int) -> Iterable[str]:
         """Return up to `most` keys with tombstones older than `before`, for the caller to drop."""
 
+    def has_deleted(self, before: HlcTimestamp) -> bool:
+        """Return whether there is a tombstone older than `before`."""
+
 
 class VersionsInMemory:
     """An in-memory `VersionTable`, loaded on first use."""
@@ -252,3 +255,7 @@ class VersionsInMemory:
             if self.get(key) == (stamp, None):
                 most -= 1
                 yield key
+
+    def has_deleted(self, before: HlcTimestamp) -> bool:
+        self.ready()
+        return any(at < before and self.get(key) == (at, None) for at, key in self._deleted)

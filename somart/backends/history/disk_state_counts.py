@@ -10,7 +10,7 @@ data is queried, the rows are scanned again to find the next oldest.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 
 from ...base import limits
@@ -104,6 +104,10 @@ class DiskStateCounts(StateCounts):
 
     def moved(self) -> None:
         """Do nothing, since the table has already called `clear`."""
+
+    def purge(self) -> Iterator[None]:
+        """Do nothing, since the counts have no file."""
+        return iter(())
 
     def leave(self) -> None:
         """Do nothing, since nothing is saved for the next process."""

@@ -56,8 +56,15 @@ class EntityHistory:
             self._backlog.ready()  # report any corruption to this call
         pending = transaction.writes.get(states)
         if pending is not None and isinstance(own := pending.data.get(instance), TransitionEntry):
-            return TransitionEntry(state, now, (*own.news, move)[-self._keep :])
+            return TransitionEntry(state, now, (*own.news[:1], *own.news[1:][-self._keep :], move))
+        if pending is not None and instance in pending.data and pending.data[instance] is None:
+            return TransitionEntry(state, now, (self._backlog.ending(instance), move))
         return TransitionEntry(state, now, (move,))
+
+    def forget(self, transaction: Overlay, instance: str) -> None:
+        """Delete an entity's row. Its lines are ended by the commit that deletes its state."""
+        self._backlog.ready()
+        self._rows.delete(transaction, instance)
 
     def of(self, instance: str, now: int) -> list[HistoryRecord]:
         """Return an entity's known transitions, oldest first.
@@ -91,6 +98,6 @@ def _parse_lines(lines: str) -> list[HistoryRecord]:
     found = []
     for line in lines.split("\n"):
         ahead, *words = line.split("\t")[2:] or [""]
-        if words and ahead.isdecimal():
+        if words and words[0] and ahead.isdecimal():
             found.append(parse_record(time_of(line_timestamp(line)) - int(ahead), words))
     return found

@@ -38,6 +38,9 @@ class EntityRecords:
     def entry(self, transaction: Overlay, move: Move) -> TableEntry:
         return self.past.entry(transaction, move)
 
+    def forget(self, transaction: Overlay, entity: str) -> None:
+        self.past.forget(transaction, entity)
+
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
         reader.get(self._table, entity)  # each transition writes this row, so it covers them all
         return self.past.of(entity, self._clock())

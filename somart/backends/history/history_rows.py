@@ -68,6 +68,11 @@ class HistoryRows:
             transaction.write(self.table, instance, TableEntry(kept, now, end))
         return TableEntry(state, now)
 
+    def delete(self, transaction: Overlay, instance: str) -> None:
+        """Delete an entity's row, if it has one."""
+        if transaction.get(self.table, instance) is not None:
+            transaction.write(self.table, instance, None)
+
     def read(self, reader: Reader, instance: str, now: int) -> list[HistoryRecord]:
         """Return an entity's retained transitions, oldest first."""
         row = reader.get(self.table, instance)

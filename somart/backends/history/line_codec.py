@@ -4,10 +4,13 @@ A line has tab-separated fields: the entity, a *mark*, the offset in ms by which
 of the transition's time, and the details of the transition. A mark is a hybrid timestamp: the time
 in ms followed by a counter, larger than every mark its node has seen. Sorting lines therefore
 yields histories, and duplicates are harmless: nodes with the same lines have the same histories.
+
+A line with an empty state is an *ending*: the entity was deleted, and its earlier lines are void.
 """
 
 from __future__ import annotations
 
+import re
 from ast import literal_eval
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -21,6 +24,7 @@ _FIRST_MARK = 10**18
 _IN_A_MS = 100_000
 _DIGITS = len(str(_FIRST_MARK))
 _ESCAPED = "\x7f"
+ENDING = re.compile(r"^[^\t\n]*\t\d+\t\d+\t\t.*\n?", re.MULTILINE)
 _WORD = 100
 """The maximum length of a name in a line, since users and addresses are untrusted input."""
 
@@ -102,15 +106,19 @@ def lines_of(name: str, text: str) -> str:
 def retained_lines(text: str, keep: int, since: int) -> list[str]:
     """Return each entity's last `keep` lines that are not older than `since` (ms).
 
+    Lines before an ending are dropped. The ending stays, since more of them may be elsewhere.
     The lines are sorted, deduplicated and have no trailing newlines.
     """
     lines = list(dict.fromkeys(sorted(text.split("\n"))))
     oldest, start = f"\t{timestamp_at(since)}", 0
     kept: list[str] = []
+    endings = set(ENDING.findall(text)) if "\t\t" in text else ()
     while start < len(lines):
         name = lines[start].partition("\t")[0]
         end = bisect_left(lines, name + "\n", start)  # newline sorts right after tab
         start = bisect_left(lines, name + oldest, max(start, end - keep), end)
+        if endings:
+            start = next((i for i in range(end - 1, start, -1) if f"{lines[i]}\n" in endings), start)
         kept += lines[start:end]
         start = end
     return kept

@@ -19,12 +19,15 @@ from typing import NamedTuple
 from zlib import crc32
 
 from ...base import limits
+from ...context.call_context import CallContext
 from ...errors import SomaError
 from ...model.slot_properties import SlotRules
 from ...storage.rows import Key, Move, TableEntry
 from ..tables.table import BackingDatabase, StoredRows, Table
 from .archive import SHELVES_AT_THE_TOP, TOP_SHIFT, HistoryStore, Stored, key_of, root_bucket
+from .erasure import erase_lines
 from .line_codec import (
+    ENDING,
     encode_entity,
     encode_transitions,
     join_lines,
@@ -149,7 +152,7 @@ class HistoryBuffer:
         own = (lines for _, lines in self._own)
         return "".join(chain(self._loose, group, own, self._heard, self._agreed))
 
-    def copy(self) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
+    def copy(self, endings: bool = True) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
         """See `HistorySink.copy`."""
         self.ready()
         loose: dict[int, bytearray] = {}
@@ -158,10 +161,10 @@ class HistoryBuffer:
             loose.setdefault(number, bytearray()).extend(line)
         shelves = self._disk_store()
         numbers = sorted({*loose, *self._begun, *(shelves.used() if shelves else ())})
-        return len(numbers), self._copy_buckets(numbers, loose, self.mark)
+        return len(numbers), self._copy_buckets(numbers, loose, self.mark, endings)
 
     def _copy_buckets(
-        self, numbers: list[int], loose: dict[int, bytearray], mark: int
+        self, numbers: list[int], loose: dict[int, bytearray], mark: int, endings: bool
     ) -> Iterator[tuple[Key, TableEntry]]:
         for number in numbers:
             shelf, shelves = root_bucket(number), self._disk_store()
@@ -172,9 +175,14 @@ class HistoryBuffer:
                     [line for line in text.split("\n") if line_timestamp(line) <= mark]
                 )
             text = join_lines(self._retained(text))
+            text = text if endings else ENDING.sub("", text)
             yield key_of(shelf, self._clock(), 0, text), TableEntry(text)
 
     # --- new lines -------------------------------------------------------------------------------
+
+    def ending(self, entity: str) -> Move:
+        """See `HistorySink.ending`."""
+        return entity, "", self._clock(), CallContext("", ""), ""
 
     def tell(self, moves: Sequence[Move]) -> str:
         """See `HistorySink.tell`."""
@@ -377,6 +385,13 @@ class HistoryBuffer:
             if (shelves := self._disk_store()) is not None:
                 over = shelves.older(now - self._life)
                 changes.update({(self.shelves.name, key): None for key in over})
+
+    def purge(self, write: Callable[[StoredRows], None]) -> Iterator[None]:
+        """See `HistorySink.purge`."""
+        assert self._database is not None
+        self.ready()
+        self._distribute_pending()
+        yield from erase_lines(self._database, (self.pages, self.shelves), write, self._shares)
 
     @property
     def waits(self) -> bool:

@@ -66,6 +66,9 @@ class PostgresEntities:
     def entry(self, transaction: Overlay, move: Move) -> TableEntry:
         return self._rows.append(transaction, move)
 
+    def forget(self, transaction: Overlay, entity: str) -> None:
+        self._rows.delete(transaction, entity)
+
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
         return self._rows.read(reader, entity, self._store.clock())
 

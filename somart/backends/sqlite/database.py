@@ -26,7 +26,7 @@ from ...errors import UNKNOWN, SomaError
 from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import decode, decode_batch, encode
 from ..tables.durable_table import StoredTable
-from ..tables.sqlite_connection import connect
+from ..tables.sqlite_connection import connect, rewrite_file
 from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import WAY_OUT, StorageHealth, damaged_error, storage_error
@@ -644,6 +644,11 @@ class Database:
             return False  # the disk is full or corrupt: retry later
         finally:
             self._lock.release()
+
+    def vacuum(self) -> None:
+        """Rewrite the file with only its live rows. Raises SomaError."""
+        with self._lock:
+            _guarded(lambda: rewrite_file(self._connection), f"cannot rewrite '{self.path}'")
 
     def close(self) -> None:
         """Release the directory, ignoring disk errors: all acknowledged commits are in the WAL."""

@@ -8,7 +8,8 @@ the event loop, and otherwise in a thread so that the loop is not blocked.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -134,6 +135,22 @@ class LocalDisk:
             finally:
                 self.busy = False
                 self._parked.unpark_all()
+
+    @asynccontextmanager
+    async def paused(self) -> AsyncIterator[None]:
+        """Write no commit during the block."""
+        import trio
+
+        if self._parked is None:
+            self._parked = trio.lowlevel.ParkingLot()
+        while self.busy:
+            await self._parked.park()
+        self.busy = True
+        try:
+            yield
+        finally:
+            self.busy = False
+            self._parked.unpark_all()
 
     async def _write_group(self, commits: CommitQueue) -> None:
         import trio

@@ -8,7 +8,7 @@ this engine for its local storage (`backends/cluster_engine.py`).
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
@@ -391,8 +391,11 @@ class StandaloneEngine:
             if one.name in self.database.condition.damaged:
                 raise damaged_error(one.name)
 
-    def apply(self, transaction: Commit) -> Undo:
-        """Apply a transaction's writes to the tables in memory, and return the undo record."""
+    def apply(self, transaction: Commit, replicated: Container[Table] = ()) -> Undo:
+        """Apply a transaction's writes to the tables in memory, and return the undo record.
+
+        The caller ends the histories of the states that it deletes from `replicated` tables.
+        """
         revision = self.revision = self.revision + 1
         undo: Undo = []
         places: Places = {}
@@ -402,6 +405,8 @@ class StandaloneEngine:
             for key, entry in pending.data.items():
                 if entry is None:
                     undo.append((table, key, table.drop(key), None))
+                    if table.beside is not None and table not in replicated:
+                        table.beside.add([table.beside.ending(key)], self.commits.last + 1)
                 else:
                     entry.revision = revision
                     undo.append((table, key, table.put(key, entry), entry))

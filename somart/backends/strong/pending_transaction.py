@@ -134,6 +134,8 @@ class PendingTransaction:
                         moves += entry.news
                 elif not _is_provisional(key):
                     rows[name, key] = None
+                    if table.beside is not None:
+                        moves.append(table.beside.ending(key))
             if moves and table.beside is not None:
                 self.steps.append((name, table.beside.tell(moves), table.beside.mark))
         self.size = size + sum([len(key) for _, key in (*rows, *self.keys) if key.__class__ is str])

@@ -84,6 +84,8 @@ class IndexFile:
         """Commits up to this ticket are not in the redo log."""
         self._whole = False
         """Whether the file has all rows and could be reused by another process."""
+        self.must_rewrite = False
+        """Whether the next checkpoint has to remove all traces of deleted rows."""
 
     # --- opening ----------------------------------------------------------------------------------
 
@@ -168,7 +170,7 @@ class IndexFile:
     @property
     def due(self) -> bool:
         """Whether the file is far enough behind for a checkpoint, and one is possible."""
-        if self._whole and len(self._since) < limits.INDEX_CHANGES:
+        if self._whole and not self.must_rewrite and len(self._since) < limits.INDEX_CHANGES:
             return False
         journal = self._journal
         return journal.sure and self._unlogged <= journal.settled and self._flushed
@@ -184,6 +186,8 @@ class IndexFile:
         This clears the redo log, so no commit that changed the indexes may be in the process of
         being written.
         """
+        from .sqlite_connection import rewrite_file
+
         late = self._undo_unstored()
         if not self._whole:
             self.connection.execute("CREATE TABLE about(id INTEGER PRIMARY KEY, mark TEXT)")
@@ -192,6 +196,9 @@ class IndexFile:
             self.connection.execute("BEGIN EXCLUSIVE")
             self._whole = True
         self._write_metadata()
+        if self.must_rewrite:
+            rewrite_file(self.connection)
+            self.must_rewrite = False
         self.connection.execute("BEGIN EXCLUSIVE")
         for change in late:
             self._apply(self.connection, change.key, change.steps)

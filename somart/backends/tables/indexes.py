@@ -14,7 +14,7 @@ that replaces it is inserted wherever it is missing.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -406,6 +406,21 @@ class TableIndexes:
                 self._file.keep()
         except self._errors:
             self._mark_broken()
+
+    def purge(self) -> Iterator[None]:
+        """See `IndexMaintainer.purge`. A file that reaches no checkpoint in time is rebuilt."""
+        if self._left is not None:
+            self._activate_file()
+        if (file := self._file) is None:
+            return
+        file.must_rewrite = True
+        for _ in range(limits.PURGE_INDEX_STEPS if self._whole else 0):
+            self.keep()
+            if self._file is not file or not file.must_rewrite:
+                return
+            yield
+        if self._file is file and file.must_rewrite:
+            self.forget()
 
     def replacing(self, table: Table) -> None:
         """Delete an adopted file that is not in use yet, if a snapshot makes it obsolete.

@@ -19,3 +19,9 @@ def connect(name: str) -> apsw.Connection:
     connection = apsw.Connection(name, statementcachesize=limits.PREPARED_STATEMENTS)
     connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
     return connection
+
+
+def rewrite_file(connection: apsw.Connection) -> None:
+    """Leave only live rows in a file, and empty its WAL. Raises apsw.Error."""
+    connection.execute("VACUUM")
+    connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()

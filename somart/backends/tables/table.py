@@ -78,11 +78,17 @@ class HistorySink(Protocol):
     def lines(self, entity: Key) -> str:
         """Return an entity's history, including commits not yet stored. Raises SomaError."""
 
-    def copy(self) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
+    def copy(self, endings: bool = True) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
         """Return a snapshot of all histories as rows for `shelves`: their count and an iterator.
 
-        The rows are built lazily. Raises SomaError.
+        The rows are built lazily. Without `endings` they name no deleted entity. Raises SomaError.
         """
+
+    def ending(self, entity: str) -> Move:
+        """Return the move that ends a history. It goes with each deletion of a state."""
+
+    def purge(self, write: Callable[[StoredRows], None]) -> Iterator[None]:
+        """Remove the stored lines of deleted entities, in steps. Nothing else may be written."""
 
     def tell(self, moves: Sequence[Move]) -> str:
         """Encode transitions as lines, for replication to other nodes."""
@@ -150,6 +156,9 @@ class IndexMaintainer(Protocol):
 
         Called right after the database is opened.
         """
+
+    def purge(self) -> Iterator[None]:
+        """Remove deleted rows from the index file. Take each step while nothing is being stored."""
 
     def leave(self) -> None:
         """Save the indexes for the next process, after the database is closed."""

@@ -170,6 +170,7 @@ class ConsensusService:
         self._last_stored = raft.log.last if stored is None else stored
         self._dirty = False
         self._flush_at = 0
+        self._compact_to = 0
         self._written = 0
         """The size in bytes of the entries applied since rows were last stored."""
         self._loading = SnapshotTransfers(raft, state, tables, config.chunk_bytes)
@@ -497,6 +498,10 @@ class ConsensusService:
             self._compact(changes)
         return changes
 
+    def compact_through(self, index: int) -> None:
+        """Have the next write discard the applied entries up to `index`, however few they are."""
+        self._compact_to, self._dirty, self._flush_at = index, True, 0
+
     def _flush_due(self) -> bool:
         return self._dirty and self.now >= self._flush_at
 
@@ -504,9 +509,8 @@ class ConsensusService:
         """Compact a long log, discarding only entries that `changes` records as applied."""
         log, awaited = self.raft.log, self._loading.awaited(self.config.kept_entries, self.now)
         before, written, self._written = log.snapshot_index, self._written, 0
-        self.raft.compact(
-            min(compaction_index(log, self.raft.applied, written, self.config), awaited)
-        )
+        wanted = compaction_index(log, self.raft.applied, written, self.config)
+        self.raft.compact(min(max(wanted, self._compact_to), awaited))
         if log.snapshot_index > before:
             write_snapshot(changes, log, before)
 

@@ -494,6 +494,9 @@ class Command(_Message, frozen=True, tag="CLUSTER COMMAND"):
     member: Text = ""
 
 
+PURGE_STEPS = ("purge rows", "purge files")
+"""The commands of a purge. Every node must finish the first before any begins the second."""
+
 BACKUP = "backup"
 """The command that requests a backup, or its next chunk."""
 

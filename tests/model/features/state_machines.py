@@ -60,6 +60,11 @@ class StateMachine(Feature):
     def register(self, call):
         self.rows[call.k] = call.v
 
+    @operation("forget(k)", writes=True)
+    def forget(self, call):
+        self.due.pop(call.k, None)
+        return self.states.pop(call.k, None) is not None
+
     @operation("get_status(k)")
     def status(self, call):
         return self.state(call.k)

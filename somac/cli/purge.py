@@ -1,0 +1,84 @@
+"""`soma purge`: erases deleted data from every node of a cluster, and from its database."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import Any
+
+from somart.base import limits
+from somart.errors import SomaError
+
+from .bus_client import NodeEndpoint
+from .cluster import ask_node, report_no_response
+from .terminal import print_error, print_stdout, progress
+
+_SECONDS = 6 * limits.PURGE_SECONDS
+"""How long one step may take on one node."""
+
+
+def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
+    """Run each step of a purge on all members in turn. Return the exit code."""
+    from somart.protocols.wire.messages import PURGE_STEPS, Status
+
+    found: list[Status] = []
+    code = ask_node(endpoint, None, Status, found)
+    if code or not found:
+        return report_no_response(endpoint, code)
+    status = json.loads(found[0].json)
+    try:
+        nodes = _nodes(endpoint, status)
+        for step in PURGE_STEPS:
+            for name, node in nodes.items():
+                with progress(f"{step} on {name}"):
+                    sizes = [int(size) for size in _run_step(name, node, step).split()]
+                if any(sizes):
+                    _print_sizes(name, *sizes)
+        if "database" in status:
+            _purge_databases(endpoint, vacuum)
+    except SomaError as error:
+        print_error(f"the purge is incomplete, so repeat it: {error}")
+        return 1
+    print_stdout("purged; earlier backups and log files are unchanged")
+    return 0
+
+
+def _nodes(endpoint: NodeEndpoint, status: dict[str, Any]) -> dict[str, NodeEndpoint]:
+    """Return the endpoint of each member. Raises SomaError if one is down."""
+    nodes = {}
+    for member in status["members"]:
+        name, address = member["id"], member["address"] or member["http"]
+        if member["status"] != "alive":
+            raise SomaError(
+                f"node '{name}' is {member['status']}, and its disk may hold deleted data: "
+                "start it, or remove it with `soma cluster remove` and wipe its directory"
+            )
+        nodes[name] = endpoint if name == status["node"] else replace(endpoint, address=address)
+    return nodes
+
+
+def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
+    from somart.protocols.wire.messages import Command, Done
+
+    results: list[Done] = []
+    if ask_node(node, Command(step), Done, results, _SECONDS) or not results:
+        raise SomaError(f"no result from node '{name}'")
+    if results[0].refused:
+        raise SomaError(f"node '{name}': {results[0].text}")
+    return results[0].text
+
+
+def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
+    from somart.backends.postgres.purge import purge_database
+    from somart.node.options import database_of
+
+    given = database_of(endpoint.database)
+    assert given is not None, "the steps were signed with its key"
+    for url in getattr(given, "all", (given,)):
+        with progress(f"purging {url}"):
+            sizes = purge_database(url, vacuum)
+        _print_sizes(str(url), *sizes)
+
+
+def _print_sizes(name: str, before: int, after: int) -> None:
+    print_stdout(f"{name}: {before / 2**20:.1f} MiB → {after / 2**20:.1f} MiB")

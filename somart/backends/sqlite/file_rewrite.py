@@ -1,0 +1,54 @@
+"""Rewrites the files of a data directory without what was deleted from them (decision 068)."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, cast
+
+import trio
+
+from ...base import limits
+from ...errors import SomaError
+
+if TYPE_CHECKING:
+    from .database import Database
+    from .disk_writer import LocalDisk
+    from .engine import StandaloneEngine
+
+
+def size_on_disk(engine: StandaloneEngine) -> int:
+    """Return the bytes in the database, its WAL and the index files."""
+    path = engine.database_path
+    return sum(file.stat().st_size for file in path.parent.glob("soma.*")) if path else 0
+
+
+async def rewrite_files(engine: StandaloneEngine) -> None:
+    """Rewrite histories, indexes and the database. Commits wait meanwhile. Raises SomaError."""
+    if engine.database is None:
+        return
+    database, disk = cast("Database", engine.database), cast("LocalDisk", engine.disk)
+    engine.sweep()
+    await engine.wait_durable(engine.last_ticket)
+    for table in engine.stored():
+        steps = iter(()) if table.indexes is None else table.indexes.purge()
+        while True:
+            async with disk.paused():
+                if next(steps, True):
+                    break
+            await trio.sleep(limits.PURGE_STEP_SECONDS)
+    async with disk.paused():
+        for table in engine.stored():
+            for _ in () if table.beside is None else table.beside.purge(database.write):
+                await trio.lowlevel.checkpoint()
+        while database.purge_replaced_rows():
+            await trio.lowlevel.checkpoint()
+        await trio.to_thread.run_sync(database.vacuum)
+
+
+async def rewrite_if_small(engine: StandaloneEngine) -> None:
+    """Rewrite the files of a node that is stopping, unless that would take long or fails."""
+    with suppress(SomaError, OSError):
+        if engine.database is None or engine.health_problem() or engine.database.condition.full:
+            return
+        if engine.database.path.stat().st_size <= limits.STOP_PURGE_BYTES:
+            await rewrite_files(engine)

@@ -1,0 +1,161 @@
+"""Removes deleted data from a member's Raft log and replication logs (decision 068)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+import msgspec
+import trio
+
+from ..backends.placement import ANSWERS
+from ..base import limits
+from ..errors import UNAVAILABLE, SomaError
+from ..protocols.raft.errors import ConsensusFailure
+from ..protocols.raft.messages import Entry
+from ..protocols.raft.proposal import Proposal, RangeProposal, TransactionId, unpack
+from ..protocols.raft.replicated_state import WINDOW_KEYS, CommandOutcome
+from .online_backup import confirm_read
+
+if TYPE_CHECKING:
+    from ..protocols.raft.service import ConsensusService
+    from .bootstrap import ClusterNode
+
+
+async def await_replication(member: ClusterNode) -> None:
+    """Wait until this node has all strong writes, and the others have its eventual ones.
+
+    Raises SomaError.
+    """
+    if member.engine.log.service is not None:
+        await _catch_up(member)
+        await _empty_window(member, member.engine.log.service)
+    assert member.core is not None
+    journal = member.core.journal
+    last = journal.last
+    await _until(lambda: journal.first > last, "not all members have the writes of this node")
+
+
+async def purge_logs(member: ClusterNode) -> None:
+    """Discard the applied Raft log, and wait for the collection of tombstones. Raises SomaError."""
+    engine, core = member.engine, member.core
+    assert core is not None
+    now = engine.shared.replica.now()
+    tables = [table for table in engine.local.stored() if _is_the_programs(table.name)]
+
+    def is_collected() -> bool:
+        versions = map(engine.shared.versions_of, tables)
+        return not any(one is not None and one.has_deleted(now) for one in versions)
+
+    grace = core.config.tombstone_ms / 1000
+    await _until(is_collected, "not all members have confirmed the deletions", grace, pause=1.0)
+    core.journal.purge_dropped()
+    if (service := engine.log.service) is not None:
+        await _catch_up(member)
+        await _compact(member, service, service.raft.applied)
+
+
+async def purge_before_stop(member: ClusterNode) -> None:
+    """Discard the Raft log up to its last deletion, if that is possible in a moment.
+
+    Later entries stay, because a member that lacks a discarded one needs a whole snapshot.
+    """
+    if member.core is not None and not member.engine.halted:
+        member.core.journal.purge_dropped()
+    service = member.engine.log.service
+    if service is None or member.engine.halted or member.engine.log.stalled():
+        return
+    entries = reversed(service.raft.log.entries)
+    last = next((entry.index for entry in entries if _deletes(entry)), 0)
+    if last and service.raft.leader:
+        with trio.move_on_after(limits.STOP_PURGE_SECONDS), suppress(SomaError):
+            await _catch_up(member)
+            await _empty_window(member, service)
+    if last:
+        with trio.move_on_after(limits.STOP_PURGE_SECONDS), suppress(SomaError):
+            await _compact(member, service, min(last, service.raft.applied))
+
+
+def _is_the_programs(table: str) -> bool:
+    """Return whether the keys of a table are chosen by the program, and not by the runtime."""
+    return "#" not in table or ".#machine." in table
+
+
+def _deletes(entry: Entry) -> bool:
+    if entry.kind != "data":
+        return False
+    return any(
+        row is None and _is_the_programs(table)
+        for raw in msgspec.msgpack.decode(entry.data, type=list[bytes])
+        for command in unpack(raw)
+        if isinstance(command, Proposal)
+        for table, _, row in command.writes
+    )
+
+
+async def _catch_up(member: ClusterNode) -> None:
+    if not await confirm_read(member):
+        raise SomaError("no quorum confirms that this node has all strong memory", UNAVAILABLE)
+
+
+async def _empty_window(member: ClusterNode, service: ConsensusService) -> None:
+    """Evict the conflict window if it names a deleted key. Running transactions are retried.
+
+    The window is replicated state, so only a proposal may shrink it: one that fills it alone.
+    """
+    log, state = member.engine.log, service.state
+    if all(state.tables.has(*place) for place in state.keys if _is_the_programs(place[0])):
+        return
+    if not log.supports_range_reads():
+        raise SomaError("a member runs an older version of Soma: finish the upgrade first")
+    filler = ((ANSWERS, "", None),) * (WINDOW_KEYS + 1)
+    outcomes: list[CommandOutcome | ConsensusFailure] = []
+
+    def make(id: TransactionId, oldest: int) -> RangeProposal:
+        return RangeProposal(id, oldest, state.revision, (), (), (), filler)
+
+    try:
+        log.propose(make, outcomes.append)
+    except ConsensusFailure as failure:
+        outcomes.append(failure)
+    member.wake()
+    await _until(lambda: bool(outcomes), "the leader does not respond")
+    reason = outcomes[0].refused if isinstance(outcomes[0], CommandOutcome) else str(outcomes[0])
+    if reason:
+        raise SomaError(f"the conflict window could not be emptied: {reason}", UNAVAILABLE)
+
+
+async def _compact(member: ClusterNode, service: ConsensusService, index: int) -> None:
+    raft = service.raft
+
+    def is_replicated() -> bool:
+        return not service.leads or all(
+            progress.match >= index for node, progress in raft.progress.items() if node != raft.node
+        )
+
+    with trio.move_on_after(limits.STOP_PURGE_SECONDS / 2):  # spares the followers a snapshot
+        await _until(is_replicated, "")
+
+    def is_compacted() -> bool:
+        service.compact_through(index)
+        member.wake()
+        return raft.log.snapshot_index >= index
+
+    is_compacted()  # also stores the rows of a log that is already empty
+    await trio.sleep(limits.PURGE_STEP_SECONDS)
+    await _until(is_compacted, "a member is still loading a snapshot")
+    await member.engine.local.wait_durable(member.engine.local.last_ticket)
+
+
+async def _until(
+    condition: Callable[[], bool],
+    problem: str,
+    grace: float = 0,
+    pause: float = limits.PURGE_STEP_SECONDS,
+) -> None:
+    deadline = trio.current_time() + grace + limits.PURGE_SECONDS
+    while not condition():
+        if trio.current_time() > deadline:
+            raise SomaError(f"{problem}: see `soma cluster status`", UNAVAILABLE)
+        await trio.sleep(pause)

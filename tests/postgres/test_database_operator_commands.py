@@ -1,0 +1,40 @@
+"""`soma purge`, `soma eval` and `soma export` on PostgreSQL."""
+
+import pytest
+from node_processes import NodeProcess
+from people_program import ERASED, KEPT, people
+from postgres_server import database_name, wait_until
+
+from somac.cli import run_command
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def node(tmp_path, database_url):
+    program = tmp_path / "people.cell"
+    program.write_text(people("replicas: 2, consistency: strong"))
+    with NodeProcess(tmp_path, "a", database_url, program=program) as started:
+        started.ready()
+        for name in (ERASED, KEPT):
+            headers = {"Idempotency-Key": str(len(name))}
+            assert started.request("POST", "/join", {"id": name}, headers)[0] == 200
+            wait_until(lambda name=name: started.call("greeted", id=name) == "done", "it has run")
+        yield started
+
+
+def test_a_purge_leaves_deleted_data_in_no_table_file(node, database_url, postgres_server, tmp_path, monkeypatch):
+    monkeypatch.delenv("SOMA_DATABASE_URL", raising=False)
+    assert node.call("erase", id=ERASED) is True
+    assert run_command(["purge", node.address]) == 1
+    assert run_command(["purge", node.address, "--database", database_url]) == 0
+    postgres_server.execute("checkpoint")
+    files = postgres_server.execute(
+        "select pg_read_binary_file(pg_relation_filepath(oid)) from pg_class "
+        "where relnamespace = 'soma'::regnamespace and relkind in ('r', 'i')",
+        database_name(database_url),
+    )
+    assert run_command(["backup", "--database", database_url, "-o", str(tmp_path / "b")]) == 0
+    for content in (b"".join(file for (file,) in files), (tmp_path / "b").read_bytes()):
+        assert KEPT.encode() in content
+        assert ERASED.encode() not in content
