@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 STATIC = "static"
 
 
-def build_package(path: str, out: str, package: str | None, shared: bool, force: bool) -> int:
+def build_package(path: str, out: str, package: str | None, shared: bool, force: bool, with_compiler: bool = False) -> int:
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
     from ..codegen.package import UnmanagedFilesError, write_package
 
@@ -33,7 +33,7 @@ def build_package(path: str, out: str, package: str | None, shared: bool, force:
     if findings is None:
         return 1
     with progress("building"):
-        name, files = _files(unit, findings, package, shared)
+        name, files = _files(unit, findings, package, shared, with_compiler)
         try:
             changed = write_package(files, Path(out), force=force)
         except UnmanagedFilesError as refusal:
@@ -62,7 +62,7 @@ def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
 
 
 def _files(
-    unit: CompilationUnit, findings: tuple[Diagnostic, ...], package: str | None, shared: bool
+    unit: CompilationUnit, findings: tuple[Diagnostic, ...], package: str | None, shared: bool, with_compiler: bool
 ) -> tuple[str, dict[str, str | bytes]]:
     from ..codegen import generate
     from ..codegen.certificate import certificate
@@ -84,6 +84,7 @@ def _files(
         description=about.description,
         source=names[unit.program.source.path],
         shared_runtime=shared,
+        with_compiler=with_compiler,
         requires=unit.manifest.python.requires,
         certificate=certificate(unit.program, findings, _verified(unit)),
         data=data,

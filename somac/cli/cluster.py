@@ -62,7 +62,7 @@ def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> in
 def ask_node(
     endpoint: NodeEndpoint,
     command: Command | None,
-    kind: type[Any],
+    kind: type[Any] | tuple[type[Any], ...],
     answers: list[Any],
     seconds: float = ANSWER_SECONDS,
 ) -> int:
@@ -87,7 +87,7 @@ def ask_node(
         except ValueError as error:
             raise SomaError(str(error)) from None
         response = send_command(endpoint.address, command or Command(STATUS), database, seconds)
-        if isinstance(response, Done) and kind is not Done:
+        if isinstance(response, Done) and not isinstance(response, kind):
             raise SomaError(response.text)
         answers.append(response)
 
@@ -97,7 +97,7 @@ def ask_node(
 async def send_request(
     channel: Channel,
     question: Message | None,
-    kind: type[Any],
+    kind: type[Any] | tuple[type[Any], ...],
     answers: list[Any],
     seconds: float = ANSWER_SECONDS,
 ) -> None:

@@ -279,13 +279,16 @@ def build(
     force: Annotated[
         bool, typer.Option("--force", help="Overwrite files that somac did not write.")
     ] = False,
+    with_compiler: Annotated[
+        bool, typer.Option("--eval", help="Include the compiler, which `soma eval` needs.")
+    ] = False,
 ) -> None:
     """Compile a program to an installable Python package."""
     from .build import build_package
 
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("is 'vendored' or 'shared'", param_hint="--runtime")
-    _done(build_package(program_path(file), out, package, runtime == "shared", force))
+    _done(build_package(program_path(file), out, package, runtime == "shared", force, with_compiler))
 
 
 @app.command()
@@ -533,6 +536,32 @@ def backup(
         _done(back_up(_database_instead(database, "HOST:PORT", address), output, key_file))
     else:
         _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
+
+
+@app.command("eval")
+@connects_to_node
+def evaluate(
+    endpoint: NodeEndpoint,
+    code: Annotated[
+        str | None,
+        typer.Argument(metavar="CODE", help="Soma code, or - for stdin. Without it, a REPL."),
+    ] = None,
+    write: Annotated[bool, typer.Option("--write", help="Commit the code's changes.")] = False,
+    cell: Annotated[
+        str, typer.Option(metavar="NAME", help="The cell to run in.", show_default=False)
+    ] = "",
+    json: Json = False,
+) -> None:
+    """Run Soma code on a node's data, as one transaction."""
+    import sys
+
+    from .remote_eval import RemoteSession
+
+    session = RemoteSession(endpoint, cell, write, json)
+    if code is None:
+        _done(session.interact())
+    else:
+        _done(session.run(sys.stdin.read() if code == "-" else code))
 
 
 @app.command()

@@ -39,7 +39,7 @@ def send_command(address: str, command: Command, database: DatabaseUrl | None, s
     """
     from somart.protocols.wire.messages import Done, Status
 
-    body = json.dumps({"name": command.name, "member": command.member}).encode()
+    body = json.dumps({"name": command.name, "member": command.member, "payload": command.payload}).encode()
     status, text = _post(address, body, {}, seconds)
     if status == HTTPStatus.FORBIDDEN and database is not None:
         status, text = _post(address, body, _signed(body, database), seconds)

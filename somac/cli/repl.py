@@ -178,7 +178,7 @@ def repl() -> int:
     session = InteractiveSession(StandaloneEngine())
     if sys.stdin.isatty():
         _setup_readline(session)
-    while (text := _next_input()) is not None:
+    while (text := next_input()) is not None:
         if text.strip() in (":quit", ":q"):
             break
         if text.strip():
@@ -210,7 +210,7 @@ def _setup_readline(session: InteractiveSession) -> None:
     readline.parse_and_bind("tab: complete")
 
 
-def _next_input() -> str | None:
+def next_input() -> str | None:
     """Read lines until all brackets are closed or a line is empty. Return None at end of input."""
     lines = [_next_line(PROMPT)]
     while (

@@ -11,7 +11,7 @@ import json
 import keyword
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -20,11 +20,13 @@ from somart.base.build_certificate import CERTIFICATE, seal_certificate
 from somart.model.program_spec import PYTHON_FOLDER
 
 from .. import __version__
-from .runtime_vendoring import VENDORED_NAME, vendor_runtime
-from .templates import render
+from .runtime_vendoring import VENDORED_NAME, runtime_folder, vendor_runtime
+from .templates import render, template_folder
 
 LINE_LENGTH = 100
 STATIC = "static"  # the package's directory of static files
+_COMPILER_REQUIREMENTS = ("parsimonious>=0.10", "jinja2>=3.1")
+
 WRITTEN = ".soma-build.json"  # lists the files of the last build, with their digests
 
 
@@ -38,6 +40,7 @@ class PackageOptions:
     description: str = ""
     source: str = "app.cell"  # as shown in banners
     shared_runtime: bool = False
+    with_compiler: bool = False  # for `soma eval`; a shared runtime comes with one
     certificate: Mapping[str, Any] = field(default_factory=dict)
     requires: tuple[str, ...] = ()  # the dependencies of Python handlers
     data: Mapping[str, str | bytes] = field(default_factory=dict)  # sources, static files
@@ -81,13 +84,28 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
     requirements: tuple[str, ...] = (f"soma-lang>={__version__}",)
     has_postgres = True
     if not options.shared_runtime:
-        vendored = vendor_runtime(modules.values())
+        vendored = vendor_runtime(modules.values(), whole=options.with_compiler)
         inner.update(vendored.files)
         requirements, has_postgres = vendored.requirements, vendored.has_postgres
+        if options.with_compiler:
+            inner.update(_compiler_files())
+            requirements += _COMPILER_REQUIREMENTS
     files = {f"{options.name}/{path}": content for path, content in inner.items()}
     files["pyproject.toml"] = _pyproject(options, files, requirements, has_postgres)
     files["README.md"] = _template("README.md", options, runtime)
     return files
+
+
+def _compiler_files() -> Iterator[tuple[str, bytes]]:
+    """Yield a copy of the compiler, with its templates and the runtime that it imports."""
+    from somart.executor.evaluation import COMPILER
+
+    compiler = Path(__file__).resolve().parents[1]
+    roots = {"somac": compiler, "somac/templates": template_folder(), "somart": runtime_folder()}
+    for name, root in roots.items():
+        for path in sorted(root.rglob("*")):
+            if path.is_file() and "__pycache__" not in path.parts:
+                yield f"{COMPILER}/{name}/{path.relative_to(root).as_posix()}", path.read_bytes()
 
 
 def _certificate(options: PackageOptions, files: Mapping[str, str | bytes]) -> str:
@@ -121,7 +139,8 @@ def _pyproject(
     requirements: tuple[str, ...],
     has_postgres: bool,
 ) -> str:
-    folders = {PurePosixPath(path).parent.as_posix() for path in files if path.endswith(".py")}
+    modules = (path for path in files if path.endswith(".py") and "/_compiler/" not in path)
+    folders = {PurePosixPath(path).parent.as_posix() for path in modules}
     return render(
         "pyproject.toml.j2",
         compiler=__version__,
@@ -131,6 +150,7 @@ def _pyproject(
         version=options.version,
         description=options.description or f"{options.project}, a Soma program",
         source=options.source,
+        with_compiler=options.with_compiler,
         dependencies=(*requirements, *options.requires),
         shared=options.shared_runtime,
         has_postgres=has_postgres,

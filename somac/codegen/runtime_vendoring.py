@@ -103,6 +103,11 @@ FEATURES = (
         ),
     ),
     Feature(
+        markers=(),
+        boundary={"executor.evaluation": ("evaluate",)},
+        error="this package has no compiler: build it with `soma build --eval`",
+    ),
+    Feature(
         markers=("EtcdSpec",),
         boundary={"backends.etcd.engine": ("EtcdBackend",)},
         error='this package has no etcd support: set `[cluster] engine = "etcd"` and rebuild it',
@@ -261,11 +266,14 @@ def runtime_folder() -> Path:
     return Path(spec.origin).parent
 
 
-def vendor_runtime(modules: Iterable[str]) -> VendoredRuntime:
-    """Return the runtime for the program whose generated modules have these sources."""
+def vendor_runtime(modules: Iterable[str], whole: bool = False) -> VendoredRuntime:
+    """Return the runtime for the program whose generated modules have these sources.
+
+    The `whole` runtime omits no feature.
+    """
     root = runtime_folder()
     identifiers = {name for source in modules for name in _identifiers(source)}
-    features = (*FEATURES, *_library_features(root))
+    features = () if whole else (*FEATURES, *_library_features(root))
     walk = _ImportWalk(root, [one for one in features if identifiers.isdisjoint(one.markers)])
     for module in ENTRY_POINTS:
         walk.include(module)

@@ -255,6 +255,15 @@ FAILED_RANGES = 64
 LOCK_WAIT_MS = 2_000
 """How long to wait for another process to release the data directory; covers a quick restart."""
 
+EVAL_SECONDS = 10.0
+EVAL_COMPILE_SECONDS = 60.0
+EVAL_ROWS = 10_000
+"""How long the code of `soma eval` may run and take to compile, and the rows that it may write."""
+
+EVAL_CODE_CHARS = 64 * 1024
+EVAL_RESULT_CHARS = 1024 * 1024
+"""The maximum size of that code, and of its result together with the variables of a REPL."""
+
 PURGE_SECONDS = 600.0
 """How long a purge waits for the other members, beyond the minimum age of a tombstone."""
 

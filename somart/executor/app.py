@@ -409,9 +409,9 @@ class App:
         run = None if self.slicer is None else self.slicer.runs.get(CURRENT.get())
         return self.loop.waiting() if run is None else run.waiting()
 
-    def enable_time_slicing(self) -> None:
+    def enable_time_slicing(self, always: bool = False) -> None:
         """Keep the event loop running during long computations. This is not deterministic."""
-        if any(cell.soma_loops for cell in self.cells.values()):
+        if self.slicer is None and (always or any(c.soma_loops for c in self.cells.values())):
             from .time_slicer import TimeSlicer
 
             self.slicer = self.loop.slicer = TimeSlicer(self.cells.values(), self.loop.waiting)

@@ -24,8 +24,9 @@ from ..http.idempotency import IdempotencyStore
 from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..jobs.lease_policy import LeasePolicy
 from ..protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
-from ..protocols.wire.messages import PURGE_STEPS, Command, Done, Status
+from ..protocols.wire.messages import EVAL, PURGE_STEPS, Command, Done, Status
 from .database_checks import check_program, local_slots, require_driver
+from .eval_command import evaluate_command
 from .purge import run_purge
 
 if TYPE_CHECKING:
@@ -146,6 +147,8 @@ class DatabaseNode:
     async def _run_command(self, wanted: Command) -> Done | Status:
         if wanted.name in JOB_COMMANDS:
             return await run_job_command(self._app, wanted)
+        if wanted.name == EVAL:
+            return await evaluate_command(self._app, wanted, self._log)
         if wanted.name in PURGE_STEPS:
             return await run_purge(self._app, wanted, self.answers, self.store.local)
         return Done(_NO_MEMBERS, True)

@@ -51,6 +51,7 @@ def command_of(request: Request) -> Command:
     """Parse the body of a request. Raises RequestRejected."""
     try:
         fields = json.loads(request.body)
-        return Command(str(fields["name"]), str(fields.get("member", "")))
+        member, payload = (str(fields.get(name, "")) for name in ("member", "payload"))
+        return Command(str(fields["name"]), member, payload)
     except (ValueError, TypeError, KeyError, RecursionError):
         raise RequestRejected(400, 'the body must be {"name": …}', closes=False) from None

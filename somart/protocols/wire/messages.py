@@ -492,7 +492,11 @@ class Command(_Message, frozen=True, tag="CLUSTER COMMAND"):
 
     name: Name
     member: Text = ""
+    payload: str = ""
 
+
+EVAL = "eval"
+"""The command that runs Soma code. Its payload is an `EvalRequest` (`executor/evaluation.py`)."""
 
 PURGE_STEPS = ("purge rows", "purge files")
 """The commands of a purge. Every node must finish the first before any begins the second."""

@@ -1,0 +1,82 @@
+"""`soma eval`: runs code on a node, once or for each input of an interactive session."""
+
+from __future__ import annotations
+
+import getpass
+import json
+import os
+import socket
+import sys
+from dataclasses import dataclass
+
+from somart.base import limits
+from somart.base.log_escaping import printable
+
+from .bus_client import NodeEndpoint
+from .cluster import ask_node, report_no_response
+from .terminal import print_error, print_stderr, print_stdout
+
+_SECONDS = limits.EVAL_COMPILE_SECONDS + 3 * limits.EVAL_SECONDS
+_HELP = """\
+Each input is one transaction. An expression shows its value, and `let x = …` keeps one.
+:quit        end (or Ctrl-D)"""
+
+
+@dataclass
+class RemoteSession:
+    """The options of `soma eval`. `variables` are those of a REPL, in the node's encoding."""
+
+    endpoint: NodeEndpoint
+    cell: str
+    write: bool
+    as_json: bool
+    variables: list[str] | None = None
+
+    def run(self, code: str) -> int:
+        """Run code as one transaction and print its result. Return the exit code."""
+        from somart.protocols.wire.messages import EVAL, Command, Done, Status
+
+        request = {"code": code, "by": _operator(), "cell": self.cell, "write": self.write}
+        payload = json.dumps({**request, "json": self.as_json, "variables": self.variables})
+        found: list[Done | Status] = []
+        failed = ask_node(self.endpoint, Command(EVAL, "", payload), (Done, Status), found, _SECONDS)
+        if failed or not found:
+            return report_no_response(self.endpoint, failed)
+        if isinstance(found[0], Done):
+            print_error(printable(found[0].text))
+            return 1
+        response = json.loads(found[0].json)
+        self.variables = response["variables"]
+        if (result := response["result"]) is not None:
+            # Stored strings come from users, and must not control the operator's terminal.
+            lines = result.split("\n")
+            print_stdout("\n".join(map(printable, lines)) if sys.stdout.isatty() else result)
+        if self.write and response["rows"]:
+            print_stderr(f"committed {response['rows']} row{'s' * (response['rows'] != 1)}")
+        return 0
+
+    def interact(self) -> int:
+        """Run each input until `:quit`. Input that is not from a terminal ends at an error."""
+        from .repl import next_input
+
+        self.variables = ["json", "{}"]
+        if is_terminal := sys.stdin.isatty():
+            import readline  # noqa: F401 (gives `input` history and line editing)
+
+            mode = "each input commits" if self.write else "read-only"
+            print_stderr(f"{self.endpoint.address}, {mode}; :help for help")
+        while (text := next_input()) is not None and text.strip() not in (":quit", ":q"):
+            if text.lstrip().startswith(":"):
+                print_stdout(_HELP)
+            elif text.strip() and (code := self.run(text)) and not is_terminal:
+                return code
+            sys.stdout.flush()
+        return 0
+
+
+def _operator() -> str:
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # a container's user may have no name
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"

@@ -1,0 +1,177 @@
+"""Compiles the code of `soma eval` for a running node, which starts this module as a process.
+
+The code becomes one more handler of a cell. That handler returns `[END, result, variables]`, unless
+the code returns early. The request is JSON on stdin, and the response JSON on stdout
+(`somart/executor/evaluation.py`, decision 068).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any
+
+from .codegen import generate
+from .frontend import nodes as n
+from .frontend.ast_walk import walk
+from .frontend.desugar import desugar
+from .frontend.diagnostics import CompileError, Diagnostic, Severity
+from .frontend.parser import parse
+from .frontend.program import LIVE_KINDS, Program, sections, slots_of
+from .frontend.source import Source
+from .manifest import Manifest
+from .resolve.bodies import Body, handler_bodies
+from .resolve.call_syntax import calls
+from .resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, resolve
+
+HANDLER = "_soma_eval"
+_FILE = "eval"
+_END, _RESULT = "_soma_end", "_soma_result"
+
+_READING = frozenset(
+    {"now", "now_ms", "today", "random", "uuid", "get_status", "valid_transitions", "job_status"}
+)
+_WRITING = frozenset({"transition", "forget", "next_id"})
+_STATEMENTS = {n.Emit: "emit", n.Later: "later` or `cancel", n.Each: "each"}
+_ALLOWED = "soma eval has only slots, state machines and pure builtins"
+
+
+class Rejected(Exception):
+    """The code cannot run. The message is for the operator."""
+
+
+def compile_code(request: dict[str, Any]) -> dict[str, str]:
+    """Return the module of the cell with the new handler. Raises Rejected."""
+    handler = _handler(request["code"], request["variables"])
+    program, modules = _running_program(request)
+    cell = _home(program, handler, request["cell"])
+    program = program.with_cells(tuple(_with(one, cell, handler) for one in program.cells))
+    program, errors = desugar(replace(program, sources=(*program.sources, handler.span.source)), modules)
+    _reject(errors)
+    (body,) = (b for c in program.all_cells for b in handler_bodies(c) if b.name == HANDLER)
+    for node, problem in _problems(program, body, request["write"]):
+        raise Rejected(f"line {node.span.line - 1}: {problem}")
+    try:
+        generated = generate(program, Manifest(), runtime=request["runtime"])
+    except CompileError as error:
+        raise Rejected(str(error)) from None
+    (module,) = (one for one in generated.modules if f'@handler("{HANDLER}"' in one.text)
+    return {"python": module.text}
+
+
+def _reject(diagnostics: Sequence[Diagnostic]) -> None:
+    for found in diagnostics:
+        if found.severity is Severity.ERROR:
+            line = "" if found.span is None else f"line {max(1, found.span.line - 1)}: "
+            raise Rejected(f"{line}{found.message}" + (f" ({found.hint})" if found.hint else ""))
+
+
+def _parsed(code: str, params: Sequence[str]) -> n.Handler:
+    """Parse code as the body of a handler. It must not close that body and declare more."""
+    listed = ", ".join(f"{name}: Any" for name in params)
+    source = Source(_FILE, f"cell Eval {{ on {HANDLER}({listed}) {{\n{code}\n}} }}")
+    parsed = parse(source)
+    _reject(parsed.diagnostics)
+    match parsed.module:
+        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), ()):
+            return handler
+    raise Rejected("the code must be statements, without declarations")
+
+
+def _handler(code: str, variables: Sequence[str]) -> n.Handler:
+    """Return the handler that runs the code with these variables as its parameters."""
+    if not all(re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII) for name in variables):
+        raise Rejected("a variable has an invalid name")
+    statements = _parsed(code, ()).body.statements
+    if not statements:
+        raise Rejected("there is no code to run")
+    bound = [one.name for one in statements if isinstance(one, n.Let | n.Assign)]
+    names = [name for name in dict.fromkeys([*variables, *bound]) if name.isidentifier()]
+    last = statements[-1]
+    if isinstance(last, n.Let | n.Assign):
+        code += f"\nlet {_RESULT} = ()"
+    else:
+        at = last.span.start - last.span.source.text.index("\n") - 1
+        code = f"{code[:at]}let {_RESULT} = match () {{ _ -> {{ {code[at:]}\n}} }}"
+    pairs = ", ".join(f'"{name}", {name}' for name in names)
+    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables])
+
+
+def _running_program(request: dict[str, Any]) -> tuple[Program, list[n.Module]]:
+    """Parse the node's sources, which include all imports, and order the cells as it has them."""
+    sources = tuple(Source(path, text) for path, text in request["sources"].items())
+    modules = [parse(source).module for source in sources]
+    parsed = [module for module in modules if module is not None]
+    if not parsed or len(parsed) < len(modules):
+        raise Rejected("the compiler cannot read the node's sources: rebuild its package")
+    order = {name: at for at, name in enumerate(request["cells"])}
+    cells = [cell for module in parsed for cell in module.cells]
+    cells.sort(key=lambda cell: order.get(cell.name, len(order)))
+    protocols = tuple(protocol for module in parsed for protocol in module.protocols)
+    return Program(sources[0], sources, tuple(cells), protocols, request["edition"]), parsed
+
+
+def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:
+    """Return the `wanted` cell, else the first with a slot that the code names, or a machine."""
+    cells = [cell for cell in program.all_cells if cell.kind in LIVE_KINDS]
+    if wanted:
+        named = [cell for cell in cells if cell.name == wanted]
+        if not named:
+            raise Rejected(f"no cell '{wanted}': there are {', '.join(c.name for c in cells)}")
+        return named[0]
+    for name in (node.name for node in walk(handler.body) if isinstance(node, n.Name)):
+        owners = [cell for cell in cells if name in slots_of(cell)]
+        if len(owners) > 1:
+            listed = " and ".join(cell.name for cell in owners)
+            raise Rejected(f"{listed} each have a slot '{name}': choose one with --cell")
+        if owners:
+            return owners[0]
+    return next((cell for cell in cells if sections(cell, n.Machine)), cells[0])
+
+
+def _with(cell: n.Cell, home: n.Cell, handler: n.Handler) -> n.Cell:
+    """Return a cell with the handler added to `home`, which is it or one of its interior cells."""
+    if cell is home:
+        return replace(cell, sections=(*cell.sections, handler))
+    parts = [
+        (
+            replace(part, cells=tuple(_with(child, home, handler) for child in part.cells))
+            if isinstance(part, n.Interior)
+            else part
+        )
+        for part in cell.sections
+    ]
+    return replace(cell, sections=tuple(parts))
+
+
+def _problems(program: Program, body: Body, write: bool) -> Iterator[tuple[n.Node, str]]:
+    """Yield whatever in the code could reach beyond the memory."""
+    resolution = resolve(program)
+    nodes = resolution.nodes(body)
+    for node in nodes:
+        for kind, word in _STATEMENTS.items():
+            if isinstance(node, kind):
+                yield node, f"`{word}` is not available: {_ALLOWED}"
+    for name, args, node in calls(nodes):
+        target = resolution.call(body, node, name, args)
+        if isinstance(target, HandlerCall):
+            yield node, f"the handler '{name}' cannot be called: {_ALLOWED}"
+        elif isinstance(target, UnresolvedCall):
+            yield node, f"undefined function: {name}"
+        elif not isinstance(target, BuiltinCall) or target.builtin.effect == "pure":
+            continue
+        elif name not in _READING | _WRITING:
+            yield node, f"{name}() is not available: {_ALLOWED}"
+        elif name in _WRITING and not write:
+            yield node, f"{name}() changes data: pass --write"
+
+
+if __name__ == "__main__":
+    try:
+        response = compile_code(json.load(sys.stdin))
+    except Rejected as rejection:
+        response = {"error": str(rejection)}
+    json.dump(response, sys.stdout)
