@@ -32,9 +32,7 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
     try:
         partial.unlink(missing_ok=True)
         with open(partial, "wb", opener=private_opener) as file:
-            if not isinstance(source, NodeEndpoint):
-                _copy_database(source, file.fileno(), key_file)
-            elif code := _copy_node(source, file.fileno()):
+            if code := copy_backup(source, file.fileno(), key_file):
                 return code
             os.fsync(file.fileno())
         found = verify(partial)
@@ -42,7 +40,7 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
         sync_folder(target.parent)
     except (BackupError, SomaError, OSError) as error:
         name = source.address if isinstance(source, NodeEndpoint) else source
-        print_error(f"no backup of {name}: {_reason(error)}")
+        print_error(f"no backup of {name}: {reason_of(error)}")
         return 1
     finally:
         with suppress(OSError):
@@ -56,6 +54,14 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
             "warning: this node reaches no quorum, so the backup may lack the latest writes to "
             "strong memory"
         )
+    return 0
+
+
+def copy_backup(source: NodeEndpoint | DatabaseUrl, file: int, key_file: Path | None) -> int:
+    """Write a backup to a file descriptor. Return the exit code, or raise the reason."""
+    if isinstance(source, NodeEndpoint):
+        return _copy_node(source, file)
+    _copy_database(source, file, key_file)
     return 0
 
 
@@ -132,7 +138,7 @@ def restore_data(file: str, data: str) -> int:
     try:
         found = restore(Path(file), Path(data))
     except (BackupError, SomaError, OSError) as error:
-        print_error(f"nothing restored: {_reason(error)}")
+        print_error(f"nothing restored: {reason_of(error)}")
         return 1
     print_stdout(f"restored '{found.program}'{_revision(found)}: {found.rows} rows in {data}")
     if found.sealed:
@@ -166,7 +172,7 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) ->
             header = BackupReader(lines, file).header
             omitted = restore_databases(url, header, rows, key_file_of(key_file))
     except (BackupError, SomaError, OSError) as error:
-        print_error(f"nothing restored: {_reason(error)}")
+        print_error(f"nothing restored: {reason_of(error)}")
         return 1
     count, listed = found.rows - omitted.total(), ", ".join(map(str, url.all))
     print_stdout(f"restored '{found.program}'{_revision(found)}: {count} rows in {listed}")
@@ -199,7 +205,8 @@ class _Progress:
         return f"{self._action}: {self._done >> 20} MiB{share}"
 
 
-def _reason(error: Exception) -> str:
+def reason_of(error: Exception) -> str:
+    """Return the message of an error, without the number of an OSError."""
     if isinstance(error, OSError) and error.strerror:
         return f"{error.strerror}: '{error.filename}'" if error.filename else error.strerror
     return str(error)

@@ -538,6 +538,44 @@ def backup(
         _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
 
 
+@app.command()
+def export(
+    output: Annotated[
+        Path, typer.Option("-o", "--output", metavar="PATH", help="The file; for CSV, a directory.")
+    ],
+    source: Annotated[
+        str | None, typer.Argument(metavar="HOST:PORT", help="A node, or a backup file.")
+    ] = None,
+    form: Annotated[
+        str,
+        typer.Option(
+            "--format", help="sqlite, jsonl or csv (default: by the suffix).", show_default=False
+        ),
+    ] = "",
+    secret_file: SecretFile = None,
+    tls_cert: TlsCert = None,
+    tls_key: TlsKey = None,
+    tls_ca: TlsCa = None,
+    database: Annotated[
+        str | None, typer.Option(metavar="URL", help="Export this PostgreSQL database instead.")
+    ] = None,
+    key_file: KeyFile = None,
+) -> None:
+    """Write a consistent snapshot as SQLite, JSON Lines or CSV."""
+    from .export import export_data
+
+    if source is not None and source.startswith("postgres") and "://" in source:
+        source, database = None, source  # an error about the address would show the password
+    origin: NodeEndpoint | DatabaseUrl | Path
+    if source is None or database is not None:
+        origin = _database_instead(database, "HOST:PORT", source)
+    elif Path(source).is_file():
+        origin = Path(source)
+    else:
+        origin = NodeEndpoint(source, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(export_data(origin, output, form, key_file))
+
+
 @app.command("eval")
 @connects_to_node
 def evaluate(

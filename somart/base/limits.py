@@ -648,6 +648,12 @@ LAG_SHOWN_MS = 5_000
 
 CHANGES_SHOWN = 40
 
+EXPORT_FIELDS = 100
+"""The most fields that `soma export` gives a column each. Maps with more are one JSON column."""
+
+ROWS_BROWSED = 50
+"""The rows of a slot on one page of the dashboard."""
+
 DATA_SHOWN = 4_000
 """Characters of a value shown with its entity."""
 

@@ -48,7 +48,7 @@ _HOOKS = ("init", "start")
 """At startup, the runtime calls the first of these handlers that exists, once."""
 DOCUMENT, DOCS = "openapi.json", "docs"
 _ENTITY = "entity/"
-_CONSOLE = ("", "state", "events", "act", "command")
+_CONSOLE = ("", "state", "events", "act", "command", "slots")
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
 
 

@@ -20,6 +20,7 @@ from ...errors import SomaError, as_soma_error
 from ...executor.admin.entity_view import describe_entity
 from ...executor.admin.error_stats import encode_report, report_of
 from ...executor.admin.node_overview import machine_summaries, read_briefly, state_of
+from ...executor.admin.slot_browser import browse
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
 from ...jobs.job_admin import drop, retry_jobs
@@ -28,7 +29,7 @@ from ...model.program_spec import AccessPolicy, HandlerInfo
 from ...protocols.wire.messages import EVAL, PURGE_STEPS, Done
 from ...values.json_codec import to_json
 from ..authenticator import NOBODY, Authenticator, Caller
-from ..body_parsing import decode_percent
+from ..body_parsing import decode_percent, parse_query
 from ..cors import CorsPolicy, is_forwarded
 from ..message import Request, RequestRejected, Response
 from ..response_builder import error_reply
@@ -44,7 +45,7 @@ if TYPE_CHECKING:
 Json = dict[str, Any]
 
 PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
-COMMAND, STATUS = "command", "status"
+COMMAND, STATUS, SLOTS = "command", "status", "slots"
 OPERATOR = "operator"
 """The role required for operator actions."""
 
@@ -98,6 +99,8 @@ class Dashboard:
             return await self._handle_action(request, sender)
         if name == COMMAND:
             return await self._handle_command(request, local, sender)
+        if name == SLOTS:
+            return await self._browse(request, sender)
         self._authorize(name, request, local, sender)
         if name in (PAGE, STATE):
             await self._refresh_peers(hurried=name == PAGE)
@@ -201,6 +204,16 @@ class Dashboard:
         if isinstance(result, Done):
             return _json_response(to_json({"done": result.text, "rejected": result.refused}))
         return _json_response(to_json({"status": result.json}))
+
+    async def _browse(self, request: Request, sender: str) -> Response:
+        """Return a page of a slot. Raises RequestRejected unless the caller is an operator."""
+        if _SAME_HOST.is_cross_origin(request):
+            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
+        self._gate.admit(_STEERS, request, sender)
+        try:
+            return _json_response(to_json(await browse(self._app, dict(parse_query(request.query)))))
+        except SomaError as error:
+            return error_reply(error)
 
     async def _handle_action(self, request: Request, sender: str) -> Response:
         """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
