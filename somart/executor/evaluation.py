@@ -127,7 +127,7 @@ async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:
         "variables": variables,
         "sources": dict(spec.source_map.sources),
         "cells": [cell.soma_name for cell in spec.cells],
-        "edition": spec.edition,
+        "edition": getattr(spec, "edition", None),
         "runtime": _RUNTIME,
     }
     with trio.move_on_after(limits.EVAL_COMPILE_SECONDS):

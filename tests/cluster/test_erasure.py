@@ -35,7 +35,8 @@ def test_a_purge_leaves_deleted_data_in_no_file(scale, count, tmp_path):
             "the index is on disk",
         )
         assert post(node, "close", id=KEPT).status == post(node, "rejoin", id=KEPT).status == 200
-        assert post(node, "erase", id=ERASED).status == 200
+        code = f'users.delete("{ERASED}")  follows.delete(("{ERASED}", 7))  forget("{ERASED}")'
+        assert run_command(["eval", node.bus, "--write", code]) == 0
         for one in nodes:
             until(lambda one=one: not one.get(f"/__soma/entity/{ERASED}")["found"], "it is gone")
             until(lambda one=one: history(one, KEPT) == ["active"], "the history begins anew")

@@ -1,5 +1,7 @@
 """`soma purge`, `soma eval` and `soma export` on PostgreSQL."""
 
+import json
+
 import pytest
 from node_processes import NodeProcess
 from people_program import ERASED, KEPT, people
@@ -38,3 +40,15 @@ def test_a_purge_leaves_deleted_data_in_no_table_file(node, database_url, postgr
     for content in (b"".join(file for (file,) in files), (tmp_path / "b").read_bytes()):
         assert KEPT.encode() in content
         assert ERASED.encode() not in content
+
+
+def test_eval_must_be_signed_and_export_shows_its_write(node, database_url, tmp_path, capsys):
+    code = f'users.delete("{ERASED}")\nforget("{ERASED}")\nusers.keys'
+    assert node.request("POST", "/__soma/command", {"name": "eval"})[0] == 403
+    assert run_command(["eval", node.address, "--write", code, "--database", database_url]) == 0
+    assert capsys.readouterr().out == f'["{KEPT}"]\n'
+    output = tmp_path / "all.jsonl"
+    assert run_command(["export", "--database", database_url, "-o", str(output)]) == 0
+    rows = [json.loads(line) for line in output.read_text().splitlines()]
+    assert [row["key"] for row in rows if row["table"] == "People.users"] == [KEPT]
+    assert [row["id"] for row in rows if row["table"] == "People.account.history"] == [KEPT]

@@ -40,9 +40,8 @@ def _page(slot: Slot, after: str | None) -> dict[str, Any]:
     is_log = not transaction.keys(slot.table, KeyRange(limit=1))
     start: Any = after
     if is_log and after is not None:  # records have numbers, or timestamps in an eventual cluster
-        first = transaction.keys(slot.log, KeyRange(limit=1))
-        start = int(after[:20]) if after.isdecimal() and type(next(iter(first), "")) is int else after
-        start = start if first and type(start) is type(first[0]) else None
+        is_numbered = str not in map(type, transaction.keys(slot.log, KeyRange(limit=1)))
+        start = (int(after[:18]) if after.isdecimal() else None) if is_numbered else after
     rows = transaction.scan(slot.log if is_log else slot.table, KeyRange(start, limit=size + 1))
     shown = [
         [text(key if is_log else slot.visible_key(key)), _clipped(to_json(entry.value))]

@@ -1,0 +1,201 @@
+"""`soma eval`, `soma export` and the slot browser, on one running node."""
+
+import csv
+import io
+import json
+import re
+import sqlite3
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
+
+import pytest
+from postgres_server import wait_until
+from servers import Server, python_module
+
+from somac.cli import run_command
+from somac.eval_compiler import Rejected, compile_code
+from somart.base import limits
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """const VAT = 20
+cell type Item { name: String, price: Int }
+cell Shop {
+    memory {
+        items: Map<String, Item> [persistent]
+        stock: Map<String, Int> [persistent]
+        invariant (stock.get("ink") ?? 0) >= 0
+    }
+    memory {
+        likes: Map<(Int, String), Bool> [persistent]
+        cards: Map<String, String> [persistent, encrypted]
+        visits: List<Int> [persistent]
+    }
+    state order { initial: open  open -> paid }
+    on seed() {
+        items.set("1", Item { name: "<b>ink</b>, \\"blue\\"", price: 3 })
+        stock.set("ink", 5)
+        likes.set((7, "a b"), true)
+        cards.set("ann", "4242")
+        for n in range(0, 60) { visits.append(n) }
+        transition("o1", "paid")
+    }
+}
+cell Notes { memory { notes: Map<String, String> [persistent] } }
+"""
+
+
+def bus_of(server):
+    found = wait_until(lambda: re.search(r"bus: listening on :(\d+)", "".join(server.log)), "a bus")
+    return f"127.0.0.1:{found[1]}"
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("shop")
+    (folder / "shop.cell").write_text(PROGRAM)
+    (folder / "soma.toml").write_text('[package]\nedition = "2027"\n[auth]\nkeys = "file:keys"\n')
+    keys = {}
+    for role in ("operator", "clerk"):
+        command = [*python_module("somac"), "auth", "new", role, "--role", role, "--keys", "keys"]
+        keys[role] = re.search(r"soma_\S+", subprocess.check_output(command, cwd=folder, text=True))[0]
+    server = Server([*python_module("somac"), "serve", "shop.cell"], folder, folder / "data")
+    try:
+        server.call("/seed", {})
+        server.address, server.keys, server.folder = bus_of(server), keys, folder
+        yield server
+    finally:
+        server.kill()
+
+
+@pytest.fixture
+def evaluate(shop, capsys):
+    def run(*words):
+        code = run_command(["eval", shop.address, *words])
+        out, err = capsys.readouterr()
+        return code, (err if code else out).strip()
+
+    return run
+
+
+def test_eval_reads_slots_states_and_constants(evaluate):
+    code = 'let cheap = items.values |> filter(i => i.price < VAT)\n[cheap[0].price, get_status("o1")]'
+    assert evaluate("--json", code) == (0, '[3, "paid"]')
+
+
+def test_eval_writes_only_with_write_and_under_the_invariants(evaluate, shop):
+    assert "pass --write" in evaluate('notes.set("a", "1")')[1]
+    assert "invariant" in evaluate("--write", 'notes.set("b", "2")  stock.set("ink", -1)')[1]
+    assert evaluate("--write", 'items.set("2", from_json("{{}}"))')[0] == 1
+    assert evaluate("--write", 'notes.set("c", "3")  notes.keys') == (0, '["c"]')
+    assert any("audit: eval --write by" in line and 'notes.set("c"' in line for line in shop.log)
+    assert any("wrote 1 rows" in one["what"] for one in shop.call("/__soma/state")["changes"])
+
+
+def test_eval_is_bounded_in_size(evaluate):
+    assert "characters" in evaluate(f"range(0, {limits.EVAL_RESULT_CHARS // 4})")[1]
+    many = f'for i in range(0, {limits.EVAL_ROWS + 1}) {{ notes.set("{{i}}", "") }}'
+    assert "the limit is" in evaluate("--write", many)[1]
+
+
+@pytest.mark.soak
+def test_endless_code_is_stopped_while_the_node_serves(evaluate, shop):
+    with ThreadPoolExecutor() as pool:
+        endless = pool.submit(evaluate, "let n = 0\nwhile true { try { n += 1 } }")
+        while not endless.done():
+            with urllib.request.urlopen(f"{shop.url}/__soma/health", timeout=limits.EVAL_SECONDS / 2):
+                wait([endless], 0.2)
+    assert "ran for more than" in endless.result()[1]
+
+
+def test_the_repl_keeps_variables(evaluate, monkeypatch):
+    lines = 'let n = stock.get("ink")\nif n > 1 {\n n * 2\n}\n:quit\nn\n'
+    monkeypatch.setattr(sys, "stdin", io.StringIO(lines))
+    assert evaluate() == (0, "10")
+
+
+@pytest.mark.parametrize(
+    ("code", "reason"),
+    [
+        ('read_file("x")', "read_file() is not available"),
+        ('[1] |> map(x => "{env("HOME")}")', "env() is not available"),
+        ('"http://localhost" |> http_get()', "http_get() is not available"),
+        ("seed()", "cannot be called"),
+        ("Shop.seed()", "not available|cannot be called"),
+        ("later seed()", "is not available"),
+        ("emit seed()", "is not available"),
+        ('forget("o1")', "pass --write"),
+        ('1 } on f() [python("os:getpid")] on g() { 2', "without declarations"),
+        ("1 +", "line "),
+    ],
+)
+def test_code_cannot_reach_beyond_the_memory(code, reason):
+    request = {"code": code, "cell": "", "write": False, "variables": [], "edition": None}
+    with pytest.raises(Rejected, match=reason.replace("()", r"\(\)")):
+        compile_code({**request, "sources": {"a.cell": PROGRAM}, "cells": [], "runtime": "somart"})
+
+
+@pytest.mark.parametrize("flags", [(), pytest.param(("--eval",), marks=pytest.mark.soak)])
+def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp_path):
+    source = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.len } }"
+    assert soma("build", cell(source), *flags).code == 0
+    server = Server(python_module("app"), tmp_path / "dist", tmp_path / "data")
+    try:
+        address = bus_of(server)
+        done = soma("eval", address, 'sha256("a") |> len()')
+        assert (done.out == "64\n") if flags else ("soma build --eval" in done.err), done
+        assert soma("purge", address).code == 0
+    finally:
+        assert server.stop() == 0
+
+
+def test_export_to_sqlite_has_a_column_per_field(shop, tmp_path, capsys):
+    assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 0
+    assert "Shop.cards" in capsys.readouterr().err
+    with closing(sqlite3.connect(tmp_path / "a.db")) as db:
+        assert db.execute("select key, price from shop_items").fetchall() == [("1", 3)]
+        assert db.execute("select key_1, key_2, value from shop_likes").fetchall() == [(7, "a b", 1)]
+        assert db.execute("select * from shop_cards").fetchall() == [("ann",)]
+        assert db.execute("select sum(value) from shop_visits_log").fetchall() == [(sum(range(60)),)]
+        assert db.execute("select id, state from shop_order_history").fetchall() == [("o1", "paid")]
+    assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 1
+
+
+def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):
+    key = str(shop.folder / "data" / "soma.key")
+    assert run_command(["backup", shop.address, "-o", str(tmp_path / "backup")]) == 0
+    options = ["--format", "csv", "--key-file", key, "-o", str(tmp_path / "out")]
+    assert run_command(["export", str(tmp_path / "backup"), *options]) == 0
+
+    def rows(name):
+        return list(csv.DictReader(io.StringIO((tmp_path / "out" / f"{name}.csv").read_text())))
+
+    assert rows("shop_cards") == [{"key": "ann", "value": "4242"}]
+    assert rows("shop_items")[0]["name"] == '<b>ink</b>, "blue"'
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["backup", "out"]
+
+
+def browse(shop, query, role="operator"):
+    headers = {"Authorization": f"Bearer {shop.keys[role]}"} if role else {}
+    try:
+        request = urllib.request.Request(f"{shop.url}/__soma/slots?{query}", headers=headers)
+        with urllib.request.urlopen(request, timeout=30) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code
+
+
+def test_only_operators_browse_slots(shop):
+    assert browse(shop, "slot=Shop.cards", None) == 401
+    assert browse(shop, "slot=Shop.cards", "clerk") == 403
+    assert browse(shop, "slot=Shop.cards")["rows"] == [["ann", '"4242"']]
+    assert browse(shop, "slot=Shop.likes")["rows"] == [['[7, "a b"]', "true"]]
+    first = browse(shop, "slot=Shop.visits")
+    second = browse(shop, f"slot=Shop.visits&after={first['next']}")
+    assert [int(value) for _, value in first["rows"] + second["rows"]] == list(range(60))
+    assert second["next"] is None
