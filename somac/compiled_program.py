@@ -31,6 +31,7 @@ class CompiledModules(NamedTuple):
 
     def load(self) -> ProgramSpec:
         """Execute the modules under a unique package name, which stays importable."""
+        from somart.base.generated_modules import execute_module
         from somart.model.program_spec import SourceMap
 
         package = f"soma_program_{next(_NUMBERS)}"
@@ -44,7 +45,7 @@ class CompiledModules(NamedTuple):
             loaded.__package__ = package
             loaded.__file__ = f"{root}/{filename}"
             sys.modules[name] = loaded
-            exec(compile(text, loaded.__file__, "exec"), loaded.__dict__)  # generated code
+            execute_module(loaded, text)
         spec = cast("ProgramSpec", sys.modules[f"{package}.program"].__dict__["PROGRAM"])
         source_map = SourceMap(lines=self.lines, sources=self.sources, root=root)
         beside = Path(next(iter(self.sources))).resolve().parent

@@ -49,7 +49,9 @@ def compile_code(request: dict[str, Any]) -> dict[str, str]:
     program, modules = _running_program(request)
     cell = _home(program, handler, request["cell"])
     program = program.with_cells(tuple(_with(one, cell, handler) for one in program.cells))
-    program, errors = desugar(replace(program, sources=(*program.sources, handler.span.source)), modules)
+    program, errors = desugar(
+        replace(program, sources=(*program.sources, handler.span.source)), modules
+    )
     _reject(errors)
     (body,) = (b for c in program.all_cells for b in handler_bodies(c) if b.name == HANDLER)
     for node, problem in _problems(program, body, request["write"]):

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 STATIC = "static"
 
 
-def build_package(path: str, out: str, package: str | None, shared: bool, force: bool, with_compiler: bool = False) -> int:
+def build_package(
+    path: str, out: str, package: str | None, shared: bool, force: bool, with_compiler: bool = False
+) -> int:
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
     from ..codegen.package import UnmanagedFilesError, write_package
 
@@ -62,7 +64,11 @@ def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
 
 
 def _files(
-    unit: CompilationUnit, findings: tuple[Diagnostic, ...], package: str | None, shared: bool, with_compiler: bool
+    unit: CompilationUnit,
+    findings: tuple[Diagnostic, ...],
+    package: str | None,
+    shared: bool,
+    with_compiler: bool,
 ) -> tuple[str, dict[str, str | bytes]]:
     from ..codegen import generate
     from ..codegen.certificate import certificate

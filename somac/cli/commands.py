@@ -288,7 +288,9 @@ def build(
 
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("is 'vendored' or 'shared'", param_hint="--runtime")
-    _done(build_package(program_path(file), out, package, runtime == "shared", force, with_compiler))
+    _done(
+        build_package(program_path(file), out, package, runtime == "shared", force, with_compiler)
+    )
 
 
 @app.command()

@@ -32,14 +32,18 @@ def takes_http_commands(address: str) -> bool:
         return False
 
 
-def send_command(address: str, command: Command, database: DatabaseUrl | None, seconds: float = 0) -> Done | Status:
+def send_command(
+    address: str, command: Command, database: DatabaseUrl | None, seconds: float = 0
+) -> Done | Status:
     """Run a command on a node. Raises SomaError.
 
     It is signed only if the node insists, so that a status can be read while the database is down.
     """
     from somart.protocols.wire.messages import Done, Status
 
-    body = json.dumps({"name": command.name, "member": command.member, "payload": command.payload}).encode()
+    body = json.dumps(
+        {"name": command.name, "member": command.member, "payload": command.payload}
+    ).encode()
     status, text = _post(address, body, {}, seconds)
     if status == HTTPStatus.FORBIDDEN and database is not None:
         status, text = _post(address, body, _signed(body, database), seconds)

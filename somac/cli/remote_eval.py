@@ -39,7 +39,9 @@ class RemoteSession:
         request = {"code": code, "by": _operator(), "cell": self.cell, "write": self.write}
         payload = json.dumps({**request, "json": self.as_json, "variables": self.variables})
         found: list[Done | Status] = []
-        failed = ask_node(self.endpoint, Command(EVAL, "", payload), (Done, Status), found, _SECONDS)
+        failed = ask_node(
+            self.endpoint, Command(EVAL, "", payload), (Done, Status), found, _SECONDS
+        )
         if failed or not found:
             return report_no_response(self.endpoint, failed)
         if isinstance(found[0], Done):

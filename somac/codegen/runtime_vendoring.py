@@ -133,7 +133,13 @@ FEATURES = (
             "executor.job_binding": ("missing_for",),
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
-            "txn.job_status": ("is_key_taken", "purged_status", "status_of", "take_key", "unique_key"),
+            "txn.job_status": (
+                "is_key_taken",
+                "purged_status",
+                "status_of",
+                "take_key",
+                "unique_key",
+            ),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job"),

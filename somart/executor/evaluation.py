@@ -13,13 +13,14 @@ from importlib.util import find_spec
 from inspect import isawaitable
 from pathlib import Path
 from time import monotonic
-from types import FunctionType, MethodType
+from types import FunctionType, MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 import trio
 
 from ..base import limits
+from ..base.generated_modules import execute_module
 from ..base.log_escaping import printable
 from ..context.call_context import BY_HAND, call_scope
 from ..errors import SomaError
@@ -66,7 +67,9 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
     result: Done | Status
     try:
         response = await _run(app, request)
-        result, outcome = Status(json.dumps(response)), f"wrote {response['rows']} rows"
+        rows = response["rows"]
+        outcome = f"wrote {rows} row{'s' * (rows != 1)}" if request.write else "succeeded"
+        result = Status(json.dumps(response))
     except SomaError as error:
         result = Done(str(error)[: limits.STORED_ERROR], True)
         outcome = "failed" if error.definite is not False else "may have committed"
@@ -155,14 +158,18 @@ async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:
 def _compiler_path(package: Path | None) -> str:
     """Return the search path with the compiler that belongs to this runtime first."""
     found = find_spec("somac") if _RUNTIME == "somart" else None
-    home = Path(found.origin).parents[1] if found and found.origin else (package or Path()) / COMPILER
+    home = (
+        Path(found.origin).parents[1] if found and found.origin else (package or Path()) / COMPILER
+    )
     return os.pathsep.join(filter(None, [str(home), os.environ.get("PYTHONPATH")]))
 
 
 def _bind(app: App, python: str, clock: _Deadline) -> tuple[Cell, Callable[..., Any]]:
     """Return the running cell that the module adds a handler to, and that handler bound to it."""
-    namespace: dict[str, Any] = {"__name__": "soma_eval"}
-    exec(compile(python, "<soma eval>", "exec"), namespace)  # generated code
+    module = ModuleType("soma_eval")
+    module.__file__ = "<soma eval>"
+    execute_module(module, python)
+    namespace = vars(module)
     namespace["preempt"] = clock
     classes = (one for one in namespace.values() if isinstance(one, type) and issubclass(one, Cell))
     compiled = next(one for one in classes if _HANDLER in one.soma_handlers)

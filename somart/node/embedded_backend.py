@@ -31,8 +31,8 @@ from ..protocols.wire.handshake import Hello
 from ..protocols.wire.messages import EVAL, PURGE_STEPS, Command, Done, Status
 from ..protocols.wire.transport_security import bus_security_of, check_bus_security
 from .backend_interface import Listeners, StartupError, advertised_address, port_of
-from .options import DEFAULT_HOST, MAX_PORT, ServeOptions
 from .eval_command import evaluate_command
+from .options import DEFAULT_HOST, MAX_PORT, ServeOptions
 from .purge import run_purge
 
 if TYPE_CHECKING:

@@ -62,7 +62,9 @@ def shop(tmp_path_factory):
     keys = {}
     for role in ("operator", "clerk"):
         command = [*python_module("somac"), "auth", "new", role, "--role", role, "--keys", "keys"]
-        keys[role] = re.search(r"soma_\S+", subprocess.check_output(command, cwd=folder, text=True))[0]
+        keys[role] = re.search(
+            r"soma_\S+", subprocess.check_output(command, cwd=folder, text=True)
+        )[0]
     server = Server([*python_module("somac"), "serve", "shop.cell"], folder, folder / "data")
     try:
         server.call("/seed", {})
@@ -83,17 +85,19 @@ def evaluate(shop, capsys):
 
 
 def test_eval_reads_slots_states_and_constants(evaluate):
-    code = 'let cheap = items.values |> filter(i => i.price < VAT)\n[cheap[0].price, get_status("o1")]'
+    code = (
+        'let cheap = items.values |> filter(i => i.price < VAT)\n[cheap[0].price, get_status("o1")]'
+    )
     assert evaluate("--json", code) == (0, '[3, "paid"]')
 
 
 def test_eval_writes_only_with_write_and_under_the_invariants(evaluate, shop):
     assert "pass --write" in evaluate('notes.set("a", "1")')[1]
     assert "invariant" in evaluate("--write", 'notes.set("b", "2")  stock.set("ink", -1)')[1]
-    assert evaluate("--write", 'items.set("2", from_json("{{}}"))')[0] == 1
+    assert evaluate("--write", 'items.set("2", from_json("5"))')[0] == 1
     assert evaluate("--write", 'notes.set("c", "3")  notes.keys') == (0, '["c"]')
     assert any("audit: eval --write by" in line and 'notes.set("c"' in line for line in shop.log)
-    assert any("wrote 1 rows" in one["what"] for one in shop.call("/__soma/state")["changes"])
+    assert any("wrote 1 row" in one["what"] for one in shop.call("/__soma/state")["changes"])
 
 
 def test_eval_is_bounded_in_size(evaluate):
@@ -105,9 +109,13 @@ def test_eval_is_bounded_in_size(evaluate):
 @pytest.mark.soak
 def test_endless_code_is_stopped_while_the_node_serves(evaluate, shop):
     with ThreadPoolExecutor() as pool:
-        endless = pool.submit(evaluate, "let n = 0\nwhile true { try { n += 1 } }")
+        endless = pool.submit(
+            evaluate, "let n = 0\nwhile true { let r = try { range(0, 9) |> map(x => x + n) } }"
+        )
         while not endless.done():
-            with urllib.request.urlopen(f"{shop.url}/__soma/health", timeout=limits.EVAL_SECONDS / 2):
+            with urllib.request.urlopen(
+                f"{shop.url}/__soma/health", timeout=limits.EVAL_SECONDS / 2
+            ):
                 wait([endless], 0.2)
     assert "ran for more than" in endless.result()[1]
 
@@ -122,7 +130,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
     ("code", "reason"),
     [
         ('read_file("x")', "read_file() is not available"),
-        ('[1] |> map(x => "{env("HOME")}")', "env() is not available"),
+        ('[1] |> map(x => "{env(x)}")', "env() is not available"),
         ('"http://localhost" |> http_get()', "http_get() is not available"),
         ("seed()", "cannot be called"),
         ("Shop.seed()", "not available|cannot be called"),
@@ -139,7 +147,8 @@ def test_code_cannot_reach_beyond_the_memory(code, reason):
         compile_code({**request, "sources": {"a.cell": PROGRAM}, "cells": [], "runtime": "somart"})
 
 
-@pytest.mark.parametrize("flags", [(), pytest.param(("--eval",), marks=pytest.mark.soak)])
+@pytest.mark.parametrize("flags", [(), ("--eval",)])
+@pytest.mark.soak
 def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp_path):
     source = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.len } }"
     assert soma("build", cell(source), *flags).code == 0
@@ -158,9 +167,13 @@ def test_export_to_sqlite_has_a_column_per_field(shop, tmp_path, capsys):
     assert "Shop.cards" in capsys.readouterr().err
     with closing(sqlite3.connect(tmp_path / "a.db")) as db:
         assert db.execute("select key, price from shop_items").fetchall() == [("1", 3)]
-        assert db.execute("select key_1, key_2, value from shop_likes").fetchall() == [(7, "a b", 1)]
+        assert db.execute("select key_1, key_2, value from shop_likes").fetchall() == [
+            (7, "a b", 1)
+        ]
         assert db.execute("select * from shop_cards").fetchall() == [("ann",)]
-        assert db.execute("select sum(value) from shop_visits_log").fetchall() == [(sum(range(60)),)]
+        assert db.execute("select sum(value) from shop_visits_log").fetchall() == [
+            (sum(range(60)),)
+        ]
         assert db.execute("select id, state from shop_order_history").fetchall() == [("o1", "paid")]
     assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 1
 

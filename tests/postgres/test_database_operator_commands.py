@@ -25,7 +25,9 @@ def node(tmp_path, database_url):
         yield started
 
 
-def test_a_purge_leaves_deleted_data_in_no_table_file(node, database_url, postgres_server, tmp_path, monkeypatch):
+def test_a_purge_leaves_deleted_data_in_no_table_file(
+    node, database_url, postgres_server, tmp_path, monkeypatch
+):
     monkeypatch.delenv("SOMA_DATABASE_URL", raising=False)
     assert node.call("erase", id=ERASED) is True
     assert run_command(["purge", node.address]) == 1

@@ -17,7 +17,7 @@ PROGRAM = """cell A {
 
 def verify(tmp_path, capsys, source, properties=""):
     (tmp_path / "a.cell").write_text(source)
-    (tmp_path / "soma.toml").write_text(f"[verify]\n{properties}")
+    (tmp_path / "soma.toml").write_text(f'[package]\nname = "a"\n[verify]\n{properties}')
     run_command(["verify", str(tmp_path / "a.cell")])
     return "".join(capsys.readouterr())
 
@@ -33,7 +33,7 @@ def test_a_property_that_forget_can_break_is_not_proved(properties, tmp_path, ca
 
 def test_the_explorer_finds_a_rule_that_forget_breaks(tmp_path, capsys):
     more = """on book(id: String) { transition(id, "void")  rows.set(id, 1) }
-        rule booked { !rows.has(_id) || get_status(_id) == "void" }"""
+        rule "booked" !rows.has(_id) || get_status(_id) == "void" """
     output = verify(tmp_path, capsys, PROGRAM % more)
     assert "the rule is false" in output
     assert "erase(" in output

@@ -118,7 +118,9 @@ def retained_lines(text: str, keep: int, since: int) -> list[str]:
         end = bisect_left(lines, name + "\n", start)  # newline sorts right after tab
         start = bisect_left(lines, name + oldest, max(start, end - keep), end)
         if endings:
-            start = next((i for i in range(end - 1, start, -1) if f"{lines[i]}\n" in endings), start)
+            start = next(
+                (i for i in range(end - 1, start, -1) if f"{lines[i]}\n" in endings), start
+            )
         kept += lines[start:end]
         start = end
     return kept

@@ -211,7 +211,9 @@ class Dashboard:
             raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
         self._gate.admit(_STEERS, request, sender)
         try:
-            return _json_response(to_json(await browse(self._app, dict(parse_query(request.query)))))
+            return _json_response(
+                to_json(await browse(self._app, dict(parse_query(request.query))))
+            )
         except SomaError as error:
             return error_reply(error)
 
