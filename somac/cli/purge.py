@@ -74,7 +74,7 @@ def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
 
     given = database_of(endpoint.database)
     assert given is not None, "the steps were signed with its key"
-    for url in getattr(given, "all", (given,)):
+    for url in given.all:
         with progress(f"purging {url}"):
             sizes = purge_database(url, vacuum)
         _print_sizes(str(url), *sizes)

@@ -34,7 +34,7 @@ async def run_purge(
     local: StandaloneEngine,
     member: ClusterNode | None = None,
 ) -> Done:
-    """Run one of `PURGE_STEPS`. The result of the last is the size of the files, before and after."""
+    """Run one of `PURGE_STEPS`. The last returns the size of the files, before and after."""
     from ..cluster.log_purge import await_replication, purge_logs
 
     try:

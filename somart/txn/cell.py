@@ -401,7 +401,7 @@ class Cell:
 
     def soma_forget(self, instance: Value) -> bool:
         """Delete an entity from all of the cell's machines. Return whether it had a state."""
-        return any([one.forget(instance) for one in self.soma_bound or [self._soma_machine()]])
+        return sum(one.forget(instance) for one in self.soma_bound or [self._soma_machine()]) > 0
 
     async def soma_forget_async(self, instance: Value) -> bool:
         machines = self.soma_bound or [self._soma_machine()]
