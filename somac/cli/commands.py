@@ -282,13 +282,18 @@ def build(
     force: Annotated[
         bool, typer.Option("--force", help="Overwrite files that somac did not write.")
     ] = False,
+    with_compiler: Annotated[
+        bool, typer.Option("--eval", help="Include the compiler, which `soma eval` needs.")
+    ] = False,
 ) -> None:
     """Compile a program to an installable Python package."""
     from .build import build_package
 
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("is 'vendored' or 'shared'", param_hint="--runtime")
-    _done(build_package(program_path(file), out, package, runtime == "shared", force))
+    _done(
+        build_package(program_path(file), out, package, runtime == "shared", force, with_compiler)
+    )
 
 
 @app.command()
@@ -536,6 +541,84 @@ def backup(
         _done(back_up(_database_instead(database, "HOST:PORT", address), output, key_file))
     else:
         _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
+
+
+@app.command()
+def export(
+    output: Annotated[
+        Path, typer.Option("-o", "--output", metavar="PATH", help="The file; for CSV, a directory.")
+    ],
+    source: Annotated[
+        str | None, typer.Argument(metavar="HOST:PORT", help="A node, or a backup file.")
+    ] = None,
+    form: Annotated[
+        str,
+        typer.Option(
+            "--format", help="sqlite, jsonl or csv (default: by the suffix).", show_default=False
+        ),
+    ] = "",
+    secret_file: SecretFile = None,
+    tls_cert: TlsCert = None,
+    tls_key: TlsKey = None,
+    tls_ca: TlsCa = None,
+    database: Annotated[
+        str | None, typer.Option(metavar="URL", help="Export this PostgreSQL database instead.")
+    ] = None,
+    key_file: KeyFile = None,
+) -> None:
+    """Write a consistent snapshot as SQLite, JSON Lines or CSV."""
+    from .export import export_data
+
+    if source is not None and source.startswith("postgres") and "://" in source:
+        source, database = None, source  # an error about the address would show the password
+    origin: NodeEndpoint | DatabaseUrl | Path
+    if source is None or database is not None:
+        origin = _database_instead(database, "HOST:PORT", source)
+    elif Path(source).is_file():
+        origin = Path(source)
+    else:
+        origin = NodeEndpoint(source, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(export_data(origin, output, form, key_file))
+
+
+@app.command("eval")
+@connects_to_node
+def evaluate(
+    endpoint: NodeEndpoint,
+    code: Annotated[
+        str | None,
+        typer.Argument(metavar="CODE", help="Soma code, or - for stdin. Without it, a REPL."),
+    ] = None,
+    write: Annotated[bool, typer.Option("--write", help="Commit the code's changes.")] = False,
+    cell: Annotated[
+        str, typer.Option(metavar="NAME", help="The cell to run in.", show_default=False)
+    ] = "",
+    json: Json = False,
+) -> None:
+    """Run Soma code on a node's data, as one transaction."""
+    import sys
+
+    from .remote_eval import RemoteSession
+
+    session = RemoteSession(endpoint, cell, write, json)
+    if code is None:
+        _done(session.interact())
+    else:
+        _done(session.run(sys.stdin.read() if code == "-" else code))
+
+
+@app.command()
+@connects_to_node
+def purge(
+    endpoint: NodeEndpoint,
+    vacuum: Annotated[
+        bool, typer.Option(help="Rewrite the tables of PostgreSQL, which locks them meanwhile.")
+    ] = True,
+) -> None:
+    """Erase deleted data from all nodes, and release its space."""
+    from .purge import purge_cluster
+
+    _done(purge_cluster(endpoint, vacuum))
 
 
 @app.command()

@@ -10,8 +10,8 @@ SECTIONS = {
     "Development": "new init check fix fmt lint explain props repl lsp doc",
     "Running": "run test serve build",
     "Verification": "verify simulate replay migrate",
-    "Deployment": "deploy auth backup restore",
-    "Operations": "top show calls cluster bus recover",
+    "Deployment": "deploy auth backup restore export",
+    "Operations": "top show eval calls cluster purge bus recover",
     "Tooling": "parse tokens ast describe",
 }
 """Command names in display order. Unknown names are skipped; a test checks that every command is

@@ -72,6 +72,11 @@ FEATURES = (
             ),
             "cluster.bootstrap": ("ClusterNode",),
             "cluster.data_preflight": ("DataPreflight",),
+            "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
+            "cluster.quorum_loss_recovery": (
+                *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
+            ),
+            "txn.async_slot": ("SharedSlot",),
             "cluster.membership.cluster_id": ("ClusterIdentity",),
             "cluster.membership.member_table": (),
             "protocols.replica.id_allocator": ("IdAllocator",),
@@ -96,6 +101,11 @@ FEATURES = (
             "this package cannot use PostgreSQL, which stores the memory of cells with `scale`: "
             "add `scale { replicas: 1 }` to the cells with persistent memory, and rebuild it"
         ),
+    ),
+    Feature(
+        markers=(),
+        boundary={"executor.evaluation": ("evaluate",)},
+        error="this package has no compiler: build it with `soma build --eval`",
     ),
     Feature(
         markers=("EtcdSpec",),
@@ -133,7 +143,13 @@ FEATURES = (
             "schema.job_changes": ("job_differences",),
             "jobs.dispatcher": ("JobDispatcher", "JobOwnership"),
             "jobs.job_admin": ("drop", "drop_pending", "list_jobs", "retry_jobs"),
-            "txn.job_status": ("is_key_taken", "status_of", "take_key", "unique_key"),
+            "txn.job_status": (
+                "is_key_taken",
+                "purged_status",
+                "status_of",
+                "take_key",
+                "unique_key",
+            ),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
                 *("Job", "cancel", "decode_job"),
@@ -147,7 +163,7 @@ FEATURES = (
         boundary={
             "executor.progress_streams": ("ProgressStreams",),
             "http.progress_follower": ("ProgressFollower",),
-            "txn.progress_log": (),
+            "txn.progress_log": ("purged_event",),
         },
         error="this package has no progress streams because its program uses none",
     ),
@@ -273,11 +289,14 @@ def runtime_folder() -> Path:
     return Path(spec.origin).parent
 
 
-def vendor_runtime(modules: Iterable[str]) -> VendoredRuntime:
-    """Return the runtime for the program whose generated modules have these sources."""
+def vendor_runtime(modules: Iterable[str], whole: bool = False) -> VendoredRuntime:
+    """Return the runtime for the program whose generated modules have these sources.
+
+    The `whole` runtime omits no feature.
+    """
     root = runtime_folder()
     identifiers = {name for source in modules for name in _identifiers(source)}
-    features = (*FEATURES, *_library_features(root))
+    features = () if whole else (*FEATURES, *_library_features(root))
     walk = _ImportWalk(root, [one for one in features if identifiers.isdisjoint(one.markers)])
     for module in ENTRY_POINTS:
         walk.include(module)

@@ -255,6 +255,26 @@ FAILED_RANGES = 64
 LOCK_WAIT_MS = 2_000
 """How long to wait for another process to release the data directory; covers a quick restart."""
 
+EVAL_SECONDS = 10.0
+EVAL_COMPILE_SECONDS = 60.0
+EVAL_ROWS = 10_000
+"""How long the code of `soma eval` may run and take to compile, and the rows that it may write."""
+
+EVAL_CODE_CHARS = 64 * 1024
+EVAL_RESULT_CHARS = 1024 * 1024
+"""The maximum size of that code, and of its result together with the variables of a REPL."""
+
+PURGE_SECONDS = 600.0
+"""How long a purge waits for the other members, beyond the minimum age of a tombstone."""
+
+PURGE_INDEX_STEPS = 100
+PURGE_STEP_SECONDS = 0.05
+"""How often, and at what interval, a purge tries to rewrite an index file before rebuilding it."""
+
+STOP_PURGE_BYTES = 64 * 1024 * 1024
+STOP_PURGE_SECONDS = 1.5
+"""The largest database that an orderly stop rewrites, and how long the stop waits for a quorum."""
+
 SWEEP_SECONDS = 30.0
 """Interval between sweeps of expired entries. Reads never return expired entries in any case."""
 
@@ -627,6 +647,12 @@ LAG_SHOWN_MS = 5_000
 """Replica lag from which a node is shown as lagging; less is normal network delay."""
 
 CHANGES_SHOWN = 40
+
+EXPORT_FIELDS = 100
+"""The most fields that `soma export` gives a column each. Maps with more are one JSON column."""
+
+ROWS_BROWSED = 50
+"""The rows of a slot on one page of the dashboard."""
 
 DATA_SHOWN = 4_000
 """Characters of a value shown with its entity."""
