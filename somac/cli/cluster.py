@@ -184,7 +184,8 @@ def _print_shards(status: Mapping[str, Any]) -> None:
     print_stdout("")
     _print_table([_SHARD_HEAD, *(_shard_row(shard, total) for shard in shards)])
     rate = f" ({spanning / commits:.1%})" if commits else ""
-    print_stdout(f"\ncross-shard commits: {spanning:,} of {commits:,}{rate} since this node started")
+    counts = f"{spanning:,} of {commits:,}{rate}"
+    print_stdout(f"\ncross-shard commits: {counts} since this node started")
 
 
 def _shard_row(shard: Mapping[str, Any], total: int) -> tuple[str, ...]:

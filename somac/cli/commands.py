@@ -562,7 +562,8 @@ def export(
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
     database: Annotated[
-        str | None, typer.Option(metavar="URL", help="Export this PostgreSQL database instead.")
+        list[str] | None,
+        typer.Option(metavar="URL", help="Export this PostgreSQL database instead; repeatable."),
     ] = None,
     key_file: KeyFile = None,
 ) -> None:
@@ -570,7 +571,7 @@ def export(
     from .export import export_data
 
     if source is not None and source.startswith("postgres") and "://" in source:
-        source, database = None, source  # an error about the address would show the password
+        source, database = None, [source]  # an error about the address would show the password
     origin: NodeEndpoint | DatabaseUrl | Path
     if source is None or database is not None:
         origin = _database_instead(database, "HOST:PORT", source)

@@ -184,14 +184,13 @@ class TypeChanges:
 
 def shape_of(value: Value) -> Hashable:
     """Return all that decides which changes affect a value. Most rows of a slot have the same."""
-    kind = type(value)
-    if kind is dict:
+    if isinstance(value, dict):
         return (*value, *map(shape_of, value.values()))
-    if kind is list:
+    if isinstance(value, list):
         return frozenset(map(shape_of, value))
-    return (
-        (kind, value.type_name, value.name, shape_of(_payload(value))) if kind is Variant else kind
-    )
+    if isinstance(value, Variant):
+        return "variant", value.type_name, value.name, shape_of(_payload(value))
+    return type(value).__name__
 
 
 def _kind(types: StoredTypes, declared: TypeName) -> str:
