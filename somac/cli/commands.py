@@ -571,7 +571,7 @@ def export(
     from .export import export_data
 
     if source is not None and source.startswith("postgres") and "://" in source:
-        source, database = None, [source]  # an error about the address would show the password
+        database, source = [source], None  # an error about the address would show the password
     origin: NodeEndpoint | DatabaseUrl | Path
     if source is None or database is not None:
         origin = _database_instead(database, "HOST:PORT", source)
