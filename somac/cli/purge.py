@@ -70,10 +70,12 @@ def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
 
 def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
     from somart.backends.postgres.purge import purge_database
+    from somart.backends.sharded.identity import require_all_shards
     from somart.node.options import database_of
 
     given = database_of(endpoint.database)
     assert given is not None, "the steps were signed with its key"
+    require_all_shards(given)
     for url in given.all:
         with progress(f"purging {url}"):
             sizes = purge_database(url, vacuum)

@@ -101,7 +101,7 @@ def distribution_of(spec: ProgramSpec) -> dict[str, str]:
             found.update(_distribution_of(cell, cell.soma_scale))
     if SHARDED not in found.values():
         return {}
-    return {**found, ATTEMPTS: SHARDED, REVOCATIONS: REFERENCE}
+    return {**found, ATTEMPTS: SHARDED, REVOCATIONS: REFERENCE, ADDED_FIELDS: REFERENCE}
 
 
 def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, str]]:

@@ -1,7 +1,30 @@
 """Makes the harnesses of real nodes, of the documentation and of certificates importable."""
 
 import sys
+from collections import Counter
 from pathlib import Path
+
+import pytest
+
+from somart.base import limits
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path += [str(TESTS / name) for name in ("check", "cluster", "cluster_unit", "docs", "etcd")]
+
+
+@pytest.fixture
+def statements(monkeypatch):
+    """Counts by database the statements that are not a node's periodic work."""
+    from somart.backends.postgres.connection import Connection
+
+    monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
+    monkeypatch.setattr(limits, "SWEEP_SECONDS", 1000)
+    monkeypatch.setattr(limits, "SHARD_RECOVERY_SECONDS", 1000)
+    counts, send = Counter(), Connection._send
+
+    async def counting(self, sent):
+        counts[self._url.secret] += sum("soma.feed" not in one.sql for one in sent)
+        await send(self, sent)
+
+    monkeypatch.setattr(Connection, "_send", counting)
+    return counts

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import cache
 from random import Random
 
@@ -66,10 +67,11 @@ cell Bank {
 
 
 @cache
-def compiled(source=BANK):
+def compiled(source=BANK, edition=None):
     loaded = load_text(source, "bank.cell")
     assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    program = replace(loaded.program, edition=edition, answers={}) if edition else loaded.program
+    return load_in_memory(generate(program, Manifest(), runtime="somart"))
 
 
 class Node:
@@ -86,8 +88,8 @@ class Node:
 
 
 @asynccontextmanager
-async def node(urls, source=BANK, data=None, key_file=None):
-    spec, log = compiled(source), []
+async def node(urls, source=BANK, data=None, key_file=None, edition=None):
+    spec, log = compiled(source, edition), []
     store = store_of(spec, DatabaseSettings(DatabaseUrl.of(urls), data, key_file, 1 << 24))
     store.tell = log.append
     with App(spec, store) as app:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 
 import pytest
 import trio
@@ -12,7 +11,6 @@ from sharded_nodes import BANK, keys_of, node, prepared, resharding, run, sql, t
 
 from somac.cli import run_command
 from somart import SomaError
-from somart.backends.postgres.connection import Connection
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
 
@@ -31,22 +29,6 @@ def start(urls, source=BANK):
             pass
 
     return test
-
-
-@pytest.fixture
-def statements(monkeypatch):
-    """Counts by database the statements that are not a node's periodic work."""
-    monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
-    monkeypatch.setattr(limits, "SWEEP_SECONDS", 1000)
-    monkeypatch.setattr(limits, "SHARD_RECOVERY_SECONDS", 1000)
-    counts, send = Counter(), Connection._send
-
-    async def counting(self, sent):
-        counts[self._url.secret] += sum("soma.feed" not in one.sql for one in sent)
-        await send(self, sent)
-
-    monkeypatch.setattr(Connection, "_send", counting)
-    return counts
 
 
 def test_a_single_shard_transaction_sends_no_statement_to_another_database(shard_urls, statements):

@@ -143,6 +143,14 @@ def read_placement(connection: Blocking, url: DatabaseUrl) -> Placement | None:
     return placement
 
 
+def require_all_shards(url: DatabaseUrl) -> None:
+    """Raise SomaError if the URL of a shard is missing, misplaced or foreign."""
+    with connect(url) as connection:
+        placement = read_placement(connection, url)
+    if placement is not None:
+        match_urls(url.all, placement, lambda _line: None)
+
+
 def check_identity(connection: Blocking, url: DatabaseUrl, placement: Placement, name: str) -> None:
     if identity_of(connection) != placement.identities[name]:
         raise SomaError(f"the database {url} is not shard {name}: {_expected(placement)}")

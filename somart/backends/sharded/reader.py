@@ -102,6 +102,15 @@ class ShardedReader:
         if self.first_key is None and key is not None and self.placement.is_sharded(table.name):
             self.first_key = key
 
+    def expect(self, table: Any, where: Key | KeyRange) -> None:
+        """Note the rows that will be used next, so that reference tables are read beside them."""
+        placement = self.placement
+        if isinstance(table, ShardedTable) and not (
+            self.home in self.parts or placement.is_reference(table.name)
+        ):
+            key = key_of_range(where) if isinstance(where, KeyRange) else where
+            self.home = placement.sources(table.name, key)[0]
+
     def _reference_source(self) -> str:
         holders = self.placement.current.databases
         likely = [name for name in (*self.anchors, self.home, *holders) if name in holders]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -95,7 +95,8 @@ class ShardedStore(DatabaseStore):
         events.attach(EventCarrier(self._any_committer), carries=True)
         async with trio.open_nursery() as nursery:
             await self.databases.start(nursery, events)
-            kinds = {name: self._kinds.get(name, IN_FIRST) for name in self._stored}
+            names = set(self._stored).difference(_dropped_tables(self._spec))
+            kinds = {name: self._kinds.get(name, IN_FIRST) for name in sorted(names)}
             await declare_kinds(self.databases, kinds, self.tell)
             yield
             with trio.move_on_after(limits.POSTGRES_SECONDS):
@@ -146,3 +147,11 @@ class ShardedStore(DatabaseStore):
             "commits": self._runs.commits,
             "cross_shard_commits": self._runs.cross_shard_commits,
         }
+
+
+def _dropped_tables(spec: ProgramSpec) -> Iterator[str]:
+    """Yield the tables that migrations empty. Their rows stay where they are until then."""
+    for cell in spec.all_cells:
+        for migration in cell.soma_migrations or ():
+            for drop in migration.drops:
+                yield from drop.tables(cell.soma_path)

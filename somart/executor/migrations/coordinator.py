@@ -87,7 +87,7 @@ class Migrations:
             if table not in self.guarded or not writes.data:
                 continue
             cell, slot = self.guarded[table]
-            fence = reader.fence(cell)
+            fence = reader.fence(cell, table, next(iter(writes.data)))
             if not cell.version:
                 continue
             changes = found.setdefault(cell, {})

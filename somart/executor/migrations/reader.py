@@ -34,10 +34,12 @@ class MigratingReader:
     def __getattr__(self, name: str) -> Any:
         return getattr(self.raw, name)
 
-    def fence(self, cell: CellMigrations) -> Fence:
-        """Return a cell's fence. Raises WrongVersion."""
+    def fence(self, cell: CellMigrations, table: TableHandle, where: Key | KeyRange) -> Fence:
+        """Return a cell's fence, before a use of one of its tables. Raises WrongVersion."""
         found = self.fences.get(cell)
         if found is None:
+            if expect := getattr(self.raw, "expect", None):  # each shard has a copy of the fence
+                expect(table, where)
             try:
                 found = cell.fence(self.raw)
             except WrongVersion as error:
@@ -47,15 +49,15 @@ class MigratingReader:
                 self.fences[cell] = found
         return found[0]
 
-    def _converted(self, table: TableHandle, key: Key = None) -> ConvertedSlot | None:
+    def _converted(self, table: TableHandle, where: Key | KeyRange = ALL) -> ConvertedSlot | None:
         owner = self._guarded.get(table)
         if owner is None:
             return None
         cell, slot = owner
-        fence = self.fence(cell)
+        fence = self.fence(cell, table, where)
         if not cell.version:
             return None
-        fence = fence.for_key(key)
+        fence = fence if isinstance(where, KeyRange) else fence.for_key(where)
         pending = cell.converter.pending(fence.done).get(slot)
         if pending is not None and fence.floor > fence.done:  # no row is derived from a stamp
             later = cell.converter.pending(fence.floor).get(slot)
@@ -67,13 +69,13 @@ class MigratingReader:
         return self.raw.get(table, key) if slot is None else slot.get(key)
 
     def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
-        slot = self._converted(table)
+        slot = self._converted(table, wanted)
         if slot is None or not slot.derived:
             return self.raw.keys(table, wanted)
         return [key for key, _ in slot.scan(wanted)]
 
     def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
-        slot = self._converted(table)
+        slot = self._converted(table, wanted)
         return self.raw.scan(table, wanted) if slot is None else slot.scan(wanted)
 
     def stream(self, table: Any) -> Iterable[Item]:
@@ -95,7 +97,7 @@ class MigratingReader:
         return len(slot.scan(ALL))
 
     def has(self, table: Any, key: Key, local: bool = False) -> bool:
-        slot = self._converted(table)
+        slot = self._converted(table, key)
         if slot is None or not slot.derived:
             return self.raw.has(table, key, local)
         return slot.get(key) is not None
