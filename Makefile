@@ -53,6 +53,8 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/cluster.py
 	$(BIN)/python bench/tpcc/run.py --target soma-plain,soma-1,soma-3 --clients 64
 	$(BIN)/python bench/transfers/run.py
+	$(BIN)/python bench/tpcc/run.py --target soma-1-pg1,soma-1-pg3 --warehouses 12 --items 2000 --customers 60 --clients 64
+	$(BIN)/python bench/pricing.py
 
 soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, faults (SECONDS, KILLS, FACTOR, SEEDS, KEYS, MINUTES)
 	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)
@@ -77,6 +79,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed 50
 	$(BIN)/python tests/soak/model_campaign.py reverted 300
 	$(BIN)/python tests/soak/raft_campaign.py 1000
+	$(BIN)/python tests/simulation/simulated_shards.py 2000
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)
 	$(BIN)/python tests/soak/many_versions.py $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py fifty

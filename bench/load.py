@@ -2,8 +2,8 @@
 
 `load.py PORT CLIENTS SECONDS KIND` prints one JSON object: requests, errors, seconds, p50 and p99
 in milliseconds. KIND is `add`, `put` (durable writes of unique values), or `spread` (puts spread
-over 100,000 keys) or `transfer:N` (between two of N accounts). `add` and `put` send browser-like
-headers; the others isolate the cost of storage with minimal ones.
+over 100,000 keys), `transfer:N` (between two of N accounts) or `book_trade` (new trades). `add` and
+`put` send browser-like headers; the others isolate the cost of storage with minimal ones.
 """
 
 from __future__ import annotations
@@ -60,12 +60,15 @@ class Client:
             body = b'{"source": %d, "target": %d, "amount": 1}' % (
                 *random.sample(self.accounts, 2),
             )
+        elif self.kind == "book_trade":
+            trade = b'"id": "%016x", "symbol": "ACME", "quantity": 100, "price": 41.5'
+            body = b"{%b}" % (trade % random.getrandbits(64))
         else:
             body = b'{"a": %d, "b": 2}' % self.count
         path = b"put" if self.kind == "spread" else self.kind.encode()
         headers = (
             b"Host: 127.0.0.1\r\n"
-            if self.kind in ("spread", "transfer")
+            if self.kind in ("spread", "transfer", "book_trade")
             else browser_headers(self.number, self.count)
         )
         self.sent = now

@@ -108,6 +108,8 @@ class ShardedDeployment:
         """Add a database on the fourth server, or drain it."""
         option, url = "--drain" if self.added else "--add", self.added
         url = url or self.servers[3].create_database()
+        for node in self.nodes:  # for its next start
+            node.environment[VARIABLE] = " ".join([*node.environment[VARIABLE].split()[:3], url])
         if disturb is not None:
             with self._resharding(option, url) as process:
                 wait_until(lambda: process.poll() is not None or self._is_moving(), "rows move")
