@@ -30,6 +30,7 @@ Weight = Literal["breaks", "stop", "adds"]
 
 _STRONG = "strong"
 _FRESH = "back up the old cluster, restore into a fresh one that runs the new version"
+_RESHARD = f"{_FRESH}; on PostgreSQL, deploy it to all nodes and run `soma reshard`"
 _STOP = "stop all nodes, then start them with the new version"
 
 
@@ -161,7 +162,7 @@ def _compare_scale(
     if before.shards != after.shards:
         was, now = (", ".join(scale.shards) or "none" for scale in (before, after))
         text = f"shard of '{path}': {was} is {now} now"
-        yield MigrationFinding("breaks", f"{text}: keys would lie on the wrong nodes", _FRESH)
+        yield MigrationFinding("breaks", f"{text}: keys would lie on the wrong nodes", _RESHARD)
     for name in ("replicas", "tolerance"):
         one, other = getattr(before, name), getattr(after, name)
         if one != other:

@@ -90,6 +90,7 @@ class DatabaseNode:
         self._url = settings.url
         self._log = log
         self._build = build_of(spec)
+        self._is_sharded = bool(distribution_of(spec))
         self._app: App
         data = settings.data if local_slots(spec) else None
         self.store = store_of(spec, settings._replace(data=data))
@@ -142,7 +143,7 @@ class DatabaseNode:
             # An error may quote a value that must not reach the database unencrypted.
             hidden = [one._replace(message="see the node's log") for one in report.troubles]
             report = report._replace(troubles=hidden)
-        return encode_report(report)
+        return encode_report(report._replace(sharded=self._is_sharded))
 
     async def _run_command(self, wanted: Command) -> Done | Status:
         if wanted.name in JOB_COMMANDS:

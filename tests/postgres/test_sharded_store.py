@@ -6,6 +6,7 @@ import re
 
 import pytest
 import trio
+from node_processes import NodeProcess
 from postgres_server import database_name
 from sharded_nodes import BANK, keys_of, node, prepared, resharding, run, sql, traffic, until
 
@@ -15,6 +16,8 @@ from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
 
 pytestmark = pytest.mark.slow
+
+UNSHARDED = re.sub(r"shard: .*users, ", "", BANK)
 
 
 def only_error(test):
@@ -127,6 +130,7 @@ def test_wrong_urls_are_errors(shard_urls, postgres_server, capsys):
         for urls, message in [
             ([a, b], "the URL of shard 3 is missing: give the URLs of all shards in the order 1 "),
             ([a], "the URL of shard 2 is missing"),
+            ([a, b, c, b], f"{database_name(b)} is given twice"),
             ([a, c, b], f"{database_name(c)} is shard 3"),
             ([b, a, c], f"{database_name(b)} is not shard 1"),
             ([a, b, empty], "the URL of shard 3 is missing"),
@@ -136,14 +140,15 @@ def test_wrong_urls_are_errors(shard_urls, postgres_server, capsys):
             assert message in only_error(start(urls))
         for option, value, message in [
             ("--add", foreign, "is no shard of this service"),
+            ("--add", f"{empty}_misspelled", "does not exist"),
             ("--drain", "1", "cannot be drained"),
             ("--drain", "7", "one of 1, 2, 3"),
         ]:
             assert run_command(["reshard", "--database", f"{a} {b},{c}", option, value]) == 1
             assert message in capsys.readouterr().err
-    unsharded = re.sub(r"shard: .*users, ", "", BANK)
-    assert "nothing to spread" in only_error(start(shard_urls, unsharded))
-    assert "this program has no `shard`" in only_error(start([a], unsharded))
+        run(start([a, b, c, empty]))  # the failed start above has left it free
+    assert "nothing to spread" in only_error(start(shard_urls, UNSHARDED))
+    assert "this program has no `shard`" in only_error(start([a], UNSHARDED))
 
 
 def test_one_database_grows_and_a_slot_with_rows_becomes_sharded(shard_urls, tmp_path, capsys):
@@ -174,6 +179,19 @@ def test_one_database_grows_and_a_slot_with_rows_becomes_sharded(shard_urls, tmp
                 assert "nothing to move" in await command(*options)
 
     run(test)
+
+
+def test_rows_do_not_move_while_a_node_without_shard_runs(shard_urls, tmp_path, capsys):
+    first, second, _ = shard_urls
+    (program := tmp_path / "app.cell").write_text(UNSHARDED)
+    command = ["reshard", "--database", first, "--add", second]
+    with NodeProcess(tmp_path, "old", first, program=program) as old:
+        old.ready()
+        run(start([first]))
+        assert run_command(command) == 1
+        assert "node 'old' runs a program without `shard`" in capsys.readouterr().err
+        old.stop()
+    assert run_command(command) == 0
 
 
 def test_a_backup_under_load_is_consistent_and_restores_into_any_number_of_databases(

@@ -81,27 +81,31 @@ def claim(url: DatabaseUrl, program: str, placement: Placement, name: str) -> No
     """Prepare an unused database to become the member `name`. Raises SomaError."""
     with connect(url) as connection:
         require_prepared_transactions(connection, url)
-        _require_free(url, identity_of(connection), placement)
+        _require_free(connection, url, placement)
         install_schema(connection, program)
         with connection.transaction():
             connection.execute("lock table soma.meta")
-            _require_free(url, identity_of(connection), placement)
+            _require_free(connection, url, placement)
             write_identity(connection, placement, name)
 
 
-def _require_free(url: DatabaseUrl, identity: str, placement: Placement) -> None:
+def _require_free(connection: Blocking, url: DatabaseUrl, placement: Placement) -> None:
     """An earlier attempt may have claimed the database, without making it a member."""
-    if identity in placement.identities.values():
+    if _identity_within(connection, url, placement) in placement.identities.values():
         raise SomaError(f"the database {url} is given twice, or has been drained and is not empty")
-    if identity and _set_of(identity) != _set_of(placement.identities[FIRST]):
-        raise _foreign(url)
 
 
-def _foreign(url: DatabaseUrl) -> SomaError:
-    return SomaError(
-        f"the database {url} has other data, and is no shard of this service: correct the URL, or "
-        "give an empty database"
-    )
+def _identity_within(connection: Blocking, url: DatabaseUrl, placement: Placement) -> str:
+    """Return a database's identity, or "" if it is free. Raises SomaError if it is foreign."""
+    identity = identity_of(connection)
+    if not identity or _set_of(identity) == _set_of(placement.identities[FIRST]):
+        return identity
+    if _is_used(connection) or read_placement_row(connection) is not None:
+        raise SomaError(
+            f"the database {url} has other data, and is no shard of this service: correct the "
+            "URL, or give an empty database"
+        )
+    return ""  # it was the first URL of a start that failed
 
 
 def first_placement(
@@ -182,7 +186,8 @@ def match_urls(
         elif name == expected:
             found[name] = url
         else:
-            raise SomaError(f"the database {url} is shard {name}: {_expected(placement)}")
+            problem = "is given twice" if name in found else f"is shard {name}"
+            raise SomaError(f"the database {url} {problem}: {_expected(placement)}")
     if missing := [name for name in placement.members if name not in found]:
         raise SomaError(f"the URL of shard {missing[0]} is missing: {_expected(placement)}")
     return found
@@ -193,12 +198,9 @@ def _name_of(
 ) -> str | None:
     try:
         with connect(url) as connection:
-            identity = identity_of(connection)
+            return names.get(_identity_within(connection, url, placement))
     except SomaError as error:
         if error.kind != UNAVAILABLE:
             raise
         known = [name for name, address in placement.addresses.items() if address == url.address]
         return known[-1] if known else expected
-    if identity and _set_of(identity) != _set_of(placement.identities[FIRST]):
-        raise _foreign(url)
-    return names.get(identity)

@@ -37,6 +37,7 @@ from .table_kinds import MOVABLE
 
 _KEYS = """select key, length(value) from soma.rows where table_id = $1 and key >= $2
 order by key limit $3"""
+_LIVE_NODES = "select name, report from soma.nodes where expires > soma.now()"
 
 
 @dataclass
@@ -117,6 +118,8 @@ class Resharding:
         for name in databases.placement.members:
             databases.get(name)
         leaving = [self._name_of(one) for one in drained]
+        for url in self._added:  # later, a misspelled URL would be retried like an outage
+            await trio.to_thread.run_sync(_require_reachable, url)
         await self._retried(self._settle)
         await self._finish_move()
         await self._retried(partial(self._begin_move, leaving))
@@ -179,6 +182,7 @@ class Resharding:
         target = Layout(names, old.current.tables).with_tables(self._kinds(old.current))
         if target == old.current:
             return
+        await self._require_sharded_nodes()
         identities = {name: new_identity(old.identities[FIRST]) for name in added}
         addresses = {name: url.address for name, url in added.items()}
         joined = replace(
@@ -191,14 +195,21 @@ class Resharding:
             await databases.attach(name, joined)
         await databases.change(old, replace(joined, number=old.number + 1, target=target))
 
+    async def _require_sharded_nodes(self) -> None:
+        """A node whose program has no `shard` does not read the placement, and would miss rows."""
+        for name, report in await self.databases.first.pool.execute(_LIVE_NODES):
+            if not json.loads(report).get("sharded"):
+                raise SomaError(
+                    f"node '{name}' runs a program without `shard`: upgrade or stop it first"
+                )
+
     def _claim(self, url: DatabaseUrl, placement: Placement, name: str) -> None:
         first = self.databases.first.url
         with connect(first) as connection:
             require_prepared_transactions(connection, first)
         claim(url, self._meta["program"], placement, name)
         try:
-            with connect(first.at(url.address)):
-                pass
+            _require_reachable(first.at(url.address))
         except SomaError:
             self._tell(
                 f"warning: the credentials of the first database do not work for {url}, so each "
@@ -293,6 +304,11 @@ def _sources(placement: Placement, table: str) -> Names:
     return (
         current.databases if is_growing else in_order((*{*current.databases} - {*final.databases},))
     )
+
+
+def _require_reachable(url: DatabaseUrl) -> None:
+    with connect(url):
+        pass
 
 
 def _member() -> Member:

@@ -43,7 +43,8 @@ class NodeReport(NamedTuple):
 
     `unready` is why the node is not serving, or None. `well` maps the timers of cells with `scale`
     (`Cell.title`) to their last run on this node, if it succeeded. `queues` are the job queues that
-    it has seen, as (owning cell, `Cell.handler`).
+    it has seen, as (owning cell, `Cell.handler`). A `sharded` node follows the placement of rows on
+    PostgreSQL, so `soma reshard` may move them.
     """
 
     build: str
@@ -51,6 +52,7 @@ class NodeReport(NamedTuple):
     troubles: list[ErrorStat]
     well: dict[str, int]
     queues: Sequence[tuple[str, str]] = ()
+    sharded: bool = False
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
