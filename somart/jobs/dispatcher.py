@@ -18,7 +18,7 @@ from ..executor.operator_actions import NODE
 from ..txn.job_outbox import ATTEMPT
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
 from .due_queue import JobQueue
-from .hints import give_way
+from .hints import Pacer, give_way
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
 from .ledger_keeper import Duty, LedgerKeeper
@@ -80,6 +80,7 @@ class JobDispatcher:
         self._stop_requested: trio.Event | None = None
         self._ended: trio.Event | None = None
         self._recoveries: trio.Semaphore | None = None
+        self._pacer = Pacer()
         self._last_update = 0
         app.calls_running = self
 
@@ -370,7 +371,8 @@ class JobDispatcher:
         import trio
 
         ref, on_idle = claim.ref, partial(self._on_idle, claim.ref)
-        running = self._running[ref] = RunningJob(self._app, outbox, claim, self._rng, on_idle)
+        running = RunningJob(self._app, outbox, claim, self._rng, on_idle, self._pacer)
+        self._running[ref] = running
         if ref in self._cancelled:
             running.cancel()
         try:

@@ -6,13 +6,16 @@ import operator
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from heapq import nsmallest
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ..base import limits
 from ..errors import SomaError
 from ..model.query import QueryCondition
 from ..storage.interface import KeyRange, NotFetched, Query, Reader, Store, TableHandle
 from ..storage.rows import Item, Key, TableEntry
+
+if TYPE_CHECKING:
+    import trio
 
 T = TypeVar("T")
 
@@ -130,6 +133,21 @@ async def give_way() -> None:
     """Let a request finish between two pages of work, and not just take one step per page."""
     for _ in range(limits.REQUEST_STEPS):
         await checkpoint()
+
+
+class Pacer:
+    """Spreads tasks that wake together over time, so that requests are served in between."""
+
+    def __init__(self) -> None:
+        self._places: trio.Semaphore | None = None
+
+    async def wait(self) -> None:
+        """Return to `JOBS_PER_TURN` callers at a time."""
+        import trio
+
+        self._places = self._places or trio.Semaphore(limits.JOBS_PER_TURN)
+        async with self._places:
+            await give_way()
 
 
 def _meets(field: Any, op: str, value: Any) -> bool:

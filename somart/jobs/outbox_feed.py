@@ -104,7 +104,7 @@ class OutboxFeed:
             await (checkpoint() if self._search is None else give_way())
         for lane in self._window.to_refill(self._store.clock(), len(self._queue.queued())):
             await self._refill(lane)
-            await checkpoint()
+            await give_way()
         for overflow in list(self._window.overflows.values()):
             await self._advance(overflow)
 
@@ -151,6 +151,7 @@ class OutboxFeed:
             overflow.cursor, overflow.wraps = overflow.family, False
         else:
             del window.overflows[overflow.family]
+        await give_way()
 
     async def _are_all_indexed(self) -> bool:
         """Return whether the index is complete and all jobs have ranks."""
@@ -160,8 +161,9 @@ class OutboxFeed:
 
     async def _refill(self, lane: Lane) -> None:
         assert lane.frontier is not None
-        page = await self._ranked(lane.frontier, lane_end(lane.name), lane.size)
-        self._window.extend(lane, page[-1][1].value[RANK] if len(page) == lane.size else None)
+        size = min(lane.size, limits.HINTS_PER_TURN)
+        page = await self._ranked(lane.frontier, lane_end(lane.name), size)
+        self._window.extend(lane, page[-1][1].value[RANK] if len(page) == size else None)
         try:
             if not await self._offer_all(page):
                 self._window.extend(lane, None)  # a new search follows if that changes

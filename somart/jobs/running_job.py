@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..txn.cell import Cell, Handler
     from .attempt_ledger import AttemptRecord
+    from .hints import Pacer
     from .job_claims import Claim
     from .job_selection import OutboxSelection
     from .outbox_feed import JobRef
@@ -48,7 +49,9 @@ class RunningJob:
         claim: Claim,
         rng: Random,
         on_idle: Callable[[bool], None],
+        pacer: Pacer,
     ) -> None:
+        self._pacer = pacer
         self._app = app
         self._rng = rng
         self.outbox = outbox
@@ -120,6 +123,7 @@ class RunningJob:
             if why is None:
                 return job.answered(outcome)
         if self._is_interrupted:
+            await self._pacer.wait()  # all jobs of a node are interrupted at the same moment
             return replace(job, error=_INTERRUPTED)
         if attempt.stop_requested:
             job = replace(job, cancelled=CANCELLED_LATE)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import asynccontextmanager
 from functools import cache
 
@@ -16,6 +17,8 @@ from somart.executor.admin.node_overview import count_dead_letters
 from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher
 from somart.jobs.job_admin import list_jobs, retry_jobs
+from somart.jobs.outbox_feed import OutboxFeed
+from somart.jobs.running_job import RunningJob
 from somart.storage.rows import TableEntry
 from somart.txn.job_outbox import decode_job
 
@@ -41,6 +44,8 @@ cell A {
     on second(text: Any) { log.append("{text}") }
     on fail(i: Int) { require log.len > 0 else Empty }
     on lines() { log.list }
+    on stuck(n: Int) { for i in range(0, n) { later hang(i) [timeout 1d] } }
+    on hang(i: Int) [outside] { sleep(1h) }
 }
 """
 program = cache(lambda: compiled(PROGRAM))
@@ -236,5 +241,57 @@ def test_more_keys_than_fit_are_visited_in_turn_although_they_are_blocked(monkey
                 lines = await jobs.lines_after(100)
             assert sorted(lines) == sorted(["other", *(f"{key}0" for key in keys)])
             assert len(await jobs.lines_after(4000)) == 2 * len(keys) + 1
+
+    run(body)
+
+
+class WorkPerTurn(trio.abc.Instrument):
+    """Counts the calls of a method in each turn of the event loop."""
+
+    def __init__(self, monkeypatch, owner, name):
+        self.turn, self.calls = 0, Counter()
+        method = getattr(owner, name)
+
+        def counted(*args):
+            self.calls[self.turn] += 1
+            return method(*args)
+
+        monkeypatch.setattr(owner, name, counted)
+        trio.lowlevel.add_instrument(self)
+
+    def before_io_wait(self, timeout):
+        self.turn += 1
+
+    @property
+    def during_a_request(self):
+        steps = range(limits.REQUEST_STEPS)
+        return max(sum(self.calls[turn + step] for step in steps) for turn in list(self.calls))
+
+
+def test_interrupted_jobs_are_stored_a_few_at_a_time(monkeypatch):
+    monkeypatch.setattr(limits, "CALLS_AT_ONCE", MANY)
+    monkeypatch.setattr(limits, "LANE_WINDOW", MANY)
+
+    async def body(jobs):
+        await jobs.call("stuck", 150)
+        async with jobs.running():
+            stored = WorkPerTurn(monkeypatch, RunningJob, "_store")
+            jobs.dispatcher.stop()
+            await trio.sleep(limits.GRACE_SECONDS + 0.1)
+        assert stored.calls.total() == 150
+        assert stored.during_a_request <= limits.JOBS_PER_TURN
+
+    run(body)
+
+
+def test_a_window_is_refilled_a_page_at_a_time(monkeypatch):
+    monkeypatch.setattr(limits, "LANE_WINDOW", 4 * limits.HINTS_PER_TURN)
+
+    async def body(jobs):
+        await jobs.call("delayed", MANY)
+        async with jobs.running():
+            offered = WorkPerTurn(monkeypatch, OutboxFeed, "_offer")
+            assert len(await jobs.lines_after(MANY + 1)) == MANY
+        assert offered.during_a_request <= 2 * limits.HINTS_PER_TURN
 
     run(body)
