@@ -409,7 +409,7 @@ JOBS_PER_TURN = 16
 REQUEST_STEPS = 12
 """Turns of the event loop that a request on a new connection takes, with a margin."""
 
-HINTS_PER_TURN = 128
+HINTS_PER_TURN = 64
 """Rows that background work reads before it lets other tasks run: a few milliseconds."""
 
 SEARCH_PAGES = 64
