@@ -65,12 +65,16 @@ SAMPLES = {
     "OPTIONS_HERE": ["["],
     "TOUCHING_BRACKET": ["\b["],  # see `derive`
     "inner_assertion": ["ensure a"],  # `assert` is valid only in a test
+    "former_name": ["old", "Old", "Old.Inner"],
+    "WAS_AHEAD": [""],
     "FIELD_AHEAD": [""],
     "PYTHON_AHEAD": [""],
     "STMT_WORD": [""],
     "MINUS_ON_NEW_LINE": [""],
     "END": [""],
 }
+SAME_LINE = {"WAS": "was ", "MIGRATE": "migrate ", "RULE": "rule "}
+"""Words that are keywords only before something on the same line."""
 GAPS = [" ", " ", " ", " ", "\n", "\n    ", "\n\n\n"]
 COMMENTS = [" // one\n", "\n// two\n", "\n\n/* three */\n", " /* four */ ", "\n  /* five\n */ "]
 _WORDS = re.compile(r"(?:\(\?:)?([a-z_|]+)\)?")
@@ -122,6 +126,8 @@ class Deriver:
         if expression.name == "_":
             return rng.choice(COMMENTS if rng.random() < self.comments else GAPS)
         self.budget -= 1
+        if expression.name in SAME_LINE:
+            return SAME_LINE[expression.name]
         if expression.name in SAMPLES:
             gap = self._text(rules()["_"])
             return rng.choice(SAMPLES[expression.name]) + gap
