@@ -17,7 +17,7 @@ from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
 from somart.schema.comparison import REUSES_IDS, Difference, differences
 from somart.schema.job_changes import callbacks, positions
-from somart.schema.migrated import Covered, covered_tables, misfits, versions_of
+from somart.schema.migrated import Covered, covered_tables, misfits
 from somart.schema.model import JOBS, Scale, Schema, schema_of
 
 from .migration_drafts import draft_of
@@ -60,9 +60,9 @@ def finding_of(
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     """Return the differences that affect data, sorted by severity and then by cell order."""
     before, after = schema_of(old), schema_of(new)
-    covered = covered_tables(new, versions_of(old))
+    covered = covered_tables(new, before.migrations)
     found = [*_schema_findings(before, after, covered), *scale_findings(before, after)]
-    found += _compare_migrations(old, new)
+    found += _compare_migrations(before, new)
     found += _compare_declarations(old, new, before, after)
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
     refused = difference(digests_of(old), digests_of(new))
@@ -74,10 +74,10 @@ def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     return tuple(sorted(found, key=lambda one: order.index(one.weight)))
 
 
-def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[MigrationFinding]:
-    before, known = versions_of(old), {cell.soma_path for cell in old.all_cells}
+def _compare_migrations(old: Schema, new: ProgramSpec) -> Iterator[MigrationFinding]:
     for path, cell in ((cell.soma_path, cell) for cell in new.all_cells):
-        done, numbers = before.get(path, 0), [one.number for one in cell.soma_migrations or ()]
+        done = old.migrations.get(path, 0)
+        numbers = [one.number for one in cell.soma_migrations or ()]
         pending = [number for number in numbers if number > done]
         missing = done + 1 if pending else done
         if missing and missing not in numbers:
@@ -85,7 +85,7 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
             yield MigrationFinding("breaks", text, "put it back")
         for number in pending:
             text = f"migration {number} of '{cell.soma_name}'"
-            if old.edition is None and cell.soma_scale is not None and path in known:
+            if old.edition is None and cell.soma_scale is not None and path in old.cells:
                 advice = "stop all nodes, or first deploy the edition without the migration"
                 yield MigrationFinding(
                     "stop", f"{text} cannot fence nodes without an edition", advice

@@ -566,6 +566,10 @@ def export(
         typer.Option(metavar="URL", help="Export this PostgreSQL database instead; repeatable."),
     ] = None,
     key_file: KeyFile = None,
+    program: Annotated[
+        str | None,
+        typer.Option(metavar="FILE", help="The running program; needed during a migration."),
+    ] = None,
 ) -> None:
     """Write a consistent snapshot as SQLite, JSON Lines or CSV."""
     from .export import export_data
@@ -579,7 +583,7 @@ def export(
         origin = Path(source)
     else:
         origin = NodeEndpoint(source, secret_file, (tls_cert, tls_key, tls_ca))
-    _done(export_data(origin, output, form, key_file))
+    _done(export_data(origin, output, form, key_file, program))
 
 
 @app.command("eval")
@@ -694,9 +698,7 @@ def migrate(
         ),
     ],
     new: Annotated[str, typer.Argument(metavar="NEW", help="The new .cell file.")],
-    check: Annotated[
-        bool, typer.Option("--check", help="Report what would change (the default).")
-    ] = False,
+    check: Annotated[bool, typer.Option("--check", help="Report what would change.")] = False,
     draft: Annotated[
         bool, typer.Option("--draft", help="Print the declarations and migrations to write.")
     ] = False,
@@ -710,11 +712,12 @@ def migrate(
     ] = None,
 ) -> None:
     """Check a schema migration against stored data."""
-    from .migrate import check_migration
+    from .migrate import Form, check_migration
 
     source: Path | NodeEndpoint | DatabaseUrl = Path(old)
     if old.startswith("postgres") and "://" in old:
         source = _database_instead(old.split(), "OLD", None)
     elif old.rpartition(":")[2].isdigit() and not Path(old).exists():
         source = NodeEndpoint(old, secret_file, (tls_cert, tls_key, tls_ca))
-    _done(check_migration(source, new, "json" if json else "draft" if draft else "text", key_file))
+    form: Form = "json" if json else "draft" if draft else "text"
+    _done(check_migration(source, new, form, key_file, check or draft))

@@ -5,28 +5,38 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from somart.backends.export_rows import BackupRows, ExportRow
+from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.backup import BackupError, BackupReader, verify
 from somart.errors import SomaError
+from somart.executor.app import App
 from somart.node.options import key_file_of
 
+from ..export_rows import BackupRows, ExportRow
 from .backup import copy_backup, reason_of
 from .bus_client import MISUSE, NodeEndpoint
+from .data_copy import copy_data
 from .export_formats import WRITERS
+from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
     from somart.backends.postgres.url import DatabaseUrl
+    from somart.txn.program import ProgramSpec
 
 _SUFFIXES = {".sqlite": "sqlite", ".sqlite3": "sqlite", ".db": "sqlite", ".jsonl": "jsonl"}
 
 
 def export_data(
-    source: NodeEndpoint | DatabaseUrl | Path, output: Path, form: str, key_file: Path | None
+    source: NodeEndpoint | DatabaseUrl | Path,
+    output: Path,
+    form: str,
+    key_file: Path | None,
+    program: str | None,
 ) -> int:
     """Atomically write the data of a node, a database or a backup file. Return the exit code."""
     form = form or _SUFFIXES.get(output.suffix, "")
@@ -36,6 +46,9 @@ def export_data(
     if output.exists():
         print_error(f"'{output}' exists: remove it, or choose another name")
         return 1
+    if not output.parent.is_dir():
+        print_error(f"there is no directory '{output.parent}'")
+        return 1
     try:
         with TemporaryDirectory(prefix=".soma-export-", dir=output.parent) as work:
             backup = source if isinstance(source, Path) else Path(work, "backup")
@@ -43,8 +56,11 @@ def export_data(
                 with backup.open("wb") as file:
                     if code := copy_backup(source, file.fileno(), key_file):
                         return code
-            result = Path(work, "export")
-            counts = _convert(backup, result, form, key_file_of(key_file))
+            result, counts, key = Path(work, "export"), Counter[str](), key_file_of(key_file)
+            if code := with_deep_stack(
+                lambda: _convert(backup, result, form, key, program, counts)
+            ):
+                return code
             result.chmod(0o700 if result.is_dir() else 0o600)
             os.rename(result, output)
     except (BackupError, SomaError, OSError) as error:
@@ -54,24 +70,52 @@ def export_data(
     return 0
 
 
-def _convert(backup: Path, result: Path, form: str, key_file: Path | None) -> Counter[str]:
-    """Write `result`, and return the number of rows in each table."""
-    summary, counts = verify(backup), Counter[str]()
+def _convert(
+    backup: Path,
+    result: Path,
+    form: str,
+    key: Path | None,
+    program: str | None,
+    counts: Counter[str],
+) -> int:
+    """Write `result`, and put the number of rows of each table into `counts`."""
+    summary = verify(backup)
     with backup.open("rb") as lines:
-        decoder = BackupRows(BackupReader(lines, str(backup)).header, key_file)
+        reader = BackupReader(lines, str(backup))
+        decoder = BackupRows(reader.header, reader, key)
 
     def rows() -> Iterator[ExportRow]:
         counts.clear()
         with backup.open("rb") as lines:
-            for row in decoder.decode(BackupReader(lines, str(backup))):
+            for row in decoder.decode(BackupReader(lines, str(backup)), copy):
                 counts[row.table] += 1
                 yield row
 
-    with progress("exporting"):
-        WRITERS[form](result, rows, decoder.slots)
+    with ExitStack() as stack:
+        copy = None
+        if unfinished := decoder.unfinished:
+            if program is None or (summary.sealed and key is None):
+                needed = "--program FILE.cell" + " and --key-file" * summary.sealed
+                raise SomaError(f"{unfinished} has not finished: pass {needed} to convert its rows")
+            spec = _compiled(program)
+            if not decoder.ran_last(spec):
+                raise SomaError(f"'{program}' is not the version that last started on this data")
+            engine = StandaloneEngine(copy_data(backup, spec, result.parent, key))
+            copy = stack.enter_context((spec.app_class or App)(spec, engine))
+        with progress("exporting"):
+            WRITERS[form](result, rows, decoder.slots)
     if decoder.sealed:
         names = ", ".join(sorted(decoder.sealed))
         print_stderr(f"warning: without --key-file, encrypted slots have only their keys: {names}")
     if summary.stale:
         print_stderr("warning: the node reached no quorum, so the latest writes may be missing")
-    return counts
+    return 0
+
+
+def _compiled(program: str) -> ProgramSpec:
+    from .compile_pipeline import compile_in_memory, read_runnable
+
+    unit = read_runnable(program)
+    if unit is None:
+        raise SomaError(f"'{program}' does not compile")
+    return compile_in_memory(unit)

@@ -14,10 +14,12 @@ from typing import Any
 
 import apsw
 
-from somart.backends.export_rows import ExportRow
 from somart.base import limits
+from somart.std.csv_writer import escape_formula
 from somart.values import Value, text
 from somart.values.json_codec import to_json
+
+from ..export_rows import ExportRow
 
 Rows = Callable[[], Iterable[ExportRow]]
 """Reads the rows anew. Those of a table follow each other, except for histories."""
@@ -59,16 +61,16 @@ def write_csv(path: Path, rows: Rows, slots: Sequence[str]) -> None:
     layouts = _layouts(rows(), slots)
     path.mkdir(mode=0o700)
 
-    def append(layout: _Layout, lines: Iterable[Sequence[str]]) -> None:
+    def append(layout: _Layout, lines: Iterable[Sequence[Value]]) -> None:
         name = path / f"{layout.name}.csv"
         with name.open("a", encoding="utf-8", errors="replace", newline="") as file:
-            csv.writer(file).writerows(lines)
+            csv.writer(file).writerows(map(_csv, line) for line in lines)
 
     for layout in layouts.values():
         append(layout, [layout.columns()])
     for table, own in groupby(rows(), lambda row: row.table):
         layout = layouts[table]
-        append(layout, ([*map(_csv, layout.cells(row))] for row in own))
+        append(layout, map(layout.cells, own))
 
 
 WRITERS = {"sqlite": write_sqlite, "jsonl": write_json_lines, "csv": write_csv}
@@ -150,10 +152,14 @@ def _sql(value: Value) -> Any:
         return value if abs(value) < 2**63 else text(value)
     if value is None or isinstance(value, bytes) or (isinstance(value, float) and value == value):
         return value
-    return _unicode(_csv(value))
+    return _unicode(_string(value))
 
 
 def _csv(value: Value) -> str:
+    return escape_formula(_string(value)) if isinstance(value, str) else _string(value)
+
+
+def _string(value: Value) -> str:
     if value is None:
         return ""
     if isinstance(value, bytes):

@@ -28,9 +28,12 @@ _FITS = "compatible: the stored data fits this program"
 
 
 def check_migration(
-    old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key_file: Path | None
+    old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key_file: Path | None, check: bool
 ) -> int:
     """Print the differences that affect stored data. Return 1 if any is a breaking change."""
+    if not check and isinstance(old, Path) and _is_source(old):
+        print_error("soma migrate changes nothing itself: add --check to see what would change")
+        return 2
     return with_deep_stack(partial(_check, old, new, form, key_file))
 
 

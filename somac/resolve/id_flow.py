@@ -1,6 +1,6 @@
 """Finds the slots and state machines whose keys come from `next_id()`, and from whose counter.
 
-An id is followed through variables, arguments and results, regardless of the order of statements.
+An id is followed through variables, patterns, arguments and results, in any order of statements.
 """
 
 from __future__ import annotations
@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from somart.model.program_spec import IN_VALUES
+
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import bound_names, walk
 from ..frontend.program import Program, sections
 from .bodies import Body
 from .call_syntax import calls
@@ -21,10 +23,14 @@ Origins = set[tuple[str, str]]
 """The counters from which a value may come, each with the name of the body that draws from it."""
 
 _RESULT = ""
+_STORES = ("set", "put", "append", "push")
 
 
 def id_sources(program: Program) -> dict[str, dict[str, str]]:
-    """Return, by table, the counters of its keys, each with a handler that draws from it."""
+    """Return, by table, the counters of its keys, each with a handler that draws from it.
+
+    A table whose keys are not ids has those of its values, under its name and `IN_VALUES`.
+    """
     if not any("next_id" in source.text for source in program.sources):
         return {}
     found = _IdFlow(program).tables()
@@ -50,6 +56,8 @@ class _IdFlow:
         for body in self._bodies:
             for table, key in self._keys(body):
                 found[table] |= self._origins(body, key)
+        for table in [table for table, origins in found.items() if origins]:
+            found.pop(table + IN_VALUES, None)
         return found
 
     def _spread(self, body: Body) -> None:
@@ -59,6 +67,8 @@ class _IdFlow:
                 self._held[own, node.name] |= self._origins(body, node.value)
             elif isinstance(node, n.Return):
                 self._held[own, _RESULT] |= self._origins(body, node.value)
+            for name, source in _bindings(node):
+                self._held[own, name] |= self._origins(body, source)
             for callee, args in self._callees(body, node):
                 for param, arg in zip(callee.params, args, strict=False):
                     self._held[id(callee.root), param] |= self._origins(body, arg)
@@ -94,16 +104,31 @@ class _IdFlow:
         return isinstance(node, n.Method) and self._resolution.slot(body, node.target) is not None
 
     def _keys(self, body: Body) -> Iterator[tuple[str, n.Node]]:
-        """Yield the table and the key of each write in a body."""
+        """Yield the table and the key of each write in a body, and its value."""
         nodes = self._resolution.nodes(body)
         for node in nodes:
-            if not (isinstance(node, n.Method) and node.name in ("set", "put") and node.args):
+            if not (isinstance(node, n.Method) and node.name in _STORES and node.args):
                 continue
             if (slot := self._resolution.slot(body, node.target)) is not None:
-                yield self._names.of(*slot), node.args[0]
+                *keys, value = node.args
+                yield from ((self._names.of(*slot), key) for key in keys[:1])
+                yield self._names.of(*slot) + IN_VALUES, value
         for name, args, _ in calls(nodes):
             if name == "transition" and args:
                 owners = [body.cell] if sections(body.cell, n.Machine) else self._program.live
                 for cell in owners:
                     for machine in sections(cell, n.Machine):
                         yield self._names.of(cell, machine), args[0]
+
+
+def _bindings(node: n.Node) -> Iterator[tuple[str, n.Node]]:
+    """Yield the variables of a loop, of patterns or of lambdas, each with what supplies it."""
+    if isinstance(node, n.For):
+        yield node.name, node.iterable
+    elif isinstance(node, n.Match):
+        parts = (part for arm in node.arms for one in arm.patterns for part in walk(one))
+        yield from ((name, node.subject) for part in parts for name in bound_names(part))
+    elif isinstance(node, n.Pipe) and isinstance(node.right, n.Call):
+        yield from ((one.param, node.left) for one in node.right.args if isinstance(one, n.Lambda))
+    elif isinstance(node, n.Call):
+        yield from ((one.param, node.args[0]) for one in node.args[1:] if isinstance(one, n.Lambda))

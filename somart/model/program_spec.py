@@ -107,6 +107,9 @@ LIVE_KINDS = ("cell", "agent")
 PYTHON_FOLDER = "python"
 """The package directory that holds the Python modules that handlers call."""
 
+IN_VALUES = "#values"
+"""Follows a table's name in `StorageFacts.id_sources` if its values have the ids."""
+
 
 @dataclass(frozen=True, slots=True)
 class Prop:

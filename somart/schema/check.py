@@ -13,7 +13,7 @@ from ..jobs.transactions import transact
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, fetched
-from .migrated import Covered, covered_tables, versions_of
+from .migrated import Covered, covered_tables
 from .model import digest_of, schema_of, to_json
 from .record import DIGEST, KEY, SchemaRecord, decode_record
 
@@ -45,7 +45,7 @@ class SchemaCheck:
         self._app = app
         self._log = log
         self._schema = schema_of(app.spec)
-        self._digest = digest_of(self._schema, *versions_of(app.spec).items())
+        self._digest = digest_of(self._schema)
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
         self._warned: set[str] = set()
 

@@ -12,9 +12,9 @@ from ..storage.rows import Key
 from ..values import Value
 from ..values.json_codec import looks_like_json
 from .model import JOBS, MACHINE, SLOT, Schema, Table
-from .type_changes import EVERY_VALUE, TypeChange, TypeChanges, shape_of
+from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, shape_of
 
-ORPHANS, MISREADS, REUSES_IDS, MOVES_ENTITIES = "orphans", "misreads", "ids", "initial"
+REUSES_IDS, MOVES_ENTITIES = "ids", "initial"
 
 RowTest = Callable[[Key, Value], bool]
 
@@ -68,7 +68,7 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         from .job_changes import job_differences
 
         yield from job_differences(old, new, name)
-    yield from _of_counters(name, before, after)
+    yield from _of_counters(old, new, name)
 
 
 def migration_line(slot: str, old_type: str | None) -> str:
@@ -94,7 +94,7 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     elif before.kind == SLOT:
         advice = f"delete its rows by `{migration_line(stored, None)}`"
     else:
-        advice = "keep it"
+        advice = "keep it until `forget` has deleted its entities"
     if heir is not None and before.cell not in new.cells and heir.cell not in old.cells:
         text = f"cell '{before.cell_name}' is gone, and with it {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
@@ -118,8 +118,9 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     whole = TypeChange(f"{before.type} is {after.type} now")
     old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
     advice = f"convert the rows by `{migration_line(after.name, old_row)}`"
+    copy = "give the new type to a slot with another name, and copy the rows"
+    advice = copy if new.name == "List" else advice  # appended records cannot be converted
     if _layout(old) != _layout(new):
-        copy = "give the new type to a slot with another name, and copy the rows"
         fits = partial(_has_other_key, _layout(old), _layout(new))
         yield Difference(name, MISREADS, f"{after}: {whole.text}", advice=copy, affects=fits)
 
@@ -135,8 +136,8 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
         return change.text in known[shape]
 
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
-        harm, text = ORPHANS if change.orphans else MISREADS, f"{after}: {change.text}"
-        yield Difference(name, harm, text, change.line, advice, partial(affects, change))
+        text = f"{after}: {change.text}"
+        yield Difference(name, change.harm, text, change.line, advice, partial(affects, change))
 
 
 def _layout(declared: TypeName) -> str:
@@ -177,15 +178,21 @@ def _is_in(state: str, _key: Key, value: Value) -> bool:
     return bool(value == state)
 
 
-def _of_counters(name: str, before: Table, after: Table) -> Iterator[Difference]:
+def _of_counters(old: Schema, new: Schema, name: str) -> Iterator[Difference]:
+    before, after = old.tables[name], new.tables[name]
     for counter, handler in after.counters.items():
-        if before.counters and counter not in before.counters:
-            alike = [one for one, by in before.counters.items() if by == handler]
-            former = next(iter(alike or before.counters))
-            text = (
-                f"{after} has keys from next_id() of '{former}', and '{handler}' would draw them"
-                f" again from '{counter}'"
-            )
-            line = f"on {handler}(…) [was {former}.{before.counters[former]}]"
-            advice = f"let a handler of '{former}' call next_id()"
-            yield Difference(name, REUSES_IDS, text, line, advice)
+        alike = [one for one, by in before.counters.items() if by == handler]
+        # Values may well hold the ids of several counters, so only a moved handler counts.
+        suspects = alike or (list(before.counters) if before.ids == after.ids == "keys" else [])
+        if counter in before.counters or not suspects:
+            continue
+        former = suspects[0]
+        text = (
+            f"{after} has {before.ids} from next_id() of '{former}', and '{handler}' would draw"
+            f" them again from '{counter}'"
+        )
+        line = f"on {handler}(…) [was {former}.{before.counters[former]}]"
+        if former not in new.cells and counter not in old.cells:
+            line = f"cell {counter.rpartition('.')[2]} [was {former.rpartition('.')[2]}]"
+        advice = f"let a handler of '{former}' call next_id()"
+        yield Difference(name, REUSES_IDS, text, line, advice)

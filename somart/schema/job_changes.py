@@ -13,9 +13,9 @@ from ..model.stored_types import parse_type
 from ..storage.rows import Key
 from ..txn.job_outbox import Job
 from ..values import Value
-from .comparison import MISREADS, ORPHANS, Difference
+from .comparison import Difference
 from .model import Schema, Signature
-from .type_changes import TypeChange, TypeChanges
+from .type_changes import MISREADS, ORPHANS, TypeChange, TypeChanges
 
 _DRAIN = "stop enqueuing it in one version, and change it once `soma calls list` shows none"
 
@@ -101,8 +101,7 @@ class _JobComparison:
             return change.text in [one.text for one in found]
 
         for change in changes.between(old, new, whole):
-            harm = ORPHANS if change.orphans else MISREADS
-            yield self._difference(harm, change.text, change.line, partial(affects, change))
+            yield self._difference(change.harm, change.text, change.line, partial(affects, change))
 
     def _difference(
         self,

@@ -6,11 +6,12 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
-from .comparison import ORPHANS, REUSES_IDS, Difference, differences
+from .comparison import REUSES_IDS, Difference, differences
 from .migrated import Covered, misfits
 from .model import Schema
 from .record import SchemaRecord
 from .survey import Finding, Survey
+from .type_changes import ORPHANS
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -59,8 +60,10 @@ class Judge:
                 if counters := self._overtaken(old, finding.difference):
                     verdict.overtaken.extend(counters)
                     continue
+                if self._returns_to_counter(record, finding.difference):
+                    continue
                 unsettled.add(finding.difference.table)
-                is_fatal = self._is_fatal(old, finding.difference, record, digest)
+                is_fatal = self._is_fatal(finding.difference, record, digest)
                 findings = verdict.fatal if is_fatal else verdict.tolerated
                 findings += [] if finding in findings else [finding]
             verdict.unsettled.append(unsettled)
@@ -74,15 +77,18 @@ class Judge:
     def _is_migrated(self, difference: Difference) -> bool:
         return difference.table in self._covered and difference.harm != REUSES_IDS
 
-    def _is_fatal(self, old: Schema, one: Difference, record: SchemaRecord, digest: str) -> bool:
-        if one.harm == REUSES_IDS:
-            # A moved handler builds its keys as before, so it is certain to overwrite rows.
-            before, after = old.tables[one.table].counters, self._schema.tables[one.table].counters
-            if any(by in before.values() for path, by in after.items() if path not in before):
-                return True
+    def _is_fatal(self, one: Difference, record: SchemaRecord, digest: str) -> bool:
         if self._app.spec.edition is None or record.accepted[-1:] == (digest,):
             return False
         return not (one.harm == ORPHANS and digest in record.accepted)
+
+    def _returns_to_counter(self, record: SchemaRecord, one: Difference) -> bool:
+        """Return whether the program follows the advice of an earlier warning about its ids."""
+        if one.harm != REUSES_IDS:
+            return False
+        counters = self._schema.tables[one.table].counters.keys()
+        earlier = (old.tables[one.table] for old in record.schemas if one.table in old.tables)
+        return any(counters <= table.counters.keys() for table in earlier)
 
     def _overtaken(self, old: Schema, difference: Difference) -> list[tuple[str, str]]:
         """Return the counters to advance, or none if that does not settle a difference.

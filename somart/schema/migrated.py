@@ -10,6 +10,7 @@ from ..model.stored_types import parse_type
 from ..txn.program import ProgramSpec
 from .comparison import REUSES_IDS, Difference, differences
 from .model import Schema
+from .type_changes import MISNAMES
 
 
 class Covered(NamedTuple):
@@ -17,12 +18,6 @@ class Covered(NamedTuple):
 
     number: int
     old: str
-
-
-def versions_of(spec: ProgramSpec) -> dict[str, int]:
-    """Return the number of the last migration of each cell that has any."""
-    cells = (cell for cell in spec.all_cells if cell.soma_migrations)
-    return {cell.soma_path: max(m.number for m in cell.soma_migrations or ()) for cell in cells}
 
 
 def covered_tables(spec: ProgramSpec, done: Mapping[str, int]) -> dict[str, Covered]:
@@ -56,7 +51,7 @@ def misfits(old: Schema, new: Schema, covered: Mapping[str, Covered]) -> list[Di
     found = []
     for one in differences(old, _before_migrations(new, covered)):
         number, expected = covered.get(one.table, (0, ""))
-        if expected and one.harm != REUSES_IDS:
+        if expected and one.harm not in (REUSES_IDS, MISNAMES):
             advice = "declare the slot's keys and the conversion's parameter as they are stored"
             text = f"migration {number} expects {expected}, but in {one.text}"
             found.append(replace(one, text=text, advice=advice))

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
+from ..model.program_spec import IN_VALUES
 from ..model.slot_properties import rules_of
 from ..model.stored_types import StoredTypes
 
@@ -38,6 +39,7 @@ class Table:
     * `kept`: whether its rows outlive the process, on disk or on other nodes.
     * `states`: a machine's current state names by their stored ones, the initial state first.
     * `counters`: the cells whose `next_id` gives its keys, each with a handler that draws them.
+      If `ids` is "values", they are those of the ids in its values.
     * `calls`: the jobs that may wait, as the stored name of a handler and an argument count.
     """
 
@@ -50,6 +52,7 @@ class Table:
     states: Mapping[str, str] = field(default_factory=dict)
     counters: Mapping[str, str] = field(default_factory=dict)
     calls: tuple[tuple[str, int], ...] = ()
+    ids: str = "keys"
 
     def __str__(self) -> str:
         what = "the jobs" if self.kind == JOBS else f"{self.kind} '{self.name}'"
@@ -70,7 +73,8 @@ class Scale:
 class Schema:
     """The tables and handlers of a program by their stored names, and the types that they use.
 
-    `handlers` is empty in a program without jobs.
+    `handlers` is empty in a program without jobs. `migrations` has the number of the last
+    migration of each cell that has any.
     """
 
     tables: Mapping[str, Table] = field(default_factory=dict)
@@ -79,6 +83,7 @@ class Schema:
     cells: tuple[str, ...] = ()
     edition: str | None = None
     scales: Mapping[str, Scale] = field(default_factory=dict)
+    migrations: Mapping[str, int] = field(default_factory=dict)
 
     def stored_fields(self) -> set[str]:
         """Return the stored names of all fields, as `Record.field`."""
@@ -95,7 +100,9 @@ def schema_of(spec: ProgramSpec) -> Schema:
     has_jobs = any(cell.soma_stores for cell in cells)
     handlers = dict(one for cell in cells if has_jobs for one in _signatures(cell))
     paths = tuple(cell.soma_path for cell in cells)
-    return Schema(tables, spec.types, handlers, paths, spec.edition, dict(_scales(cells)))
+    numbers = {cell.soma_path: [m.number for m in cell.soma_migrations or ()] for cell in cells}
+    last = {path: max(own) for path, own in numbers.items() if own}
+    return Schema(tables, spec.types, handlers, paths, spec.edition, dict(_scales(cells)), last)
 
 
 def _scales(cells: list[type[Cell]]) -> Iterator[tuple[str, Scale]]:
@@ -111,8 +118,10 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
     owner, kept = (path, cell.soma_name), has_disk or cell.soma_scale is not None
     for slot in cell.soma_slots.values():
         lasts = rules_of(slot.props).persistent or slot.shared
-        counters = sources.get(slot.table, {})
-        yield slot.table, Table(SLOT, *owner, slot.name, slot.type_text, lasts, counters=counters)
+        table = Table(SLOT, *owner, slot.name, slot.type_text, lasts)
+        ids = "values" if slot.table + IN_VALUES in sources else "keys"
+        counters = sources.get(slot.table) or sources.get(slot.table + IN_VALUES, {})
+        yield slot.table, replace(table, counters=counters, ids=ids)
     for machine in cell.soma_machines.values():
         states = {machine.stored(state): state for state in machine.states}
         counters = sources.get(machine.table, {})
@@ -136,6 +145,6 @@ def to_json(value: object) -> str:
     return json.dumps(value, default=vars, separators=(",", ":"))
 
 
-def digest_of(*parts: object) -> str:
-    """Return a short digest of schemas and JSON values."""
-    return sha256(to_json(parts).encode()).hexdigest()[:16]
+def digest_of(schema: Schema) -> str:
+    """Return a short digest of a schema."""
+    return sha256(to_json(schema).encode()).hexdigest()[:16]

@@ -50,8 +50,9 @@ def _inheriting(new: Schema, old: Schema) -> Schema:
         now, before = tables[name], old.tables[name]
         calls = [call for call in before.calls if call[0] in new.handlers]
         waiting = (call for call in calls if call[1] <= len(new.handlers[call[0]].params))
-        counters = now.counters or before.counters
-        tables[name] = replace(now, counters=counters, calls=tuple(sorted({*now.calls, *waiting})))
+        if not now.counters:
+            now = replace(now, counters=before.counters, ids=before.ids)
+        tables[name] = replace(now, calls=tuple(sorted({*now.calls, *waiting})))
     return replace(new, tables=tables)
 
 

@@ -21,6 +21,8 @@ from ..values import Value, Variant
 from ..values.markup import is_markup
 
 EVERY_VALUE: Any = object()
+ORPHANS, MISREADS, MISNAMES = "orphans", "misreads", "misnames"
+"""The harm of a change: data is ignored, is misread, or has the name of another record type."""
 
 _SCALARS: dict[str, tuple[type, ...]] = {
     "String": (str,),
@@ -31,18 +33,16 @@ _SCALARS: dict[str, tuple[type, ...]] = {
     "Bool": (bool,),
     "Bytes": (bytes,),
 }
+_MARK = "_type"
 _COLLECTIONS = {"List": list, "Map": dict}
 
 
 class TypeChange(NamedTuple):
-    """A change, and the declaration that makes it harmless, if there is one.
-
-    `orphans` means that data would be ignored, rather than misread.
-    """
+    """A change, and the declaration that makes it harmless, if there is one."""
 
     text: str
     line: str = ""
-    orphans: bool = False
+    harm: str = MISREADS
 
 
 class TypeChanges:
@@ -87,8 +87,11 @@ class TypeChanges:
             return
         elif kind == "record" and (is_any or type(value) is dict):
             self._entered.add((old.name, new.name))
-            records = self._old.records[old.name], self._new.records[new.name]
-            yield from self._fields(*records, value, declarable=True)
+            was, now = self._old.records[old.name], self._new.records[new.name]
+            if was.stored != now.stored and (is_any or value.get(_MARK) == was.stored):
+                line = f"cell type {now.name} [was {was.stored}]"
+                yield TypeChange(f"type '{was.name}' is '{now.name}' now", line, MISNAMES)
+            yield from self._fields(was, now, value, declarable=True)
         elif kind == "sum" and (is_any or type(value) is Variant):
             self._entered.add((old.name, new.name))
             yield from self._variants(old.name, new.name, value)
@@ -108,7 +111,7 @@ class TypeChanges:
                 heir = _heir(was, added) if declarable else None
                 line = heir and f"{heir.name}: {heir.type} [was {was.stored}]"
                 added = [one for one in added if one is not heir]
-                yield TypeChange(f"field '{was.name}' of '{old.name}' is gone", line or "", True)
+                yield TypeChange(f"field '{was.name}' of '{old.name}' is gone", line or "", ORPHANS)
         heirs = [_heir(was, added) for was in old.fields if was.stored not in after]
         for now in added:
             value = None if row is EVERY_VALUE else row.get(now.stored)
@@ -146,7 +149,7 @@ class TypeChanges:
             now = next((one for one in after.variants if one.stored == was.stored), None)
             if now is None:
                 line = f"{added[0].name} [was {was.stored}]" if len(added) == 1 else ""
-                yield TypeChange(f"variant '{was.name}' of '{old}' is gone", line, True)
+                yield TypeChange(f"variant '{was.name}' of '{old}' is gone", line, ORPHANS)
             elif [one.name for one in was.fields] != [one.name for one in now.fields]:
                 yield TypeChange(f"variant '{now.name}' of '{new}' has other fields now")
             else:
@@ -172,7 +175,7 @@ class TypeChanges:
         return any(self._row_fits(one, _payload(value)) for one in variants)
 
     def _row_fits(self, record: StoredRecord, row: dict[str, Value]) -> bool:
-        known = {"_type", *(one.stored for one in record.fields)}
+        known = {_MARK, *(one.stored for one in record.fields)}
         return all(key in known or item is None for key, item in row.items()) and all(
             self._field_fits(one, row.get(one.stored)) for one in record.fields
         )
@@ -185,7 +188,7 @@ class TypeChanges:
 def shape_of(value: Value) -> Hashable:
     """Return all that decides which changes affect a value. Most rows of a slot have the same."""
     if isinstance(value, dict):
-        return (*value, *map(shape_of, value.values()))
+        return (str(value.get(_MARK)), *value, *map(shape_of, value.values()))
     if isinstance(value, list):
         return frozenset(map(shape_of, value))
     if isinstance(value, Variant):

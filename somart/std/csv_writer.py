@@ -23,6 +23,11 @@ one that already has apostrophes gets another, so that reading can remove one.""
 _HARMLESS = re.compile(r"[+-]?[0-9][0-9 ]*+([.,][0-9]++)?|[+-]")
 
 
+def escape_formula(field: str) -> str:
+    """Put an apostrophe before a string that a spreadsheet would calculate."""
+    return f"'{field}" if _FORMULA.match(field) and not _HARMLESS.fullmatch(field) else field
+
+
 def unescape_formula(field: str) -> str:
     """Remove the apostrophe that writing puts before a formula."""
     return field[1:] if field[:1] == "'" and _FORMULA.match(field) else field
@@ -59,9 +64,7 @@ def _special(separators: str) -> re.Pattern[str]:
 
 
 def _cell(v: Value, special: re.Pattern[str]) -> str:
-    cell = text(v)
-    if type(v) is str and _FORMULA.match(cell) and not _HARMLESS.fullmatch(cell):
-        cell = f"'{cell}"
+    cell = escape_formula(v) if type(v) is str else text(v)
     if special.search(cell) or cell != cell.strip(WHITE_SPACE):
         return f'"{cell.replace(_QUOTE, _QUOTE * 2)}"'
     return cell

@@ -147,9 +147,8 @@ class Slot:
         if self._evicts:
             CURRENT.get().touch(self._table, key)
         value = entry.value
-        return (
-            looks_like_json(value) if self._parses and value.__class__ is str and value else value
-        )
+        is_parsed = self._parses and value.__class__ is str and value
+        return self.read(looks_like_json(value)) if is_parsed else value
 
     def has(self, key: Value) -> bool:
         """Return whether the key exists, even if its value is unit."""

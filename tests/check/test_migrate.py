@@ -252,3 +252,9 @@ def test_json_for_machines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     found = json.loads(capsys.readouterr().out)
     assert found["rolling"] is True
     assert [one["weight"] for one in found["findings"]] == ["adds"]
+
+
+def test_it_only_checks(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    command, _, *names = files(tmp_path, ("", ""))
+    assert run_command([command, *names]) == 2
+    assert "add --check" in capsys.readouterr().err

@@ -39,6 +39,7 @@ cell Shop {
     on seed() {
         items.set("1", Item { name: "<b>ink</b>, \\"blue\\"", price: 3 })
         stock.set("ink", 5)
+        stock.set("=1+1", -2)
         likes.set((7, "a b"), true)
         cards.set("ann", "4242")
         for n in range(0, 60) { visits.append(n) }
@@ -142,7 +143,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
     ],
 )
 def test_code_cannot_reach_beyond_the_memory(code, reason):
-    request = {"code": code, "cell": "", "write": False, "variables": [], "edition": None}
+    request = {"code": code, "cell": "", "write": False, "variables": [], "edition": "2027"}
     with pytest.raises(Rejected, match=reason.replace("()", r"\(\)")):
         compile_code({**request, "sources": {"a.cell": PROGRAM}, "cells": [], "runtime": "somart"})
 
@@ -188,6 +189,7 @@ def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):
         return list(csv.DictReader(io.StringIO((tmp_path / "out" / f"{name}.csv").read_text())))
 
     assert rows("shop_cards") == [{"key": "ann", "value": "4242"}]
+    assert {"key": "'=1+1", "value": "-2"} in rows("shop_stock")
     assert rows("shop_items")[0]["name"] == '<b>ink</b>, "blue"'
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup", "out"]
 

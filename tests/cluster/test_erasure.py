@@ -12,7 +12,7 @@ STRONG = "replicas: 3, consistency: strong, tolerance: 1"
 EVENTUAL = "replicas: 3, consistency: eventual, tolerance: 1"
 SETUPS = [
     pytest.param("", 1, id="standalone"),
-    pytest.param(STRONG, 2, id="strong"),
+    pytest.param(STRONG, 2, id="strong", marks=pytest.mark.soak),
     pytest.param(EVENTUAL, 3, id="eventual", marks=pytest.mark.soak),
 ]
 

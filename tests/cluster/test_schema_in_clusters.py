@@ -27,8 +27,8 @@ DECLARED = (
 )
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("level", ["strong", pytest.param("eventual", marks=pytest.mark.soak)])
+@pytest.mark.soak
+@pytest.mark.parametrize("level", ["strong", "eventual"])
 def test_a_rename_is_refused_until_it_is_declared(level, tmp_path, capsys):
     manifest = MANIFEST.replace("[package]", '[package]\nedition = "2027"')
     old, renamed, declared = (

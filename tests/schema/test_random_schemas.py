@@ -133,4 +133,5 @@ def test_a_program_that_starts_reads_every_row_as_its_type(tmp_path, pairs):
         outcomes["started"] += 1
         assert len(rows) == 3
         assert all(has_type(new, new["slot"], row) for row in rows), (seed, source_of(new), rows)
+    print(f"{pairs} pairs: {dict(outcomes)}")
     assert min(outcomes["refused"], outcomes["started"]) > pairs / 5

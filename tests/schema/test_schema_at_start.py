@@ -45,6 +45,7 @@ BREAKING = [
     ({"price: Int": "price: String"}, "Int is String now (3 rows)", "convert items(old: OldItem)"),
     ({"note: String?": "note: String"}, "String? is String now (3 rows)", "migrate N"),
     ({"size: Size": "size: Size, stock: Int"}, "has no default (3 rows)", "`stock: Int = 0`"),
+    ({"Item": "Good"}, "type 'Item' is 'Good' now (3 rows)", "`cell type Good [was Item]`"),
     ({"Large": "Big"}, "variant 'Large' of 'Size' is gone (3 rows)", "`Big [was Large]`"),
     ({"flagged": "reported"}, "state 'flagged' is gone (1 row)", "`reported [was flagged]`"),
     ({"state review": "state check"}, "'review' of 'Shop' is gone", "state check [was review]"),
@@ -145,12 +146,56 @@ def test_a_moved_handler_continues_its_ids(tmp_path, edition):
         assert app.call("Desk", "add", ["d"]) == 4
 
 
+@pytest.mark.parametrize(
+    "store",
+    [
+        "for id in [next_id()] { rows.set(id, id) }",
+        "match [next_id()] { [id] -> rows.set(id, id)  _ -> () }",
+        "[next_id()] |> map(id => rows.set(id, id))",
+        "rows.set(uuid(), next_id())",
+    ],
+)
+def test_ids_are_followed_to_the_slot_that_stores_them(tmp_path, store):
+    slot = "memory { rows: Map<String, Int> [persistent] } on all() { sort(rows.values) }"
+    other, add = "memory { own: Map<String, Int> [persistent] }", f"on add() {{ {store} }}"
+    with started(tmp_path, f"cell A {{ {slot} {add} }} cell B {{ {other} }}") as app:
+        app.call("A", "add")
+    with started(tmp_path, f"cell A {{ {slot} }} cell B {{ {other} {add} }}") as app:
+        app.call("B", "add")
+        assert app.call("A", "all") == [1, 2]
+
+
+def test_a_renamed_cell_that_only_draws_ids_is_noticed(tmp_path):
+    old = changed(SHOP, {ADD: ""}) + f"cell Api {{ {ADD} }}"
+    with started(tmp_path, old) as app:
+        app.call("Api", "add", ["a"])
+    new = old.replace("Api", "Web")
+    with pytest.raises(SchemaMismatch, match=r"cell Web \[was Api\]"), started(tmp_path, new):
+        pass
+
+
+def test_a_record_that_was_stored_as_json_gets_its_new_names(tmp_path):
+    old = """cell type User { bio: String }
+    cell A {
+        memory { users: Map<String, User> [persistent] }
+        on put(json: Any) { users.set("a", json) }
+        on read() { users.get("a").bio }
+    }"""
+    with started(tmp_path, old, None) as app:
+        app.call("A", "put", ['{"bio": "tea"}'])
+    new = changed(old, {".bio": ".about", "bio: String": "about: String [was bio]"})
+    with started(tmp_path, new, None) as app:
+        assert app.call("A", "read") == "tea"
+
+
 def test_a_moved_handler_must_name_a_counter_that_the_cluster_hands_out(tmp_path):
     scaled = SHOP.replace("memory {", "scale { replicas: 1 } memory {")
     fill(tmp_path, scaled, None)
     moved = changed(scaled, MOVED)
-    with pytest.raises(SchemaMismatch, match=r"was Shop\.add"), started(tmp_path, moved, None):
+    with pytest.raises(SchemaMismatch, match=r"was Shop\.add"), started(tmp_path, moved):
         pass
+    with started(tmp_path, moved, None) as app:
+        assert "was Shop.add" in app.warnings[0]
     declared = moved.replace("(title: String) {", "(title: String) [was Shop.add] {")
     with started(tmp_path, declared, None) as app:
         assert (app.warnings, app.call("Desk", "add", ["d"])) == ([], 4)

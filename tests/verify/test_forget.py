@@ -36,4 +36,4 @@ def test_the_explorer_finds_a_rule_that_forget_breaks(tmp_path, capsys):
         rule "booked" !rows.has(_id) || get_status(_id) == "void" """
     output = verify(tmp_path, capsys, PROGRAM % more)
     assert "the rule is false" in output
-    assert "erase(" in output
+    assert "a.cell erase a" in output

@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
-from ...errors import type_error
+from ...errors import SomaError, type_error
 from ...storage.interface import KeyRange
 from ...txn.transaction import CURRENT
 from ...values import text
 from ...values.json_codec import to_json
 
 if TYPE_CHECKING:
+    from ...storage.rows import TableEntry
     from ...txn.slot import Slot
     from ..app import App
 
@@ -23,14 +24,15 @@ async def browse(app: App, query: Mapping[str, str]) -> dict[str, Any]:
     A slot without keys shows its log. Raises SomaError.
     """
     slots = {
-        f"{cell.soma_name}.{decl.name}": (cell, getattr(cell, decl.attribute))
-        for cell in app.cells.values()
+        ".".join([*path.split(".")[:-1], cell.soma_name, decl.name]): (cell, decl.attribute)
+        for path, cell in app.cells.items()
         for decl in cell.soma_slots.values()
     }
     name = query.get("slot") or next(iter(slots), "")
     if name not in slots:
         raise type_error(f"no slot '{name}'" if name else "this program has no slots")
-    cell, bound = slots[name]
+    cell, attribute = slots[name]
+    bound = getattr(cell, attribute)
     page = await app.run(cell, False, _page, (getattr(bound, "local", bound), query.get("after")))
     return {"slots": list(slots), "slot": name, **page}
 
@@ -44,11 +46,15 @@ def _page(slot: Slot, after: str | None) -> dict[str, Any]:
         start = (int(after[:18]) if after.isdecimal() else None) if is_numbered else after
     rows = transaction.scan(slot.log if is_log else slot.table, KeyRange(start, limit=size + 1))
     shown = [
-        [text(key if is_log else slot.visible_key(key)), _clipped(to_json(entry.value))]
+        [text(key if is_log else slot.visible_key(key)), _shown(slot, entry)]
         for key, entry in rows[:size]
     ]
     return {"rows": shown, "next": str(rows[size - 1][0]) if len(rows) > size else None}
 
 
-def _clipped(value: str) -> str:
+def _shown(slot: Slot, entry: TableEntry) -> str:
+    try:
+        value = to_json(slot.read(entry.value))
+    except SomaError as error:  # a migration cannot convert this row
+        value = f"error: {error.message}"
     return value if len(value) <= limits.DATA_SHOWN else f"{value[: limits.DATA_SHOWN]}…"
