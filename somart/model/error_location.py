@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from traceback import walk_tb
 from types import TracebackType
 from typing import NamedTuple
 
@@ -30,15 +31,12 @@ def locate(error: BaseException, source_map: SourceMap) -> Location | None:
 
 
 def _innermost(traceback: TracebackType | None, source_map: SourceMap) -> Location | None:
-    place = None
-    while traceback is not None:
-        code = traceback.tb_frame.f_code
-        place = source_map.find(code.co_filename, traceback.tb_lineno) or place
-        traceback = traceback.tb_next
-    if place is None:
-        return None
-    file, line, column = place
-    return Location(file, line, column, source_map.source_line(file, line))
+    # From the inside, because a stack overflow has hundreds of thousands of frames.
+    for frame, number in reversed(list(walk_tb(traceback))):
+        if (place := source_map.find(frame.f_code.co_filename, number)) is not None:
+            file, line, column = place
+            return Location(file, line, column, source_map.source_line(file, line))
+    return None
 
 
 def format_error(message: str, location: Location | None = None) -> str:
