@@ -76,6 +76,9 @@ def _parsed(code: str, params: Sequence[str]) -> n.Handler:
     listed = ", ".join(f"{name}: Any" for name in params)
     source = Source(_FILE, f"cell Eval {{ on {HANDLER}({listed}) {{\n{code}\n}} }}")
     parsed = parse(source)
+    end = source.text.index("\n") + len(code) + 1
+    if all(one.span and one.span.start > end for one in parsed.diagnostics) and not parsed.module:
+        raise Rejected("the code ends too early: a bracket, a quote or an operand is missing")
     _reject(parsed.diagnostics)
     match parsed.module:
         case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), ()):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
-from somart.model.stored_types import StoredField, StoredRecord, parse_type
+from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
 from somart.schema.comparison import Difference, migration_line
 from somart.schema.model import SLOT, Schema
 from somart.storage.value_codec import decode
@@ -12,6 +13,8 @@ from somart.values import Variant
 from somart.values.json_codec import to_json
 
 _WORD = re.compile(r"\w+")
+
+Declared = StoredRecord | StoredSum
 
 
 def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
@@ -22,36 +25,50 @@ def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
     if difference.table not in new.tables:
         return migration_line(difference.table.rpartition(".")[2], None)
     row = str(parse_type(table.type).row)
-    outdated = _outdated_records(old, new, row)
+    outdated = _outdated_types(old.types, new.types, row)
 
     def as_old(declared: str) -> str:
         return _WORD.sub(lambda word: "Old" * (word[0] in outdated) + word[0], declared)
 
-    lines = [
-        f"cell type Old{name} "
-        f"{{ {', '.join(_field(one, as_old(one.type)) for one in record.fields)} }}"
-        for name, record in outdated.items()
-    ]
+    lines = [_declaration(name, one, as_old) for name, one in outdated.items()]
     return "\n".join([*lines, migration_line(new.tables[difference.table].name, as_old(row))])
 
 
-def _outdated_records(old: Schema, new: Schema, row: str) -> dict[str, StoredRecord]:
-    """Return the old record types in a row that have changed, or contain one that has."""
-    records = old.types.records
+def _outdated_types(old: StoredTypes, new: StoredTypes, row: str) -> dict[str, Declared]:
+    """Return the old types in a row that have changed, or contain one that has."""
+    before: dict[str, Declared] = {**old.records, **old.sums}
+    after: dict[str, Declared] = {**new.records, **new.sums}
 
-    def reached(declared: str, seen: dict[str, StoredRecord]) -> dict[str, StoredRecord]:
+    def reached(declared: str, seen: dict[str, Declared]) -> dict[str, Declared]:
         for name in _WORD.findall(declared):
-            if name in records and name not in seen:
-                seen[name] = records[name]
-                for field in records[name].fields:
-                    reached(field.type, seen)
+            if name in before and name not in seen:
+                one = seen[name] = before[name]
+                for part in one.variants if isinstance(one, StoredSum) else [one]:
+                    for field in part.fields:
+                        reached(field.type, seen)
         return seen
 
     return {
-        name: record
-        for name, record in reached(row, {}).items()
-        if any(new.types.records.get(inner) != one for inner, one in reached(name, {}).items())
+        name: declared
+        for name, declared in reached(row, {}).items()
+        if any(after.get(inner) != one for inner, one in reached(name, {}).items())
     }
+
+
+def _declaration(name: str, declared: Declared, as_old: Callable[[str], str]) -> str:
+    def fields(record: StoredRecord) -> str:
+        return f"{{ {', '.join(_field(one, as_old(one.type)) for one in record.fields)} }}"
+
+    def variant(one: StoredRecord) -> str:
+        payload = f" {fields(one)}" if one.fields else ""
+        if one.fields and one.fields[0].name.isdecimal():
+            payload = f"({', '.join(as_old(field.type) for field in one.fields)})"
+        return f"Old{one.name}{payload} [was {one.stored}]"
+
+    if isinstance(declared, StoredRecord):
+        return f"cell type Old{name} {fields(declared)}"
+    variants = ", ".join(map(variant, declared.variants))
+    return f"cell type Old{name} [was {declared.stored}] {{ variants {{ {variants} }} }}"
 
 
 def _field(field: StoredField, declared: str) -> str:
@@ -59,4 +76,6 @@ def _field(field: StoredField, declared: str) -> str:
     if field.default is None:
         return text
     value = decode(*field.default)
-    return f"{text} = {value.name if type(value) is Variant else to_json(value)}"
+    if type(value) is not Variant:
+        return f"{text} = {to_json(value)}"
+    return f"{text} = {'Old' * (declared != field.type)}{value.name}"

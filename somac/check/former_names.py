@@ -24,7 +24,9 @@ def check_former_names(context: CheckContext) -> Iterator[Diagnostic]:
 def former_name_errors(program: Program) -> Iterator[Diagnostic]:
     """Yield the errors of `check_former_names`, which also keep a program from running."""
     names, cells = stored_names(program), program.all_cells
-    yield from _clashes((cell, names.path(cell)) for cell in cells)
+    # Values are translated by their declared type, so an old and a new type can share a name.
+    taken = {names.path(cell) for cell in cells if cell.kind != "type"}
+    yield from _clashes((cell, names.path(cell)) for cell in cells if names.path(cell) in taken)
     yield from _clashes((s, names.of(c, s)) for c in cells for s in slots_of(c).values())
     yield from _clashes((h, names.of(c, h)) for c in cells for h in handlers_of(c).values())
     yield from _clashes((m, names.of(c, m)) for c in cells for m in sections(c, n.Machine))

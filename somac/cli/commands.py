@@ -581,6 +581,8 @@ def export(
         origin = _database_instead(database, "HOST:PORT", source)
     elif Path(source).is_file():
         origin = Path(source)
+    elif ":" not in source:
+        raise typer.BadParameter(f"'{source}' is neither a backup file nor a node's HOST:PORT")
     else:
         origin = NodeEndpoint(source, secret_file, (tls_cert, tls_key, tls_ca))
     _done(export_data(origin, output, form, key_file, program))

@@ -16,6 +16,7 @@ import apsw
 
 from somart.base import limits
 from somart.std.csv_writer import escape_formula
+from somart.validation.declared_types import RECORD_MARK
 from somart.values import Value, text
 from somart.values.json_codec import to_json
 
@@ -90,7 +91,7 @@ class _Layout:
         for value in row.value:
             self.has_values = True
             if self.fields is not None and isinstance(value, dict):
-                self.fields.update(dict.fromkeys(value))
+                self.fields.update({name: None for name in value if name != RECORD_MARK})
             if not isinstance(value, dict) or len(self.fields or ()) > limits.EXPORT_FIELDS:
                 self.fields = None
 
@@ -156,7 +157,8 @@ def _sql(value: Value) -> Any:
 
 
 def _csv(value: Value) -> str:
-    return escape_formula(_string(value)) if isinstance(value, str) else _string(value)
+    is_text = not isinstance(value, int | float | Decimal | bytes)
+    return escape_formula(_string(value)) if is_text else _string(value)
 
 
 def _string(value: Value) -> str:
@@ -164,6 +166,4 @@ def _string(value: Value) -> str:
         return ""
     if isinstance(value, bytes):
         return b64encode(value).decode()
-    if isinstance(value, str | int | float | Decimal):
-        return text(value)
-    return to_json(value)
+    return to_json(value) if isinstance(value, list | dict) else text(value)

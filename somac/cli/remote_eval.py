@@ -49,7 +49,10 @@ class RemoteSession:
             return 1
         response = json.loads(found[0].json)
         self.variables = response["variables"]
-        if (result := response["result"]) is not None:
+        result = response["result"]
+        if result is None and self.variables is None and not self.write:
+            result = "null"  # as `soma run` does; a REPL is silent after a `let`
+        if result is not None:
             # Stored strings come from users, and must not control the operator's terminal.
             lines = result.split("\n")
             print_stdout("\n".join(map(printable, lines)) if sys.stdout.isatty() else result)

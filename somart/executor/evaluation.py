@@ -71,11 +71,18 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
         outcome = f"wrote {rows} row{'s' * (rows != 1)}" if request.write else "succeeded"
         result = Status(json.dumps(response))
     except SomaError as error:
-        result = Done(str(error)[: limits.STORED_ERROR], True)
+        result = Done(f"{error}{_hint(app, error)}"[: limits.STORED_ERROR], True)
         outcome = "failed" if error.definite is not False else "may have committed"
     log(f"audit: {action} {outcome}")
     app.news.tell(f"{action} {outcome}")  # without the code: not all viewers are operators
     return result
+
+
+def _hint(app: App, error: SomaError) -> str:
+    if not error.message.startswith("undefined variable"):
+        return ""
+    slots = dict.fromkeys(name for cell in app.cells.values() for name in cell.soma_slots)
+    return f" (read a slot with `.get(key)`, `.keys` or `.values`; slots: {', '.join(slots)})"
 
 
 async def _run(app: App, request: EvalRequest) -> dict[str, Any]:

@@ -23,7 +23,8 @@ from somart.base import limits
 pytestmark = pytest.mark.slow
 
 PROGRAM = """const VAT = 20
-cell type Item { name: String, price: Int }
+cell type Size { variants { Small, Large } }
+cell type Item { name: String, price: Int, size: Size = Small }
 cell Shop {
     memory {
         items: Map<String, Item> [persistent]
@@ -101,6 +102,13 @@ def test_eval_writes_only_with_write_and_under_the_invariants(evaluate, shop):
     assert any("wrote 1 row" in one["what"] for one in shop.call("/__soma/state")["changes"])
 
 
+@pytest.mark.soak
+def test_eval_shows_a_missing_row_and_explains_a_bare_slot(evaluate):
+    assert evaluate('items.get("none")') == (0, "null")
+    assert "slots: items, stock" in evaluate("items")[1]
+
+
+@pytest.mark.soak
 def test_eval_is_bounded_in_size(evaluate):
     assert "characters" in evaluate(f"range(0, {limits.EVAL_RESULT_CHARS // 4})")[1]
     many = f'for i in range(0, {limits.EVAL_ROWS + 1}) {{ notes.set("{{i}}", "") }}'
@@ -139,7 +147,8 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
         ("emit seed()", "is not available"),
         ('forget("o1")', "pass --write"),
         ('1 } on f() [python("os:getpid")] on g() { 2', "without declarations"),
-        ("1 +", "line "),
+        ("1 +", "ends too early"),
+        ("1\n) 2", "line 2"),
     ],
 )
 def test_code_cannot_reach_beyond_the_memory(code, reason):
@@ -167,7 +176,8 @@ def test_export_to_sqlite_has_a_column_per_field(shop, tmp_path, capsys):
     assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 0
     assert "Shop.cards" in capsys.readouterr().err
     with closing(sqlite3.connect(tmp_path / "a.db")) as db:
-        assert db.execute("select key, price from shop_items").fetchall() == [("1", 3)]
+        ((key, _name, price, size, _json),) = db.execute("select * from shop_items")
+        assert (key, price, size) == ("1", 3, "Small")
         assert db.execute("select key_1, key_2, value from shop_likes").fetchall() == [
             (7, "a b", 1)
         ]
@@ -177,6 +187,7 @@ def test_export_to_sqlite_has_a_column_per_field(shop, tmp_path, capsys):
         ]
         assert db.execute("select id, state from shop_order_history").fetchall() == [("o1", "paid")]
     assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 1
+    assert run_command(["export", str(tmp_path), "-o", str(tmp_path / "b.db")]) == 2
 
 
 def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):

@@ -82,6 +82,23 @@ def test_a_draft_declares_the_old_types(data, migrate):
     ]
 
 
+def test_the_draft_for_a_changed_variant_converts_its_rows(tmp_path, migrate, capsys):
+    old = """cell type Plan { variants { Paid(Int), Trial { days: Int }, Free } }
+    cell A {
+        memory { plans: Map<String, Plan> [persistent] }
+        on fill() { plans.set("a", Paid(5)) }
+        on show() { match plans["a"] { Paid(price) -> price  _ -> "" } }
+    }"""
+    with started(tmp_path / "data", old) as app:
+        app.call("A", "fill")
+    new = changed(old, {"Paid(Int)": "Paid(String)", "Paid(5)": "Free"})
+    _, types, migration = migrate(tmp_path / "data", {OLD: new}, "--draft")[1].splitlines()[:3]
+    body = 'match old { OldPaid(n) -> Paid("${n}")  _ -> Free }'
+    migration = migration.replace(" N ", " 1 ").replace("…", body)
+    with started(tmp_path / "data", types + new.replace("on fill", f"{migration} on fill")) as app:
+        assert app.call("A", "show") == "$5"
+
+
 @pytest.mark.parametrize(
     ("age", "code", "said"),
     [("old.age + 10", 0, "migration 1"), ("old.age", 1, "adult"), ("99 % old.age", 1, "zero")],

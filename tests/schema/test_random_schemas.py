@@ -16,7 +16,7 @@ SAMPLES = {"Int": 3, "Float": 1.5, "String": "s", "Bool": False, "Any": "any"}
 
 def random_type(rng, named):
     name = rng.choice([*SCALARS, *SCALARS, "Any", *named])
-    return rng.choice(["{}", "{}", "{}", "{}?", "List<{}>", "Map<String, {}>"]).format(name)
+    return rng.choice(["{}", "{}", "{}?", "{}?", "List<{}>", "Map<String, {}>"]).format(name)
 
 
 def random_schema(rng):
@@ -41,8 +41,9 @@ def mutated(rng, old):
             case 1:
                 field[1], field[3] = random_type(rng, named), False
             case 2:
-                field[1] = field[1].removesuffix("?") + rng.choice(["", "?"])
-                field[3] = declared
+                field = max(fields, key=lambda one: one[1].endswith("?"))
+                field[1] = field[1][:-1] if field[1].endswith("?") else f"{field[1]}?"
+                field[3] = rng.random() < 0.4
             case 3:
                 fields.append([f"n{step}", random_type(rng, named), "", declared])
             case 4 if len(fields) > 1:
