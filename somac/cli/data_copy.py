@@ -13,6 +13,7 @@ from somart.backends.sqlite.database import DATABASE
 from somart.cluster.backup import BackupError, restore
 from somart.cluster.data_preflight import DataPreflight
 from somart.errors import SomaError
+from somart.node.options import key_file_of
 
 from .backup import back_up
 
@@ -39,9 +40,11 @@ def copy_data(
     else:
         backup = source if isinstance(source, Path) else _backup_of(source, work, key)
         try:
-            restore(backup, data)
+            is_sealed = restore(backup, data).sealed
         except BackupError as error:
             raise SomaError(str(error)) from None
+        if (key := key_file_of(key)) is None and is_sealed:
+            raise SomaError("the data has [encrypted] slots: pass their key as --key-file")
     if key is not None:
         shutil.copy(key, data / KEY)
     return data

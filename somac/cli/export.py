@@ -94,9 +94,9 @@ def _convert(
     with ExitStack() as stack:
         copy = None
         if unfinished := decoder.unfinished:
-            if program is None or (summary.sealed and key is None):
-                needed = "--program FILE.cell" + " and --key-file" * summary.sealed
-                raise SomaError(f"{unfinished} has not finished: pass {needed} to convert its rows")
+            if program is None:
+                way_out = "pass --program FILE.cell to convert its rows"
+                raise SomaError(f"{unfinished} has not finished: {way_out}")
             spec = _compiled(program)
             if not decoder.ran_last(spec):
                 raise SomaError(f"'{program}' is not the version that last started on this data")

@@ -205,6 +205,11 @@ def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup", "out"]
 
 
+def test_a_dry_run_asks_for_the_key_of_encrypted_slots(shop, capsys):
+    assert run_command(["migrate", shop.address, str(shop.folder / "shop.cell")]) == 1
+    assert "pass their key as --key-file" in capsys.readouterr().err
+
+
 def browse(shop, query, role="operator"):
     headers = {"Authorization": f"Bearer {shop.keys[role]}"} if role else {}
     try:
