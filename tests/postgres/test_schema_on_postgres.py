@@ -52,6 +52,7 @@ def test_renames_are_refused_until_they_are_declared(database_url):
             assert states.fetchall() == [("reported",)]
 
 
+@pytest.mark.soak
 def test_rows_are_counted_in_all_shards(shard_urls):
     url = " ".join(shard_urls)
     old, new = (
