@@ -25,6 +25,14 @@ _ADDITIONS = """
     on credentials(id: String) [GET "/credentials/{id}"] {
         { token: issue_token(id), hash: Users.hash_of(id) }
     }
+    on inventory(first: Int, last: Int, people: Int) [GET "/inventory/{first}/{last}/{people}"] {
+        range(first, last) |> map(n => facts(0 - n - 1, "u{n % people}"))
+    }
+    on facts(id: Int, who: String) -> Map {
+        let found = show(who, by_slug("t{id}"))["article"]
+        let said = comments_of(id) |> map(c => show_comment(who, c))
+        { article: found, comments: said, hash: Users.hash_of(who), flag: flag_of(0 - id - 1) }
+    }
     on seed(first: Int, last: Int, people: Int) [POST "/seed", public] {
         for n in range(first, last) {
             let who = "u{n % people}"
@@ -119,7 +127,7 @@ CHANGES: dict[str, Edits] = {
         ),
         "created: Int }\ncell type Draft": "created: String }\ncell type Draft",
         "comment.body), created: now_ms()": "comment.body), created: to_string(now_ms())",
-        "timestamp(c.created)": "timestamp(to_int(c.created) ?? 0)",
+        "timestamp(c.created)": "timestamp(to_int(trim(c.created)) ?? -1)",
         "    const PAGE_MAX": """    migrate 1 {
         convert comments(c: OldComment) { { ...c, created: to_string(c.created) } }
     }

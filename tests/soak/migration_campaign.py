@@ -2,7 +2,8 @@
 
 The backends are `single`, `raft` and `postgres`. Each change in `conduit_versions.py` is deployed
 node by node, with a SIGKILL in the middle. Clients compare every response with what they have
-written. After a failure, the nodes' logs remain in a directory, and the exit code is 1.
+written, and at the end every row. After a failure, the nodes' logs remain in a directory, and the
+exit code is 1.
 """
 
 from __future__ import annotations
@@ -19,8 +20,9 @@ import tempfile
 import threading
 import time
 import uuid
-from collections.abc import Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing, suppress
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -34,18 +36,26 @@ BACKENDS = ("single", "raft", "postgres")
 CLIENTS = 4
 PATIENCE = 1800
 ENVIRONMENT = {"CONDUIT_SECRET": "a secret that is long enough for HS256"}
+PAGE = 200
+ANN = 10**9
+"""The entity of the user who is erased."""
 LOGIN = {"user": {"email": "ann@example.org", "password": "tea with milk"}}
 
 
-def soma(*words: object) -> str:
-    done = subprocess.run(
+def launch(*words: object) -> subprocess.Popen[str]:
+    return subprocess.Popen(
         [sys.executable, "-m", "somac", *map(str, words)],
-        capture_output=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
         text=True,
         env=os.environ | ENVIRONMENT,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+
+
+def soma(*words: object) -> None:
+    command = launch(*words)
+    output = command.communicate(timeout=PATIENCE)[0]
+    assert command.returncode == 0, output
 
 
 def build_versions(folder: Path) -> dict[str, Path]:
@@ -79,12 +89,13 @@ class Client(threading.Thread):
         """Return the body of the response, after retries if a node is down or says to retry."""
         headers = {} if method == "GET" else {"Idempotency_Key": uuid.uuid4().hex}
         headers |= {"Authorization": f"Token {token}"} if token else {}
-        while True:
+        for attempt in itertools.count():
             node = self.rng.choice(self.nodes)
             try:
                 answer = node.request(method, path, body, **headers)
                 if answer.status not in (409, 503, 504):
-                    assert answer.status < 300, f"{node.name}: {method} {path}: {answer}"
+                    is_purged = answer.status == 410 and attempt > 0  # an earlier attempt has run
+                    assert answer.status < 300 or is_purged, f"{node.name}: {path}: {answer}"
                     self.responses += 1
                     found = answer.body
                     return found.get("result", found) if isinstance(found, dict) else found
@@ -106,23 +117,32 @@ class Client(threading.Thread):
 
     def check(self, n: int) -> str:
         """Compare an article's data with what was written. Return its author's token."""
-        who, known = n % self.people, self.written.get
-        secrets = self.request("GET", f"/credentials/u{who}")
-        article = self.request("GET", f"/api/articles/t-{n + 1}", token=secrets["token"])["article"]
-        comments = self.request("GET", f"/api/articles/t-{n + 1}/comments")["comments"]
+        secrets = self.request("GET", f"/credentials/u{n % self.people}")
+        facts = {
+            **self.request("GET", f"/api/articles/t-{n + 1}", token=secrets["token"]),
+            **self.request("GET", f"/api/articles/t-{n + 1}/comments"),
+            "hash": secrets["hash"],
+            "flag": self.request("GET", f"/flags/{n}"),
+        }
+        self.compare(n, facts)
+        return secrets["token"]
+
+    def compare(self, n: int, facts: dict[str, Any]) -> None:
+        who, known, article = n % self.people, self.written.get, facts["article"]
         body, liked = known(("body", n), f"body {n}"), known(("liked", n), n < 3 * self.people)
+        times = {one["body"]: datetime.fromisoformat(one["createdAt"]) for one in facts["comments"]}
         pairs = [
-            (secrets["hash"], f"h{who}"),
+            (facts["hash"], f"h{who}"),
             ((article["body"], article["words"]), (body, len(body.split(" ")))),
             (article["lang"], "en"),
             ((article["favorited"], article["favoritesCount"]), (liked, int(liked))),
             (article["author"]["username"], f"u{who}"),
             (article["author"]["bio"], known(("bio", who), f"b{who}")),
-            (sorted(one["body"] for one in comments), sorted(self.comments(n))),
-            (self.request("GET", f"/flags/{n}"), known(("flag", n), False)),
+            (sorted(one["body"] for one in facts["comments"]), sorted(self.comments(n))),
+            (round(times[f"c{n}"].timestamp() * 1000) if f"c{n}" in times else n, n),
+            (facts["flag"], known(("flag", n), False)),
         ]
         assert all(found == wanted for found, wanted in pairs), f"article {n}: {pairs}"
-        return secrets["token"]
 
     def comments(self, n: int) -> list[str]:
         return self.written.get(("comments", n), [f"c{n}"] if n < 2 * self.people else [])
@@ -147,16 +167,19 @@ class Client(threading.Thread):
             self.request("POST", f"/flags/{n}", {"wanted": chosen})
             self.written[kind, n] = chosen
         else:
-            self.request("POST", "/notices", {"article": n, "user": -self.responses})
-            self.notices.add(f"article {n} to user {1 - self.responses}")
+            user = -self.responses
+            self.request("POST", "/notices", {"article": n, "user": user})
+            self.notices.add(f"article {n} to user {user}")
 
 
 class Campaign:
     """The nodes of one backend, and their clients."""
 
-    def __init__(self, folder: Path, count: int, url: str, people: int) -> None:
+    def __init__(
+        self, folder: Path, count: int, people: int, server: PostgresServer | None, url: str
+    ) -> None:
         environment = ENVIRONMENT | ({"SOMA_DATABASE_URL": url} if url else {})
-        self.folder, self.url, self.people = folder, url, people
+        self.folder, self.people, self.server, self.url = folder, people, server, url
         self.nodes = [
             Node(folder, folder / f"n{n}", f"n{n}", free_ports(), environment=environment)
             for n in range(count)
@@ -183,17 +206,21 @@ class Campaign:
         goals = [(one, one.responses + 10) for one in self.clients]
         self.wait(lambda: all(one.responses >= goal for one, goal in goals), "all are served")
 
+    def pages(self) -> list[tuple[int, int]]:
+        articles = 4 * self.people
+        return [(first, min(first + PAGE, articles)) for first in range(0, articles, PAGE)]
+
     def begin(self, package: Path) -> None:
         for node in self.nodes:
             self.start(node, package)
         if self.nodes[1:] and not self.url:
             self.wait(lambda: len(self.nodes[0].status()["consensus"]["voters"]) == 3, "all vote")
-        for first in range(0, 4 * self.people, 200):
-            last = min(first + 200, 4 * self.people)
+        for first, last in self.pages():
             self.operator.request(
                 "POST", "/seed", {"first": first, "last": last, "people": self.people}
             )
         self.operator.request("POST", "/api/users", {"user": {**LOGIN["user"], "username": "ann"}})
+        self.operator.request("POST", f"/flags/{ANN}", {"wanted": True})
         for client in self.clients:
             client.start()
         self.serve_a_little()
@@ -216,59 +243,121 @@ class Campaign:
             return [node for node in self.nodes if f"{name}: {text}" in node.log]
 
         self.wait(lambda: logged("converting"), f"{name} converts rows")
+        victim = logged("converting")[0]  # the node that makes the steps is the first to know
+        self.wait(lambda: is_under_way(victim), f"{name} has converted some rows")
+        progress = progress_of(victim)
+        self.crash(victim)
+        print(f"  killed {victim.name} in {name}: {progress.get('text', 'done')}", flush=True)
         if pauses:
             last.signal(signal.SIGCONT)
             self.wait(lambda: last.process.poll() is not None, "the old node stops")
             assert "this version of the program is too old" in last.log
             self.start(last, package)
-        victim = logged("converting")[0]
-        victim.kill()
-        is_done = bool(logged("done"))
-        self.start(victim, package)
-        print(f"  killed {victim.name} {'after' if is_done else 'during'} {name}", flush=True)
-
-        def is_finished() -> bool:
-            return bool(logged("done")) or not victim.get("/__soma/state")["migrations"]
-
-        self.wait(is_finished, f"{name} is done")
+        self.wait(lambda: not any(map(progress_of, self.nodes)), f"{name} is done")
         self.serve_a_little()
 
-    def operate(self) -> None:
-        """Fix a row, export all rows and erase a user, with the operator's commands."""
-        node = [f"127.0.0.1:{self.nodes[0].port}", *(["--database", self.url] if self.url else [])]
-        ann = self.operator.request("POST", "/api/users/login", LOGIN)["user"]
-        find = f'let ann = first(users.values |> filter(u => u.email == "{ann["email"]}"))\n'
-        soma("eval", *node, "--write", find + 'users.set(ann.id, { ...ann, about: "fixed" })')
+    def crash(self, node: Node) -> None:
+        node.kill()
+        self.start(node, node.package)
+
+    def interrupted(self, has_begun: Callable[[], Any], *command: object) -> None:
+        """Run an operator's command, kill its node meanwhile, and repeat it if it fails."""
+        running = launch(*command)
+        self.wait(lambda: running.poll() is not None or has_begun(), f"soma {command[0]} begins")
+        self.crash(self.nodes[0])
+        running.communicate(timeout=PATIENCE)
+        if running.returncode:
+            soma(*command)
+        outcome = "failed and was repeated" if running.returncode else "succeeded"
+        print(f"  killed n0 in soma {command[0]}, which {outcome}", flush=True)
+
+    @property
+    def address(self) -> list[str]:
+        return [f"127.0.0.1:{self.nodes[0].port}", *(["--database", self.url] if self.url else [])]
+
+    def change_ann(self, code: str) -> None:
+        find = 'let ann = first(users.values |> filter(u => u.username == "ann"))\n'
+        soma("eval", *self.address, "--write", find + code)
+
+    def fix(self) -> None:
+        self.operator.request("POST", "/api/users/login", LOGIN)
+        self.change_ann('users.set(ann.id, { ...ann, about: "fixed" })')
+        self.crash(self.nodes[0])
         assert self.operator.request("GET", "/api/profiles/ann")["profile"]["bio"] == "fixed"
-        soma("export", *node[-2:], "-o", self.folder / "export.sqlite")
+
+    def export(self) -> None:
+        def has_begun() -> bool:
+            with suppress(FileNotFoundError):
+                return any(one.stat().st_size for one in self.folder.glob(".soma-export-*/backup"))
+            return True
+
+        self.interrupted(
+            has_begun, "export", *self.address[-2:], "-o", self.folder / "export.sqlite"
+        )
         with closing(sqlite3.connect(self.folder / "export.sqlite")) as export:
             query = "select count(*) from articles_articles where words > 0 and lang = 'en'"
             assert export.execute(query).fetchone() == (4 * self.people,)
-        soma("eval", *node, "--write", find + "users.delete(ann.id) hashes.delete(ann.id)")
-        soma("purge", *node)
-        files = [path for one in self.nodes for path in one.data.rglob("*") if path.is_file()]
-        assert not [path for path in files if ann["email"].encode() in path.read_bytes()]
+            query = "select distinct typeof(created) from articles_comments"
+            assert export.execute(query).fetchall() == [("text",)]
+
+    def erase(self) -> None:
+        def has_begun() -> bool:  # a purge first blanks the stored responses
+            retry = self.nodes[0].request(
+                "POST", "/flags/-1", {"wanted": True}, Idempotency_Key="k"
+            )
+            return retry.status == 410
+
+        assert not has_begun()
+        assert self.files_with(LOGIN["user"]["email"])
+        self.change_ann("users.delete(ann.id) hashes.delete(ann.id)")
+        soma("eval", *self.address, "--write", "--cell", "Articles", f"forget({ANN})")
+        self.interrupted(has_begun, "purge", *self.address)
+        assert not (found := self.files_with(LOGIN["user"]["email"])), found
+        assert self.operator.request("GET", f"/flags/{ANN}") is False
         self.serve_a_little()
+
+    def files_with(self, text: str) -> list[Path]:
+        """Return the data files that contain a string. PostgreSQL's WAL is not among them."""
+        folders = [node.data for node in self.nodes]
+        if self.server is not None:
+            self.server.execute("checkpoint")
+            folders.append(self.server.data / "base")
+        found = []
+        for path in (path for folder in folders for path in folder.rglob("*")):
+            with suppress(FileNotFoundError, IsADirectoryError):
+                found += [path] if text.encode() in path.read_bytes() else []
+        return found
 
     def finish(self) -> None:
         for client in self.clients:
             client.stopping.set()
         self.wait(lambda: not any(client.is_alive() for client in self.clients), "the clients end")
-        for client in self.clients:
-            for article in set(client.touched):
-                client.check(article)
+        for first, last in self.pages():
+            page = self.operator.request("GET", f"/inventory/{first}/{last}/{self.people}")
+            for n, facts in zip(range(first, last), page, strict=True):
+                self.clients[n % CLIENTS].compare(n, facts)
         wanted = set().union(*(client.notices for client in self.clients))
         until(lambda: set(self.operator.request("GET", "/notices")) == wanted, "the jobs have run")
+
+
+def progress_of(node: Node) -> dict[str, Any]:
+    """Return what the dashboard shows of the running migration, if any."""
+    return next(iter(node.get("/__soma/state")["migrations"]), {})
+
+
+def is_under_way(node: Node) -> bool:
+    """Return whether a migration that has started has converted a third of its rows."""
+    progress = progress_of(node)
+    return progress.get("phase") != "converting" or 3 * progress["rows"] >= progress["total"]
 
 
 def run(backend: str, folder: Path, built: dict[str, Path], rows: int) -> None:
     first, fields, names, retyped, split, held, backfill = built.values()
     with ExitStack() as stack:
-        url = ""
-        if backend == "postgres":
-            url = stack.enter_context(stack.enter_context(PostgresServer()).database())
+        server = stack.enter_context(PostgresServer()) if backend == "postgres" else None
+        url = stack.enter_context(server.database()) if server else ""
         people = max(1, rows // 10 // CLIENTS) * CLIENTS
-        campaign = Campaign(folder, 1 if backend == "single" else 3, url, people)
+        campaign = Campaign(folder, 1 if backend == "single" else 3, people, server, url)
         nodes, began = campaign.nodes, time.monotonic()
         for node in nodes:
             stack.callback(node.kill)
@@ -280,14 +369,16 @@ def run(backend: str, folder: Path, built: dict[str, Path], rows: int) -> None:
             lambda: campaign.migrate(split, "migration 1 of Users"),
             lambda: (campaign.replace(nodes, held), campaign.replace(nodes, split, kills=True)),
             lambda: campaign.migrate(backfill, "migration 2 of Articles"),
-            campaign.operate,
+            campaign.fix,
+            campaign.export,
+            campaign.erase,
             campaign.finish,
         ]
         titles = [title.replace("held", "held and rolled back") for title in built]
-        for title, step in zip(
-            [*titles, "fix a row, export, erase a user", "all writes are there"], steps, strict=True
-        ):
+        titles += ["fix one row", "export for SQL", "erase a user", "every row and job is right"]
+        for title, step in zip(titles, steps, strict=True):
             step()
+            campaign.wait(lambda: True, "no response is wrong")
             responses = sum(client.responses for client in campaign.clients)
             retries = sum(client.retries for client in campaign.clients)
             counts = f"{responses:,} responses, {retries:,} retries"
