@@ -19,6 +19,7 @@ from ..resolve.scale_settings import consistency_of, is_replicated, scale_of
 from .context import CheckContext, error
 from .slot_properties import implied_properties
 
+_IS_LOG = "the records of a List cannot be rewritten"
 _STATEMENTS = {n.Emit: "emit", n.Later: "later", n.Cancel: "cancel", n.Each: "each"}
 
 
@@ -75,6 +76,8 @@ def _steps(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Itera
         for name in dict.fromkeys((step.source, step.target)):
             if problem := _slot_problem(cell, name, context):
                 fix = "convert a persistent Map of this cell, or remove a migration that has run"
+                if problem == _IS_LOG:
+                    fix = "give new fields a default, or `append` to a new slot and `drop` this one"
                 yield _error("E392", f"cannot convert '{name}': {problem}", step, fix)
         if step.target in targets or (step.target != step.source and step.target in old_types):
             message = f"migration {migration.number} converts rows of '{step.target}' twice"
@@ -101,7 +104,7 @@ def _slot_problem(cell: n.Cell, name: str, context: CheckContext) -> str | None:
         return f"cell '{cell.name}' has no such slot"
     names = (*(p.name for p in slot.properties), *implied_properties(slot, context.properties))
     if slot.type.name != "Map":
-        return "it is not a Map"
+        return _IS_LOG if slot.type.name == "List" else "it is not a Map"
     if "persistent" not in names:
         return "it is not persistent"
     return "it is local" if scale_of(cell) is not None and not is_replicated(cell, names) else None

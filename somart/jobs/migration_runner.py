@@ -19,6 +19,7 @@ from ..storage.interface import Reader
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, Transaction
 from .hints import give_way, hinted
+from .migration_constraints import Constraints
 from .migration_steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, tables_of
 from .transactions import TRANSIENT, transact
 
@@ -100,6 +101,7 @@ class CellRunner:
         self._app = app
         self._migrations = migrations
         self._cell = cell
+        self._constraints = Constraints(migrations, cell)
         self._log = log
         self._name = app.new_key()
         self._fence: Fence | None = None
@@ -253,7 +255,7 @@ class CellRunner:
         cell, began = self._cell, perf_counter()
         fence, progress = self._store_fence(transaction), None
         if fence.done < cell.version:
-            step = MigrationStep(cell, transaction, fence)
+            step = MigrationStep(cell, self._constraints, transaction, fence)
             progress = step.run(self._name, size, may_start and known in (None, fence.done))
             fence = cell.fence(transaction)[0]
             if progress is None:
@@ -271,12 +273,15 @@ class CellRunner:
                 self._log(f"migration {number} of {self._cell.cell.soma_name}: done")
         if progress != self.progress:
             self._changed = trio.current_time()
+        if progress is None or progress.phase != CHECKING:
+            self._constraints.forget()
         self._fence, self.progress = fence, progress
 
     def _report(self) -> None:
         """Publish the state to the transactions and the dashboard, and now and then to the log."""
         cell, progress, fence = self._cell, self.progress, self._fence
-        cell.blocker = progress.error if progress and progress.error else self._older
+        cell.blocker = self._older
+        cell.failure = (progress.failed, progress.error) if progress else ([], "")
         if fence is None or progress is None:
             self._migrations.status.pop(cell.cell.soma_path, None)
             return

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 
 from ..executor.migrations.cell_migrations import CellMigrations, Fence, values_of
 from ..executor.migrations.converter import RowFailure
@@ -11,6 +11,7 @@ from ..model.migration_spec import FENCE
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import Transaction
+from .migration_constraints import Constraints
 from .transactions import prefetch
 
 PROGRESS = "progress"
@@ -22,7 +23,7 @@ CHECKING, WAITING, CONVERTING, CLEANING = "checking", "waiting", "converting", "
 class Progress:
     """How far a migration has come: to the key `after` in the phase's table at index `part`.
 
-    `runner` is the process that made the last step, and `error` why it failed.
+    `runner` is the process that made the last step, and `error` why the rows `failed` stopped it.
     """
 
     number: int
@@ -32,13 +33,17 @@ class Progress:
     rows: int = 0
     runner: str = ""
     error: str = ""
+    failed: list[Key] = field(default_factory=list)
 
 
 class MigrationStep:
     """The next step of a cell's first unfinished migration, in an unwrapped transaction."""
 
-    def __init__(self, cell: CellMigrations, transaction: Transaction, fence: Fence) -> None:
+    def __init__(
+        self, cell: CellMigrations, constraints: Constraints, transaction: Transaction, fence: Fence
+    ) -> None:
         self._cell = cell
+        self._constraints = constraints
         self._transaction = transaction
         self._fence = fence
         self._number = fence.done + 1
@@ -49,19 +54,26 @@ class MigrationStep:
     def run(self, runner: str, size: int, may_start: bool) -> Progress | None:
         """Process up to `size` rows. Return the progress, or None once the migration is done."""
         progress: Progress | None
-        before = replace(self._stored, runner=runner, error="")
+        before = replace(self._stored, runner=runner, error="", failed=[])
         mark = self._transaction.savepoint()
         try:
             progress = self._advance(before, size, may_start)
-            if self._stored.error and before.phase == CHECKING and runner != self._stored.runner:
-                progress = Progress(self._number, runner=runner)  # it may have another conversion
+            if before.phase == CHECKING and self._checks_anew(runner):
+                progress = Progress(self._number, runner=runner)
         except RowFailure as failure:
             self._transaction.rollback(mark)
-            progress = replace(before, error=failure.message)
+            progress = replace(before, error=failure.message, failed=list(failure.keys))
         if progress != self._stored:
             entry = None if progress is None else TableEntry(asdict(progress))
             self._transaction.write(self._cell.table, PROGRESS, entry)
         return progress
+
+    def _checks_anew(self, runner: str) -> bool:
+        """Return whether a process cannot rely on what another has checked so far."""
+        if self._stored.runner in ("", runner):
+            return False
+        is_corrected = bool(self._stored.error)  # it may have another conversion
+        return is_corrected or self._constraints.remembers(self._number)
 
     def _advance(self, progress: Progress, size: int, may_start: bool) -> Progress | None:
         tables = tables_of(self._cell, progress)
@@ -74,8 +86,10 @@ class MigrationStep:
                 self._transaction.write(table, key, None)
         elif progress.phase == CLEANING:
             self._remove_stamps(table, page)
+        elif progress.phase == CONVERTING:
+            self._convert(self._sources[progress.part], page)
         else:
-            self._convert(self._sources[progress.part], page, progress.phase == CONVERTING)
+            self._check(self._sources[progress.part], page, progress.after is None)
         rows = progress.rows + len(page)
         if len(page) < size:
             return replace(progress, part=progress.part + 1, after=None, rows=rows)
@@ -105,14 +119,16 @@ class MigrationStep:
                     f" '{slot}': it has records from `append`, which have no key"
                 )
 
-    def _convert(self, slot: str, page: list[Item], writes: bool) -> None:
+    def _check(self, slot: str, page: list[Item], is_first: bool) -> None:
+        for key, entry in page:
+            self._cell.converter.upgrade(key, {slot: entry.value}, self._fence.floor, self._number)
+        keys = [*self._stored.failed, *(key for key, _ in page)]
+        self._constraints.check(self._number, slot, keys, is_first)
+
+    def _convert(self, slot: str, page: list[Item]) -> None:
         cell, floor, number = self._cell, self._fence.floor, self._number
         others = [name for name in cell.converter.pending(floor)[slot].family if name != slot]
         old = [(key, entry) for key, entry in page if unstamped(entry.value)[0] < number]
-        if not writes:
-            for key, entry in old:
-                cell.converter.upgrade(key, {slot: entry.value}, floor, number)
-            return
         prefetch((cell.slots[name].table, key) for key, _ in old for name in others)
         for key, entry in old:
             stored = {slot: entry, **cell.entries(self._transaction, others, key)}

@@ -41,7 +41,11 @@ class Fence(NamedTuple):
 
 
 class CellMigrations:
-    """One cell's migrations. `blocker` says why the next one may not start, if so."""
+    """One cell's migrations.
+
+    The next one may not start while `blocker` names an older node, or `failure` has the keys and
+    the error of rows that fail.
+    """
 
     def __init__(self, cell: Cell, types: RowTypes) -> None:
         self.cell = cell
@@ -64,6 +68,7 @@ class CellMigrations:
         self.is_shared = self.table.strong or self.table.remote
         self.converter = Converter(cell, self.slots, types)
         self.blocker = ""
+        self.failure: tuple[list[Key], str] = [], ""
 
     def _tables_of(self, drop: DropSpec) -> list[TableHandle]:
         rules, names = replace(rules_of(drop.props), persistent=True), drop.tables(
@@ -96,10 +101,12 @@ class CellMigrations:
             return Fence(self.version, self.version, self.version)
         return Fence()
 
-    def obstacle(self, fence: Fence) -> str:
+    def obstacle(self, fence: Fence, key: Key) -> str:
         """Return why a write may not start the pending migrations, or an empty string."""
-        held = any(one.hold for one in self.migrations.values() if one.number > fence.started)
-        return "it is marked [hold]" if held else self.blocker
+        if any(one.hold for one in self.migrations.values() if one.number > fence.started):
+            return "it is marked [hold]"
+        failed, error = self.failure
+        return self.blocker or ("" if key in failed else error)
 
     def entries(self, reader: Reader, slots: Iterable[str], key: Key) -> Entries:
         """Return the stored rows of a key in some slots."""

@@ -28,7 +28,9 @@ Rows = dict[str, Value]
 
 
 class RowFailure(SomaError):
-    """A row cannot be converted."""
+    """A row cannot be converted. Replacing a row with one of `keys` may fix that."""
+
+    keys: tuple[Key, ...] = ()
 
 
 class Pending(NamedTuple):
@@ -126,12 +128,19 @@ class Converter:
                 return None
             return self._types.write(value, step.target, step.new)
         except FAILURES as error:
-            place = f"row {excerpt(slot.visible_key(key))} of slot '{step.source}'"
-            message = f"migration {number} of {self._cell.soma_name} cannot convert {place}"
-            raise RowFailure(f"{message}: {as_soma_error(error).message}") from error
+            raise self.failure(number, step.source, key, as_soma_error(error).message) from error
         finally:
             if token is not None:
                 CURRENT.reset(token)
+
+    def failure(self, number: int, slot: str, key: Key, reason: str, *others: Key) -> RowFailure:
+        """Return the error that names a row. `others` are the rows that it conflicts with."""
+        place = f"row {excerpt(self._slots[slot].visible_key(key))} of slot '{slot}'"
+        found = RowFailure(
+            f"migration {number} of {self._cell.soma_name} cannot convert {place}: {reason}"
+        )
+        found.keys = (*others, key)
+        return found
 
     # --- downgrading ------------------------------------------------------------------------------
 

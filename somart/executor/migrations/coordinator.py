@@ -110,7 +110,7 @@ def _stored_writes(
         if found is not None:
             writes += found
             continue
-        if obstacle := cell.obstacle(fence):
+        if obstacle := cell.obstacle(fence, key):
             raise SomaError(
                 f"slot '{next(iter(changed))}' cannot store this value until migration"
                 f" {fence.started + 1} of {cell.cell.soma_name} starts, but {obstacle}",

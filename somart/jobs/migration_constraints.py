@@ -1,0 +1,115 @@
+"""Checks the invariants and `unique` properties of slots on the rows that a migration converts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from hashlib import blake2b
+
+from ..executor.migrations.cell_migrations import CellMigrations
+from ..executor.migrations.coordinator import Migrations
+from ..model.program_spec import InvariantInfo
+from ..model.query import Columns
+from ..storage.fetching import fetch_all
+from ..storage.interface import NotFetched
+from ..storage.rows import Key
+from ..txn.transaction import CURRENT, drive
+from ..values import Value, equal
+from ..values.json_codec import to_json
+from ..values.string_format import excerpt
+
+_KEY = re.compile(r"\b_key\b")
+
+Problem = tuple[str, *tuple[Key, ...]]
+"""What a converted row violates, and the keys of the other rows that are involved."""
+Test = Callable[[Key], Problem | None]
+
+
+class Constraints:
+    """The constraints of a cell's slots. They apply to rows as the running program sees them."""
+
+    def __init__(self, migrations: Migrations, cell: CellMigrations) -> None:
+        self._migrations = migrations
+        self._cell = cell
+        self._holders: dict[bytes, Key] = {}
+        """The key that has each unique value. No index has the converted values yet."""
+
+    def forget(self) -> None:
+        """Free the unique values, once no check is under way."""
+        self._holders.clear()
+
+    def remembers(self, number: int) -> bool:
+        """Return whether the check of a migration needs values that only this process has seen."""
+        steps = self._cell.migrations[number].conversions
+        return any(self._changed_uniques(number, step.target) for step in steps)
+
+    def check(self, number: int, source: str, keys: Sequence[Key], is_first: bool) -> None:
+        """Check what a migration makes of some rows. Raises RowFailure or NotFetched."""
+        for step in self._cell.migrations[number].conversions:
+            if step.source != source:
+                continue
+            tests: list[tuple[Test, Sequence[Key]]] = [
+                (partial(self._duplicate, step.target, fields), keys)
+                for fields in self._changed_uniques(number, step.target)
+            ]
+            for info in self._cell.cell.soma_invariants.values():
+                if step.target in info.slots:  # without `_key`, it is the same for all rows
+                    among = keys if _KEY.search(info.source) else keys[:is_first]
+                    tests.append((partial(self._violation, step.target, info), among))
+            with self._converted_rows():
+                for test, among in tests:
+                    self._apply(number, source, test, among)
+
+    @contextmanager
+    def _converted_rows(self) -> Iterator[None]:
+        transaction = CURRENT.get()
+        before = transaction.base, transaction.no_wait
+        transaction.base, transaction.no_wait = self._migrations.reader(transaction.base), True
+        try:
+            yield
+        finally:
+            transaction.base, transaction.no_wait = before
+
+    def _apply(self, number: int, source: str, test: Test, keys: Sequence[Key]) -> None:
+        missing = []
+        for key in keys:
+            try:
+                if problem := test(key):
+                    raise self._cell.converter.failure(number, source, key, *problem)
+            except NotFetched as absent:
+                missing.append(absent.with_traceback(None))
+        if missing:
+            raise NotFetched(partial(fetch_all, missing))
+
+    def _violation(self, name: str, info: InvariantInfo, key: Key) -> Problem | None:
+        slot = self._cell.slots[name]
+        if CURRENT.get().get(slot.table, key) is None:
+            return None
+        size = slot.len() if "_slot_len" in info.source else 0
+        holds = drive(getattr(self._cell.cell, info.method)(size, name, slot.visible_key(key)))
+        return (f"the result violates the invariant `{info.source}`",) if holds is False else None
+
+    def _changed_uniques(self, number: int, slot: str) -> list[Columns]:
+        steps = [one for one in self._cell.migrations[number].conversions if one.target == slot]
+        declared = self._cell.cell.soma_slots[slot].unique
+        return [fields for fields in declared if not set(fields) <= set(steps[0].keeps)]
+
+    def _duplicate(self, name: str, fields: Columns, key: Key) -> Problem | None:
+        values = self._values(name, fields, key)
+        if any(value is None for value in values):
+            return None
+        digest = blake2b(to_json([name, list(fields), values]).encode(), digest_size=12).digest()
+        other = self._holders.get(digest, key)
+        if other != key and equal(self._values(name, fields, other), values):
+            shown = excerpt(self._cell.slots[name].visible_key(other))
+            return f"the result violates unique({', '.join(fields)}), as does row {shown}", other
+        self._holders[digest] = key
+        return None
+
+    def _values(self, name: str, fields: Columns, key: Key) -> list[Value]:
+        slot = self._cell.slots[name]
+        entry = slot.view().get(slot.table, key)
+        row = None if entry is None else entry.value
+        return [row.get(field) if type(row) is dict else None for field in fields]

@@ -1,0 +1,182 @@
+"""Numbered migrations together with constraints, slot properties, tuple keys, jobs and backups."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+from engine_hosts import of_three, on_postgres, run
+from migration_programs import errors_of, spec_of, strong
+from test_migration_runs import call, finish, opened, step, stored
+
+from somart import App, SomaError
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.jobs.migration_runner import run_pending
+from somart.jobs.transactions import commit
+from somart.storage.rows import TableEntry
+from somart.txn.transaction import CURRENT
+
+
+def shop(slot, more=""):
+    return f"""
+    cell type User {{ email: String, age: Int }}
+    cell Shop {{
+        memory {{ {slot} }}
+        on put(id: Any, row: Any) {{ rows.set(id, row) }}
+        on one(id: Any) {{ rows.get(id) }}
+        {more}
+    }}"""
+
+
+UNIQUE = "rows: Map<String, User> [persistent, unique(email)]"
+LOWER = "migrate 1 { convert rows(u: User) { { ...u, email: lowercase(u.email) } } }"
+USERS = {f"u{n}": {"email": f"E{n}", "age": n} for n in range(9)}
+USERS["u8"]["email"] = "e1"
+DUPLICATE = r"row .u[18]. of slot 'rows': the result violates unique\(email\), as does row .u[18]."
+CENTS = "rows: Map<String, Int> [persistent]"
+BOUNDED = CENTS + "\n invariant (rows.get(_key) ?? 0) < 1000"
+TIMES = "migrate 1 { convert rows(old: Int) { old * 100 } }"
+AMOUNTS = {"a": 1, "b": 10, "c": 2}
+TOO_MUCH = r"row .b. of slot 'rows': the result violates the invariant `.* < 1000`"
+
+
+def fill(source, folder, rows):
+    with opened(source, folder) as app:
+        for key, row in rows.items():
+            call(app, "put", key, row)
+
+
+def test_a_duplicate_stops_the_migration_although_each_step_has_another_process(tmp_path):
+    fill(shop(UNIQUE), tmp_path, USERS)
+    with opened(shop(UNIQUE, LOWER), tmp_path) as app:
+        step(app)
+        for _ in range(2):
+            with pytest.raises(SomaError, match=DUPLICATE):
+                finish(app)
+        assert stored(app, "rows") == USERS
+        call(app, "put", "u1", {"email": "other", "age": 1})
+        finish(app)
+        assert stored(app, "rows")["u2"] == {"email": "e2", "age": 2}
+        with pytest.raises(SomaError, match="unique"):
+            call(app, "put", "new", {"email": "e2", "age": 0})
+
+
+def test_only_the_row_that_violates_an_invariant_may_get_a_value_without_an_old_form(tmp_path):
+    fill(shop(BOUNDED), tmp_path, AMOUNTS)
+    with opened(shop(BOUNDED, TIMES), tmp_path) as app:
+        with pytest.raises(SomaError, match=TOO_MUCH):
+            finish(app)
+        assert stored(app, "rows") == AMOUNTS
+        with pytest.raises(SomaError, match="cannot store this value until migration 1"):
+            call(app, "put", "a", 5)
+        call(app, "put", "b", 999)
+        finish(app)
+        assert stored(app, "rows") == {"a": 100, "b": 999, "c": 200}
+
+
+def test_an_invariant_of_the_whole_slot_is_checked(tmp_path):
+    slot = CENTS + "\n invariant (rows.values |> count(v => v > 99)) < 2"
+    fill(shop(slot), tmp_path, AMOUNTS)
+    with opened(shop(slot, TIMES), tmp_path) as app, pytest.raises(SomaError, match="invariant `.*count"):
+        finish(app)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("backend", ["postgres", pytest.param("raft", marks=pytest.mark.soak)])
+def test_constraints_are_checked_on_shared_data(backend, tmp_path, request):
+    slots = f"{UNIQUE}\n invariant (rows.get(_key) ?? map()).age != 3"
+
+    def store_old_rows(app):
+        app.migrations.unwrap(CURRENT.get())
+        for key, row in USERS.items():
+            CURRENT.get().write(app.Shop.rows.table, key, TableEntry(row))
+
+    async def scenario(calls):
+        first, last = calls.apps[0], calls.apps[-1]
+        await commit(first, first.Shop, partial(store_old_rows, first))
+        for key, error in (("u1", DUPLICATE), ("u3", "row .u3. .* invariant")):
+            with pytest.raises(SomaError, match=error):
+                await run_pending(last, lambda _: None)
+            await calls("put", key, {"email": key, "age": 0})
+        await run_pending(last, lambda _: None)
+        assert await calls("one", "u2") == {"email": "e2", "age": 2}
+
+    is_raft = backend == "raft"
+    host = of_three(tmp_path) if is_raft else on_postgres(request.getfixturevalue("database_url"))
+    run(host, spec_of(strong(shop(slots, LOWER))), scenario)
+
+
+@pytest.mark.parametrize("steps", [0, pytest.param(4, marks=pytest.mark.soak)])
+def test_a_converted_row_expires_when_the_old_one_would_have(tmp_path, steps):
+    slot, now = "rows: Map<String, Int> [persistent, ttl(1h), versioned]", [10**12]
+
+    def at(minutes, more=""):
+        now[0] = 10**12 + minutes * 60_000
+        return App(spec_of(shop(slot, more)), StandaloneEngine(tmp_path, clock=lambda: now[0]))
+
+    for minutes, key in ((0, "a"), (20, "b")):
+        with at(minutes) as app:
+            call(app, "put", key, 1)
+    with at(50, TIMES) as app:
+        for _ in range(steps):
+            step(app, size=1)
+        call(app, "put", "c", 5)
+        finish(app)
+    for minutes, rows in ((59, [100, 100, 5]), (61, [None, 100, 5]), (81, [None, None, 5])):
+        with at(minutes, TIMES) as app:
+            assert [call(app, "one", key) for key in "abc"] == rows
+
+
+def test_tuple_keys_and_their_ranges_at_each_step(tmp_path):
+    slot = "rows: Map<(Int, String), Int> [persistent]"
+    with opened(shop(slot), tmp_path) as app:
+        for key in ([1, "a"], [2, "a"], [2, "b"], [10, "a"]):
+            call(app, "put", key, 1)
+    more = """
+        on of(n: Int) { names.keys |> filter(k => k[0] == n) |> map(k => [names[k], rows[k]]) }
+        migrate 1 {
+            convert rows(old: Int, key: List) into names { key[1] }
+            convert rows(old: Int, key: List) { old + key[0] }
+        }"""
+    with opened(
+        shop(f"{slot}\n names: Map<(Int, String), String> [persistent]", more), tmp_path
+    ) as app:
+        remains = True
+        while remains:
+            remains = step(app, size=3)
+            assert call(app, "of", 2) == [["a", 3], ["b", 3]]
+
+
+@pytest.mark.soak
+def test_indexes_give_the_converted_rows_at_each_step(tmp_path):
+    slot, rows = "rows: Map<String, User> [persistent]", 3000
+    queries = """
+        on find_all(email: String, age: Int) {
+            [
+                rows.values |> filter(u => u.email == email),
+                rows.values |> filter(u => u.age == age),
+                rows.values |> sort_by("age", "desc") |> take(1),
+            ]
+        }"""
+    with opened(shop(slot, queries), tmp_path) as app, app.transaction():
+        for n in range(rows):
+            app.Shop.put(f"u{n}", {"email": f"e{n}", "age": n})
+    migration = "migrate 1 { convert rows(u: User) { { ...u, age: 0 - u.age } } }"
+    with opened(shop(slot, queries + migration), tmp_path) as app:
+        remains = True
+        while remains:
+            remains = step(app, size=2000)
+            wanted = [[{"email": f"e{n}", "age": -n}] for n in (5, 999, 0)]
+            assert call(app, "find_all", "e5", -999) == wanted
+
+
+def test_a_list_slot_can_be_dropped_but_not_converted(tmp_path):
+    log = CENTS + "\n notes: List<Int> [persistent]"
+    (error,) = errors_of(shop(log, "migrate 1 { convert notes(old: Int) { old } }"))
+    assert "records of a List cannot be rewritten" in error.message
+    with opened(shop(log, "on note() { notes.append(1) }"), tmp_path) as app:
+        call(app, "note")
+    with opened(shop(CENTS, "migrate 1 { drop notes }"), tmp_path) as app:
+        assert len(stored(app, "notes#log")) == 1
+        finish(app)
+        assert stored(app, "notes#log") == {}
