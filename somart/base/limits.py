@@ -768,6 +768,9 @@ MIGRATION_BUSY_SECONDS = 0.0005
 MIGRATION_IDLE_SECONDS = 0.01
 """The computing time of a step while the node has requests, which wait for it, and otherwise."""
 
+MIGRATION_WAIT_SHARE = 0.2
+"""A step may compute for this share of its commit's latency, which requests that write have too."""
+
 MIGRATION_POLL_SECONDS = 1.0
 MIGRATION_ROLL_CALL_SECONDS = 4.0
 """The interval at which a node reads the fences, and the time in which older nodes must answer."""

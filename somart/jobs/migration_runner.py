@@ -207,7 +207,7 @@ class CellRunner:
             if self._is_anothers_turn():
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
                 continue
-            before = self.progress
+            before, began = self.progress, trio.current_time()
             try:
                 await self.step(size, may_start=not self._obstacle())
             except SomaError as error:
@@ -221,7 +221,8 @@ class CellRunner:
             if self._migrations.transactions > seen:
                 busy_until = trio.current_time() + limits.MIGRATION_POLL_SECONDS
             seen, is_busy = self._migrations.transactions, trio.current_time() < busy_until
-            size = max(fewest, _next_size(size, self._seconds, is_busy))
+            budget = _budget(trio.current_time() - began - self._seconds, is_busy)
+            size = max(fewest, _next_size(size, self._seconds, budget))
             await give_way()
             if is_busy:
                 await trio.sleep(self._seconds)
@@ -316,7 +317,12 @@ class CellRunner:
             )
 
 
-def _next_size(size: int, seconds: float, is_busy: bool) -> int:
+def _budget(waited: float, is_busy: bool) -> float:
+    """Return the computing time of the next step, given how long the last one waited to commit."""
+    busy = max(limits.MIGRATION_BUSY_SECONDS, waited * limits.MIGRATION_WAIT_SHARE)
+    return min(busy if is_busy else math.inf, limits.MIGRATION_IDLE_SECONDS)
+
+
+def _next_size(size: int, seconds: float, budget: float) -> int:
     """Return the number of rows that fits into a step's time, given the time of the last one."""
-    budget = limits.MIGRATION_BUSY_SECONDS if is_busy else limits.MIGRATION_IDLE_SECONDS
     return min(int(size * budget / max(seconds, budget / 2)), limits.MIGRATION_ROWS)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 
 from ..executor.migrations.cell_migrations import CellMigrations, Fence, values_of
 from ..executor.migrations.converter import RowFailure
@@ -64,7 +64,7 @@ class MigrationStep:
             self._transaction.rollback(mark)
             progress = replace(before, error=failure.message, failed=list(failure.keys))
         if progress != self._stored:
-            entry = None if progress is None else TableEntry(asdict(progress))
+            entry = None if progress is None else TableEntry(dict(vars(progress)))
             self._transaction.write(self._cell.table, PROGRESS, entry)
         return progress
 
