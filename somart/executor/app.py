@@ -179,7 +179,11 @@ class App:
             self.loop.migrations = self.migrations if self.migrations.guarded else None
         self.engine.open()
         if self.migrations is not None:
-            self.migrations.check_version()
+            try:
+                self.migrations.check_version()
+            except SomaError:
+                self.close()
+                raise
 
     def hints(self) -> Reader:
         """Return `Store.hints` with rows in the form that the program declares."""

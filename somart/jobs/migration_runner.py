@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from functools import partial
-from time import perf_counter
+from time import thread_time
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
@@ -253,7 +253,7 @@ class CellRunner:
     def _step(
         self, size: int, may_start: bool, known: int | None, transaction: Transaction
     ) -> tuple[Fence, Progress | None]:
-        cell, began = self._cell, perf_counter()
+        cell, began = self._cell, thread_time()
         fence, progress = self._store_fence(transaction), None
         if fence.done < cell.version:
             step = MigrationStep(cell, self._constraints, transaction, fence)
@@ -261,7 +261,7 @@ class CellRunner:
             fence = cell.fence(transaction)[0]
             if progress is None:
                 transaction.write(cell.table, f"{_CALL}{fence.done}", None)
-        self._seconds = perf_counter() - began
+        self._seconds = thread_time() - began
         return fence, progress
 
     # --- reporting --------------------------------------------------------------------------------

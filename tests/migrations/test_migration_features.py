@@ -7,12 +7,15 @@ from functools import partial
 import pytest
 from engine_hosts import of_three, on_postgres, run
 from migration_programs import errors_of, spec_of, strong
+from processes import Cluster, build, until
 from test_migration_runs import call, finish, opened, step, stored
 
+from somac.cli import run_command
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.jobs.migration_runner import run_pending
 from somart.jobs.transactions import commit
+from somart.schema.startup import check_schema_blocking
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT
 
@@ -77,7 +80,10 @@ def test_only_the_row_that_violates_an_invariant_may_get_a_value_without_an_old_
 def test_an_invariant_of_the_whole_slot_is_checked(tmp_path):
     slot = CENTS + "\n invariant (rows.values |> count(v => v > 99)) < 2"
     fill(shop(slot), tmp_path, AMOUNTS)
-    with opened(shop(slot, TIMES), tmp_path) as app, pytest.raises(SomaError, match="invariant `.*count"):
+    with (
+        opened(shop(slot, TIMES), tmp_path) as app,
+        pytest.raises(SomaError, match="invariant `.*count"),
+    ):
         finish(app)
 
 
@@ -180,3 +186,71 @@ def test_a_list_slot_can_be_dropped_but_not_converted(tmp_path):
         assert len(stored(app, "notes#log")) == 1
         finish(app)
         assert stored(app, "notes#log") == {}
+
+
+def test_a_second_migration_follows_the_first_without_a_start_in_between(tmp_path):
+    first = "migrate 1 { convert rows(old: Int) { to_string(old) } }"
+    second = "migrate 2 { convert rows(old: String) { [old] } }"
+
+    def start(kind, *migrations):
+        source = shop(CENTS.replace("Int", kind), " ".join(migrations))
+        with opened(source, tmp_path) as app:
+            check_schema_blocking(app, pytest.fail)
+            finish(app)
+            return call(app, "one", "a") or call(app, "put", "a", 1)
+
+    start("Int")
+    with pytest.raises(SomaError, match="does not fit"):
+        start("String", "migrate 1 {}")
+    assert start("String", first) == "1"
+    with pytest.raises(SomaError, match="does not fit"):
+        start("Bool", "migrate 1 {}")
+    assert start("List<String>", first, second) == ["1"]
+    assert start("List<String>", "migrate 2 {}") == ["1"]
+
+
+def test_each_reads_and_writes_converted_rows(tmp_path):
+    older = """
+        on birthday() {
+            each 2 u in rows.values { rows.set("u{to_int(u.age / 10)}", { ...u, age: u.age + 1 }) }
+        }
+        migrate 1 { convert rows(u: User) { { ...u, age: u.age * 10 } } }"""
+    fill(shop(UNIQUE), tmp_path, USERS)
+    with opened(shop(UNIQUE, older), tmp_path) as app:
+        call(app, "birthday")
+        finish(app)
+        assert [row["age"] for row in stored(app, "rows").values()] == list(range(1, 90, 10))
+
+
+@pytest.mark.soak
+def test_a_job_a_backup_and_an_operators_fix_during_a_migration(tmp_path):
+    jobs = """
+        on soon() { later double("d") }
+        on double(id: String) { rows.set(id, 2 * (rows.get(id) ?? 0)) }"""
+    source, manifest = shop(CENTS, jobs + TIMES), '[package]\nname = "nodes"\nedition = "2027"\n'
+    with Cluster(build(source, tmp_path / "app", manifest), tmp_path) as cluster:
+        node = cluster.add()
+        fill(shop(CENTS), node.data, AMOUNTS | {"d": 3})
+        with opened(shop(CENTS, jobs), node.data) as app:
+            call(app, "soon")
+        with opened(source, node.data) as app:
+            while stored(app, "rows")["a"] == 1:
+                step(app, size=1)
+            with app.transaction() as transaction:  # a row that fails keeps the migration there
+                app.migrations.unwrap(transaction)
+                transaction.write(app.Shop.rows.table, "b", TableEntry("ten"))
+        node.start()
+        until(lambda: 'cannot convert row "b"' in node.log, "the migration stops")
+        node.wait_ready()
+        until(lambda: node.get("/one/d") in (600, {"result": 600}), "the waiting job has run")
+        assert node.get("/__soma/state")["migrations"][0]["phase"] == "failed"
+        assert run_command(["backup", node.bus, "-o", str(tmp_path / "backup")]) == 0
+        assert run_command(["eval", f"localhost:{node.port}", "--write", 'rows.set("b", 7)']) == 0
+        until(lambda: "Shop: done" in node.log, "the migration continues")
+    assert run_command(["restore", str(tmp_path / "backup"), "--data", str(tmp_path / "new")]) == 0
+    with pytest.raises(SomaError, match="too old"):
+        opened(shop(CENTS), tmp_path / "new")
+    with opened(source, tmp_path / "new") as app:
+        call(app, "put", "b", 7)
+        finish(app)
+        assert stored(app, "rows") == {"a": 100, "b": 7, "c": 200, "d": 600}

@@ -92,6 +92,7 @@ def test_a_migration_runs_once_and_then_fences_the_previous_version(data):
         assert call(app, "one", "u03") == new_user(3)
     with pytest.raises(SomaError, match="too old: migration 1 of Shop has changed"):
         opened(OLD, data)
+    opened(NEW, data).close()  # the rejected version has released the directory
 
 
 def test_new_data_skips_all_migrations(tmp_path):

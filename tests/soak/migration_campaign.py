@@ -36,6 +36,7 @@ BACKENDS = ("single", "raft", "postgres")
 CLIENTS = 4
 PATIENCE = 1800
 ENVIRONMENT = {"CONDUIT_SECRET": "a secret that is long enough for HS256"}
+MAX_PAUSE = 1.0
 PAGE = 200
 ANN = 10**9
 """The entity of the user who is erased."""
@@ -106,12 +107,15 @@ class Client(threading.Thread):
 
     def run(self) -> None:
         try:
-            while not self.stopping.wait(0.02):
+            pause = 0.0
+            while not self.stopping.wait(pause):
+                began = time.monotonic()
                 article = self.rng.randrange(self.index, 4 * self.people, CLIENTS)
                 if self.touched and self.rng.random() < 0.4:
                     article = self.rng.choice(self.touched)
                 self.write(article, self.check(article))
                 self.touched.append(article)
+                pause = min(time.monotonic() - began, MAX_PAUSE)  # all share a few processors
         except Exception as error:
             self.wrong = repr(error)
 
@@ -342,6 +346,7 @@ class Campaign:
 
 def progress_of(node: Node) -> dict[str, Any]:
     """Return what the dashboard shows of the running migration, if any."""
+    time.sleep(0.2)  # the dashboard's state is costly, and this is polled
     return next(iter(node.get("/__soma/state")["migrations"]), {})
 
 
