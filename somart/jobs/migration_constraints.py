@@ -101,7 +101,7 @@ class Constraints:
         if any(value is None for value in values):
             return None
         digest = blake2b(to_json([name, list(fields), values]).encode(), digest_size=12).digest()
-        other = self._holders.get(digest, key)
+        other: Key = self._holders.get(digest, key)
         if other != key and equal(self._values(name, fields, other), values):
             shown = excerpt(self._cell.slots[name].visible_key(other))
             return f"the result violates unique({', '.join(fields)}), as does row {shown}", other

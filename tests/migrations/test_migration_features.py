@@ -82,7 +82,7 @@ def test_an_invariant_of_the_whole_slot_is_checked(tmp_path):
     fill(shop(slot), tmp_path, AMOUNTS)
     with (
         opened(shop(slot, TIMES), tmp_path) as app,
-        pytest.raises(SomaError, match="invariant `.*count"),
+        pytest.raises(SomaError, match=r"invariant `.*count"),
     ):
         finish(app)
 
