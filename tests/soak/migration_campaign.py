@@ -22,6 +22,7 @@ import time
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -219,10 +220,9 @@ class Campaign:
             self.start(node, package)
         if self.nodes[1:] and not self.url:
             self.wait(lambda: len(self.nodes[0].status()["consensus"]["voters"]) == 3, "all vote")
+        loader = Client(0, [replace(self.nodes[0], patience=PATIENCE)], self.people)
         for first, last in self.pages():
-            self.operator.request(
-                "POST", "/seed", {"first": first, "last": last, "people": self.people}
-            )
+            loader.request("POST", "/seed", {"first": first, "last": last, "people": self.people})
         self.operator.request("POST", "/api/users", {"user": {**LOGIN["user"], "username": "ann"}})
         self.operator.request("POST", f"/flags/{ANN}", {"wanted": True})
         for client in self.clients:
