@@ -6,6 +6,8 @@ import tempfile
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 from somac.check.passes import check
 from somac.cli.compile_pipeline import read
 from somac.codegen import generate
@@ -83,6 +85,11 @@ def errors_of(source, edition=True):
 def spec_of(source):
     unit = loaded(source)
     return load_in_memory(generate(unit.program, unit.manifest, runtime="somart"))
+
+
+def one_quick(first, *others):
+    """Return test parameters of which only the first runs outside `make soak`."""
+    return [first, *(pytest.param(one, marks=pytest.mark.soak) for one in others)]
 
 
 def old_user(number):

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 from engine_hosts import of_three, on_postgres, run
-from migration_programs import errors_of, spec_of, strong
+from migration_programs import errors_of, one_quick, spec_of, strong
 from processes import Cluster, build, until
 from test_migration_runs import call, finish, opened, step, stored
 
@@ -88,7 +88,7 @@ def test_an_invariant_of_the_whole_slot_is_checked(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("backend", ["postgres", pytest.param("raft", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("backend", one_quick("postgres", "raft"))
 def test_constraints_are_checked_on_shared_data(backend, tmp_path, request):
     slots = f"{UNIQUE}\n invariant (rows.get(_key) ?? map()).age != 3"
 
@@ -112,7 +112,7 @@ def test_constraints_are_checked_on_shared_data(backend, tmp_path, request):
     run(host, spec_of(strong(shop(slots, LOWER))), scenario)
 
 
-@pytest.mark.parametrize("steps", [0, pytest.param(4, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("steps", one_quick(0, 4))
 def test_a_converted_row_expires_when_the_old_one_would_have(tmp_path, steps):
     slot, now = "rows: Map<String, Int> [persistent, ttl(1h), versioned]", [10**12]
 

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 import trio
-from migration_programs import NEW, OLD, new_user, old_user, spec_of
+from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
@@ -52,7 +52,7 @@ def data(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", one_quick(1, 0, 2))
 def test_every_read_is_right_between_any_steps_writes_and_restarts(data, seed):
     rng = random.Random(seed)
     users = {f"u{n:02}": new_user(n) for n in range(ROWS)}
@@ -147,7 +147,7 @@ PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("steps", range(0, 10, 2))
+@pytest.mark.parametrize("steps", one_quick(4, 0, 2, 6, 8))
 def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps):
     with opened(counters(), tmp_path) as app:
         for key in ("a", "b", "c", "__hidden"):

@@ -10,7 +10,7 @@ import pytest
 import trio
 import trio.testing
 from engine_hosts import of_three, on_postgres, run
-from migration_programs import NEW, OLD, new_user, old_user, spec_of, strong
+from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of, strong
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import wall_clock
@@ -98,7 +98,7 @@ def test_both_versions_serve_until_the_last_old_node_has_stopped():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("delay", [0.2, 0.5, 0.8])
+@pytest.mark.parametrize("delay", one_quick(0.5, 0.2, 0.8))
 def test_a_node_waits_although_another_always_sees_the_answers_first(delay):
     async def scenario():
         database = RemoteDatabase(wall_clock)
@@ -117,7 +117,7 @@ def test_a_node_waits_although_another_always_sees_the_answers_first(delay):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", one_quick(0, 1, 2))
 def test_steps_on_two_nodes_lose_no_concurrent_write(seed):
     async def client(node, key, rng):
         while not node.is_done():
