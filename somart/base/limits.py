@@ -697,6 +697,9 @@ POSTGRES_CONTENDED_SECONDS = 5.0
 POSTGRES_UNINDEXED_ROWS = 100_000
 """The largest table that queries scan while its index is being built."""
 
+POSTGRES_READ_AHEAD_ROWS = 256
+"""The most rows that are fetched together for a handler that gets the keys which it has listed."""
+
 POSTGRES_SNAPSHOT_ROWS = 1_000
 """Rows from which validating a read-only handler costs more than giving it a snapshot."""
 

@@ -256,14 +256,15 @@ class TransactionLoop:
         if info is not None and info.outside:
             return await self._run_outside(name, body, args)
         is_long = self.slicer is not None and name in self.slicer.long
-        quick = not is_long and awaits_only_memory(body, is_async)
+        is_contained = awaits_only_memory(body, is_async)
+        quick = is_contained and not is_long
         plan = RunPlan(
             name,
             atomic=quick and not self._store.has_remote_tables,
             read_only=info is not None and not info.changes,
             nested=self._calls.caller() is not None or is_lock_free(body),
         )
-        plan.args, plan.memory_only = args, quick
+        plan.args, plan.memory_only, plan.sliced = args, quick, is_contained and is_long
         return await self._run_planned(owner, body, args, plan)
 
     async def _run_planned(
@@ -286,7 +287,7 @@ class TransactionLoop:
                     return ended
                 except Preempted:  # from now on it is a handler that waits
                     plan.atomic = plan.memory_only = False
-                    plan.read_only, interleavings = was_read_only, 0
+                    plan.sliced, plan.read_only, interleavings = True, was_read_only, 0
                     turn.release()
                 except Conflict as conflict:
                     self._metrics.count_rerun(CAUSE.get(), conflict.table)

@@ -216,6 +216,7 @@ class RunPlan:
     * `args`: the call's arguments, from which a store may predict its reads.
     * `atomic`: nothing else runs on this node between its start and its commit.
     * `memory_only`: it awaits nothing but memory, so it passes nothing on before its commit.
+    * `sliced`: it would be `memory_only`, but computes for so long that others run meanwhile.
     * `read_only`: it is declared to write nothing, or its last run wrote nothing.
     * `nested`: another transaction waits for it, so it must not queue behind any.
     * `exclusive`: no other transaction of this node begins until it has committed.
@@ -236,6 +237,7 @@ class RunPlan:
         "nested",
         "read_only",
         "runs",
+        "sliced",
     )
 
     def __init__(
@@ -246,7 +248,7 @@ class RunPlan:
         self.atomic = self.memory_only = atomic
         self.read_only = read_only
         self.nested = nested
-        self.exclusive = False
+        self.exclusive = self.sliced = False
         self.runs = self.conflicts = 0
         self.conflict: Conflict | None = None
         self.admission: Any = None

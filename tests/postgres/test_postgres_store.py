@@ -24,6 +24,7 @@ from somart.backends.postgres.reader import PostgresReader
 from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
+from somart.executor.time_slicer import TimeSlicer
 from somart.storage.index_keys import index_key
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
@@ -279,6 +280,33 @@ def test_concurrent_handlers_share_round_trips(database_url, monkeypatch):
             await together((one, "add", key) for key in [*map(str, range(100)), *["hot"] * 100])
             assert (len(trips) < 20, len(runs)) == (True, 200)
             assert await one("get", "hot") == 100
+
+    run(test)
+
+
+LISTED = """
+memory { rows: Map<Int, Int> [persistent] }
+on fill(n: Int) { for i in range(0, n) { rows.set(i, i) } }
+on total() {
+    let sum = 0
+    for key in rows.keys { sum += rows.get(key) }
+    sum
+}
+"""
+
+
+@pytest.mark.slow
+def test_listed_rows_are_read_ahead_and_a_long_handler_uses_the_cache(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, LISTED) as writer, node(database_url, LISTED) as one:
+            await writer("fill", 300)
+            fetches = counted(monkeypatch, PostgresReader, "fetch")
+            assert await one("total") == sum(range(300))
+            assert len(fetches) == 5  # the keys, and then 1, 8, 64 and 227 rows
+            one.app.loop.slicer = TimeSlicer([], one.app.loop.waiting)
+            one.app.loop.slicer.long["Shop", "total"] = one.app.loop.slicer.long["Shop", ""] = (), 0
+            assert await one("total") == sum(range(300))
+            assert len(fetches) == 6
 
     run(test)
 

@@ -131,7 +131,7 @@ class Admission:
         reader = PostgresReader(fetcher, local_commits, () if snapshot is None else self._guards)
         if last is not None and grant.stays:
             reader.inherit(last)
-        elif last is not None and (plan.memory_only or snapshot is not None):
+        elif last is not None and (plan.memory_only or plan.sliced or snapshot is not None):
             await reader.prefetch(last)
         elif plan.memory_only and (rows := self._to_fetch(plan, plan.args)):
             await reader.fetch(rows)
@@ -214,7 +214,7 @@ class Admission:
         reader.plan = plan
         is_exact = reader.fetcher is not self._fetcher or (plan.read_only and plan.conflicts)
         # Other handlers could pass an outdated value on, and a reader must not lose again.
-        if plan.memory_only and not is_exact:
+        if (plan.memory_only or plan.sliced) and not is_exact:
             reader.cache = self._cache
             reader.since = self._cache.tick() if grant is None else grant.since
             if self._prefetched is not None:
@@ -222,7 +222,8 @@ class Admission:
                 self._prefetched = None
                 reader.receive(request)
             reader.risk = RISK if plan.conflicts < _LOSSES_BEFORE_TURNS else 0.0
-            reader.speculates = not (plan.read_only or (grant is not None and grant.is_alone))
+            is_alone = grant is not None and grant.is_alone
+            reader.speculates = not (plan.read_only or plan.sliced or is_alone)
         return reader
 
     def dismiss(self, plan: RunPlan) -> None:

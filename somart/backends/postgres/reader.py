@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from functools import partial
@@ -72,6 +73,8 @@ class PostgresReader:
         self.uses: list[RowId] = []
         self.ids: dict[PostgresTable, list[int]] = {}
         self._fetched: dict[RowId, TableEntry | None] = {}
+        self._listed: dict[PostgresTable, tuple[Sequence[Key], int]] = {}
+        """Each table's last listed keys, and how many of their rows the next miss fetches."""
         self._now = 0
 
     @property
@@ -185,8 +188,18 @@ class PostgresReader:
                 return known.entry
         if fetched is _MISSING:
             self.has_missed = True
-            raise NotFetched(partial(self.fetch, [row]))
+            raise NotFetched(partial(self.fetch, self._with_next_listed(row)))
         return fetched
+
+    def _with_next_listed(self, row: RowId) -> list[RowId]:
+        """Return a row, and if its key has been listed the next ones: more with each miss."""
+        table, key = row
+        keys, size = self._listed.get(table, ((), 0))
+        start = bisect_left(keys, key)
+        if self.plan is None or key not in keys[start : start + 1]:  # hints are not validated
+            return [row]
+        self._listed[table] = keys, min(size * _NEXT_PAGES, limits.POSTGRES_READ_AHEAD_ROWS)
+        return [(table, one) for one in keys[start : start + size]]
 
     # --- ranges -----------------------------------------------------------------------------------
 
@@ -216,7 +229,9 @@ class PostgresReader:
     def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
         if not table.remote:
             return self.local.keys(table, wanted)
-        return list(self._keys(table, wanted, values=False).keys)
+        keys = self._keys(table, wanted, values=False).keys
+        self._listed[table] = keys, self._listed.get(table, ((), 1))[1]
+        return list(keys)
 
     def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
         if not table.remote:
