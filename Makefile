@@ -53,7 +53,7 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/cluster.py
 	$(BIN)/python bench/tpcc/run.py --target soma-plain,soma-1,soma-3 --clients 64
 	$(BIN)/python bench/transfers/run.py
-	$(BIN)/python bench/tpcc/run.py --target soma-1-pg1,soma-1-pg3 --warehouses 12 --items 2000 --customers 60 --clients 64
+	$(BIN)/python bench/tpcc/run.py --target soma-1-pg1,soma-1-pg3 --warehouses 30 --items 1000 --customers 30 --clients 60
 	$(BIN)/python bench/pricing.py
 
 soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, faults (SECONDS, KILLS, FACTOR, SEEDS, KEYS, MINUTES)

@@ -1,8 +1,7 @@
 """The CPU time of examples/pricing-paper on several PostgreSQL servers. Requires Linux.
 
-Measures an idle node, `book_trade` with each number of clients, and `revalue`. These are the inputs
-of the projection in docs/guides/scaling-out.md. Each measurement starts new servers, and should end
-before the program's timer first runs `revalue`, after 30 s.
+Measures `book_trade`, an idle node and `revalue`: the inputs of the projection in
+docs/guides/scaling-out.md. It should end before the program's timer runs `revalue`, after 30 s.
 """
 
 import argparse
@@ -10,7 +9,6 @@ import signal
 import sys
 import tempfile
 import time
-from contextlib import contextmanager
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -27,17 +25,6 @@ class Pricing(Soma):
         return PROGRAM.read_text()
 
 
-@contextmanager
-def started(options):
-    with tempfile.TemporaryDirectory(prefix="pricing-") as folder:
-        target = Pricing(f"soma-1-pg{options.databases}", Path(folder), options)
-        try:
-            target.start()
-            yield target
-        finally:
-            target.stop()
-
-
 def report(target, title, work):
     """Print each server's CPU time per unit of `work`, which returns the number of units."""
     before, units = target.cpu(), work()
@@ -46,47 +33,44 @@ def report(target, title, work):
     print(f"{title} ({units:,}): {cpu}", flush=True)
 
 
-def book(target, clients, seconds):
-    result = load.run(target.ports[0], clients, seconds, "book_trade")
-    if result["errors"]:
-        sys.exit(f"{result['errors']} requests failed")
-    return result["requests"]
-
-
-def measure_booking(target, clients, seconds):
-    book(target, clients, 1)
-    title = f"book_trade with {clients} clients, CPU µs per trade"
-    report(target, title, lambda: book(target, clients, seconds))
-
-
-def measure_background(target, seconds):
+def measure(target, options):
     def idle():
-        time.sleep(seconds)
-        return seconds
+        time.sleep(options.seconds)
+        return options.seconds
+
+    def book(seconds=options.seconds):
+        result = load.run(target.ports[0], options.clients, seconds, "book_trade")
+        if result["errors"]:
+            sys.exit(f"{result['errors']} requests failed")
+        return result["requests"]
 
     def revalue():
         return request(target.ports[0], "/revalue", b"{}")["result"]
 
-    book(target, 64, 2)
-    report(target, "revalue, CPU µs per stored trade", revalue)
+    target.start()
+    book(1)
+    report(target, "book_trade, CPU µs per trade", book)
+    time.sleep(1)  # for the requests that were under way
     report(target, "idle, CPU µs per second", idle)
+    report(target, "revalue, CPU µs per stored trade", revalue)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("--databases", type=int, default=3)
-    add("--clients", default="64,4", help="comma-separated")
-    add("--seconds", type=int, default=10)
+    add("--clients", type=int, default=8)
+    add("--seconds", type=int, default=8, help="of booking, and of idling")
     add("--port", type=int, default=23500, help="the first port to try")
     parser.set_defaults(program=PROGRAM, cache="256MiB")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
-    for clients in options.clients.split(","):
-        with started(options) as target:
-            measure_booking(target, int(clients), options.seconds)
-    with started(options) as target:
-        measure_background(target, options.seconds)
+    with tempfile.TemporaryDirectory(prefix="pricing-") as folder:
+        target = Pricing(f"soma-1-pg{options.databases}", Path(folder), options)
+        try:
+            measure(target, options)
+        finally:
+            target.stop()
 
 
 if __name__ == "__main__":

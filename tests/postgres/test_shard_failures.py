@@ -20,6 +20,11 @@ pytestmark = pytest.mark.slow
 STEPS = ("lock 1", "prepare 1", "lock 2", "prepare 2", "decide 3", "commit 1", "commit 2")
 MOMENTS = [(when, step) for step in STEPS for when in ("before", "after")]
 DECIDED = MOMENTS.index(("after", "decide 3"))
+at_moments = pytest.mark.parametrize(
+    "moments",
+    [MOMENTS[DECIDED - 1 : DECIDED + 1], pytest.param(MOMENTS, marks=pytest.mark.soak)],
+    ids=["around the decision", "all"],
+)
 _MARKS = {
     "lock": "pg_advisory_xact_lock(l)",
     "prepare": "prepare transaction",
@@ -68,7 +73,10 @@ def transferred(before):
     return [before[0] - 2, before[1] + 1, before[2] + 1]
 
 
-def test_another_node_finishes_the_commit_of_one_that_dies_at_any_step(shard_urls, at, monkeypatch):
+@at_moments
+def test_another_node_finishes_the_commit_of_one_that_dies_at_any_step(
+    shard_urls, at, moments, monkeypatch
+):
     monkeypatch.setattr(limits, "SHARD_PATIENCE_SECONDS", 0)
     monkeypatch.setattr(limits, "SHARD_RECOVERY_SECONDS", 1000)
 
@@ -89,24 +97,20 @@ def test_another_node_finishes_the_commit_of_one_that_dies_at_any_step(shard_url
         async with node(shard_urls) as bank:
             await bank("open", 0, 30)
             ids = [bank.keys_in(name)[0] for name in "123"]
-            for number, moment in enumerate(MOMENTS):
+            for moment in moments:
                 before = await balances(bank, ids)
                 await die_at(moment, ids)
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(bank.store.databases.recover)
                     assert await bank("total") == [3000, 30]
                 assert not prepared(shard_urls)
-                expected = transferred(before) if number >= DECIDED else before
+                expected = transferred(before) if moment in MOMENTS[DECIDED:] else before
                 assert await balances(bank, ids) == expected, moment
 
     run(test)
 
 
-@pytest.mark.parametrize(
-    "moments",
-    [MOMENTS[DECIDED : DECIDED + 2], pytest.param(MOMENTS, marks=pytest.mark.soak)],
-    ids=["around the decision", "all"],
-)
+@at_moments
 def test_a_database_is_killed_at_a_step_of_the_commit(servers, at, moments, monkeypatch):
     monkeypatch.setattr(limits, "SHARD_PATIENCE_SECONDS", 1)
     urls = [server.create_database() for server in servers]

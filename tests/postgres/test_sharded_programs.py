@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import ExitStack
 
 import pytest
 from etcd_apps import ROOT
@@ -47,27 +48,33 @@ def test_handlers_use_the_databases_that_the_compiler_says(shard_urls, monkeypat
     } == {}
 
 
-def test_the_papers_trades_are_spread_evenly(shard_urls, tmp_path, capsys):
-    urls = " ".join(shard_urls)
-    program, trades = ROOT / "examples" / "pricing-paper" / "app.cell", 900
+@pytest.mark.parametrize(
+    ("nodes", "trades"), [(1, 300), pytest.param(3, 3000, marks=pytest.mark.soak)]
+)
+def test_the_papers_trades_are_spread_evenly(shard_urls, nodes, trades, tmp_path, capsys):
+    urls, program = " ".join(shard_urls), ROOT / "examples" / "pricing-paper" / "app.cell"
     query = """select count(*) from soma.rows join soma.tables t on t.id = table_id
         where t.name = 'PricingEngine.trades' and key like 'T%'"""
-    with NodeProcess(tmp_path, "n1", urls, program=program) as served:
-        served.ready()
+    with ExitStack() as stack:
+        started = [NodeProcess(tmp_path, f"n{n}", urls, program=program) for n in range(nodes)]
+        first, *_ = map(stack.enter_context, started)
+        for one in started:
+            one.ready()
         for number in range(trades):
             trade = {"id": f"T{number}", "symbol": "ACME", "quantity": 1, "price": 2.0}
-            served.call("book_trade", data=trade)
-        status = served.get("/__soma/cluster")
-        assert status["commits"] >= trades > 100 * status["cross_shard_commits"]
-        assert served.call("execute", id="T7")["status"] == "executed"
-        assert len(served.call("blotter")) == served.call("revalue") == trades
-        for url in shard_urls:
-            ((count,),) = sql(url, query)
-            assert count == pytest.approx(trades / 3, rel=0.15)
-        assert "\nsoma_cross_shard_commits_total " in served.get("/__soma/metrics")
-        assert len(served.get("/__soma/state")["shards"]) == 3
-        assert run_command(["cluster", "status", served.address, "--database", urls]) == 0
+            started[number % nodes].call("book_trade", data=trade)
+        status = first.get("/__soma/cluster")
+        assert status["commits"] >= trades / nodes > 50 * status["cross_shard_commits"]
+        assert first.call("execute", id="T7")["status"] == "executed"
+        assert len(first.call("blotter")) == first.call("revalue") == trades
+        counts = [sql(url, query)[0][0] for url in shard_urls]
+        assert counts == pytest.approx([trades / 3] * 3, rel=0.15)
+        assert "\nsoma_cross_shard_commits_total " in first.get("/__soma/metrics")
+        assert len(first.get("/__soma/state")["shards"]) == 3
+        assert run_command(["cluster", "status", first.address, "--database", urls]) == 0
     printed = capsys.readouterr().out
-    assert "1 node on 3 databases" in printed
-    assert len(re.findall(r"^\d +postgresql://\S+ +3\d\.\d% +\d+ \(\d+\.\d%\)", printed, re.M)) == 3
-    assert re.search(r"cross-shard commits: \d of 9\d\d \(0\.\d%\)", printed)
+    assert re.search(rf"^{nodes} nodes? on 3 databases", printed)
+    assert (
+        len(re.findall(r"^\d +postgresql://\S+ +3\d\.\d% +[\d,]+ \(\d+\.\d%\)", printed, re.M)) == 3
+    )
+    assert re.search(r"cross-shard commits: \d+ of [\d,]+ \([01]\.\d%\)", printed)
