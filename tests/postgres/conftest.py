@@ -5,6 +5,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+import trio
 
 from somart.base import limits
 
@@ -17,9 +18,15 @@ def statements(monkeypatch):
     """Counts by database the statements that are not a node's periodic work."""
     from somart.backends.postgres.connection import Connection
 
+    async def idle(_self):
+        await trio.sleep_forever()
+
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
-    monkeypatch.setattr(limits, "SWEEP_SECONDS", 1000)
-    monkeypatch.setattr(limits, "SHARD_RECOVERY_SECONDS", 1000)
+    for work in (
+        "postgres.maintenance.Maintenance.run",
+        "sharded.databases.Databases._recover_forever",
+    ):
+        monkeypatch.setattr(f"somart.backends.{work}", idle)
     counts, send = Counter(), Connection._send
 
     async def counting(self, sent):

@@ -7,7 +7,7 @@ from contextlib import ExitStack, suppress
 import pytest
 import trio
 from postgres_server import PostgresServer
-from sharded_nodes import eventually, node, prepared, run, until
+from sharded_nodes import eventually, node, prepared, resharding, run, until
 
 from somart import SomaError
 from somart.backends.postgres.connection import Connection, DatabaseError
@@ -142,6 +142,31 @@ def test_a_database_is_killed_at_a_step_of_the_commit(servers, at, moments, monk
                 await until(lambda: not prepared(urls))
                 allowed = {True: [transferred(before)], False: [before]}
                 assert await balances(bank, ids) in allowed.get(told, [before, transferred(before)])
+
+    run(test)
+
+
+@pytest.mark.parametrize("when", ["before", pytest.param("after", marks=pytest.mark.soak)])
+def test_resharding_dies_while_the_new_database_decides_to_join(shard_urls, at, when, monkeypatch):
+    monkeypatch.setattr(limits, "SHARD_PATIENCE_SECONDS", 1)
+    first, second, _ = shard_urls
+
+    async def test():
+        async with node([first]) as bank:
+            await bank("open", 0, 30)
+            with trio.CancelScope() as life:
+
+                async def die():
+                    life.cancel()
+                    await trio.sleep_forever()
+
+                at((when, "decide 2"), shard_urls, die)
+                await resharding([first], [second]).run()
+            assert life.cancel_called
+            await until(lambda: not prepared(shard_urls))
+            assert await bank("total") == [3000, 30]
+            assert (await resharding([first], [second]).run()).members == ("1", "2")
+            assert await bank("total") == [3000, 30]
 
     run(test)
 

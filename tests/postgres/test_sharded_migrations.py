@@ -62,7 +62,6 @@ cell Bank {
 def test_the_fence_of_an_edition_is_read_in_the_shard_of_the_transaction(shard_urls, statements):
     async def test():
         async with node(shard_urls, OLD, edition="2027") as bank:
-            await bank.store.databases.recover()  # the round at its start is over by now
             for name, url in zip("123", shard_urls, strict=True):
                 for key in bank.keys_in(name, 2):
                     statements.clear()

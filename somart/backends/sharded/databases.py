@@ -75,7 +75,7 @@ class Databases:
         self._tell = tell
         self._snapshots: dict[Names, Snapshots] = {}
         self._former: dict[str, Pool] = {}
-        """Connections to databases that are no members, for the recovery of the last commits."""
+        """Connections to joining and drained databases, which may have decided commits."""
         self._changing = trio.Lock()
         self._nursery: trio.Nursery | None = None
         self._events: EventHub
@@ -211,13 +211,17 @@ class Databases:
 
     async def recover(self) -> None:
         """Finish what other processes have left in doubt, and note the locks of the rest."""
-        for name, stuck in (await recover(self.placement.members, self._site)).items():
+        known, found = self.placement.addresses, await recover(self.placement.members, self._site)
+        if any(one.decider not in known for stuck in found.values() for one in stuck):
+            await self.refresh(found)  # a database is being added, and its address is stored
+            found = await recover(self.placement.members, self._site)
+        for name, stuck in found.items():
             if name in self.shards:
                 with suppress(SomaError):
                     self.shards[name].committer.blocked = await self._site(name).locks_of(stuck)
 
     def _site(self, name: str) -> DatabaseSite:
-        if name in self.shards or name not in self.placement.addresses:
+        if name in self.placement.members or name not in self.placement.addresses:
             return DatabaseSite(name, self.get(name).pool)
         if name not in self._former:
             self._former[name] = Pool(self._url_of(name, self.placement), 1)

@@ -106,7 +106,7 @@ class Placement:
     """The `current` layout, and the `target` to which rows are moving, if any.
 
     `number` grows with each change. `identities` and `addresses` describe every database that has
-    ever been a member, by name.
+    ever been a member, by name. A database that is about to join has only an address.
     """
 
     number: int

@@ -8,6 +8,9 @@ from itertools import chain
 from operator import itemgetter, or_
 from typing import TYPE_CHECKING, Any, TypeVar
 
+import trio
+
+from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
 from ...model.query import is_state
 from ...storage.fetching import fetch_all
@@ -176,9 +179,11 @@ class ShardedReader:
     ) -> None:
         """Fetch from one snapshot, in which no moving row is missing or appears twice."""
         databases = self._databases
-        snapshot = await databases.snapshots(in_order((*parts,))).share()
-        if snapshot is None:
-            raise SomaError("rows are moving between databases: retry later", UNAVAILABLE)
+        deadline = trio.current_time() + limits.POSTGRES_SECONDS
+        while (snapshot := await databases.snapshots(in_order((*parts,))).share()) is None:
+            if trio.current_time() > deadline:
+                raise SomaError("rows are moving between databases: retry later", UNAVAILABLE)
+            await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
         fetchers = {part: part.fetcher for part in parts.values()}
         try:
             for name, part in parts.items():

@@ -8,9 +8,10 @@ enough, and a pass can be repeated.
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import count
 from typing import NamedTuple
 
 import trio
@@ -176,24 +177,23 @@ class Resharding:
             return
         known = {databases.shards[name].url.address for name in old.members}
         fresh = {url.address: url for url in self._added if url.address not in known}
-        last = max(map(int, old.addresses))
-        added = {str(last + n): url for n, url in enumerate(fresh.values(), 1)}
-        names = tuple(name for name in (*old.members, *added) if name not in leaving)
+        added = _named(old, fresh.values())
+        names = tuple(name for name in in_order(old.members, (*added,)) if name not in leaving)
         target = Layout(names, old.current.tables).with_tables(self._kinds(old.current))
         if target == old.current:
             return
         await self._require_sharded_nodes()
         identities = {name: new_identity(old.identities[FIRST]) for name in added}
-        addresses = {name: url.address for name, url in added.items()}
-        joined = replace(
-            old,
-            identities={**old.identities, **identities},
-            addresses={**old.addresses, **addresses},
-        )
+        addresses = {**old.addresses, **{name: url.address for name, url in added.items()}}
+        announced = replace(old, number=old.number + bool(added), addresses=addresses)
+        joined = replace(announced, identities={**old.identities, **identities})
         for name, url in added.items():
             await trio.to_thread.run_sync(self._claim, url, joined, name)
+        if added:  # a new database decides the next change, so recovery must be able to find it
+            await databases.change(old, announced)
+        for name in added:
             await databases.attach(name, joined)
-        await databases.change(old, replace(joined, number=old.number + 1, target=target))
+        await databases.change(announced, replace(joined, number=joined.number + 1, target=target))
 
     async def _require_sharded_nodes(self) -> None:
         """A node whose program has no `shard` does not read the placement, and would miss rows."""
@@ -291,6 +291,13 @@ class Resharding:
         if len(members) > 1:
             await self.databases.commit(members, placement)
         return 0 if placement.final.kind(table) == REFERENCE else len(rows)
+
+
+def _named(placement: Placement, urls: Iterable[DatabaseUrl]) -> dict[str, DatabaseUrl]:
+    """Return new databases by name. One that an earlier attempt has announced keeps its name."""
+    announced = {at: n for n, at in placement.addresses.items() if n not in placement.identities}
+    numbers = count(max(map(int, placement.addresses)) + 1)
+    return {announced.get(url.address) or str(next(numbers)): url for url in urls}
 
 
 def _sources(placement: Placement, table: str) -> Names:
