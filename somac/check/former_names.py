@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, handlers_of, sections, slots_of
-from ..resolve.constant_values import NotConstant, default_of
 from ..resolve.stored_names import Named, stored_name, stored_names
 from .context import CheckContext, error
 from .literal_types import type_mismatches
@@ -78,6 +77,8 @@ def _states(machine: n.Machine) -> Iterator[Diagnostic]:
 def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
     if field.default is None:
         return
+    from ..resolve.constant_values import NotConstant, default_of  # loads the runtime's values
+
     try:
         default_of(field, program)
     except NotConstant:
