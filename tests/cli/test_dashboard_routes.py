@@ -95,11 +95,13 @@ def test_an_entity_shows_its_history_and_user_text_is_escaped(page: Page) -> Non
     expect(one.get_by_role("button")).to_have_text(["completed", "failed"])
 
 
-def test_the_dashboard_is_accessible(page: Page, browser: Browser, server: Server) -> None:
+def test_the_dashboard_is_accessible(page: Page, place: Place) -> None:
     page.get_by_role("button", name="4711").first.click()
     expect(page.locator("#entity pre")).to_be_visible()
+    page.locator("#key").evaluate("(field, key) => field.value = key", place.key)
     for details in page.locator("footer summary").all():
         details.click()
+    expect(page.locator("#rows table")).to_be_visible()
     for scheme in ("dark", "light"):
         page.emulate_media(color_scheme=scheme)
         for width in (1200, 390):

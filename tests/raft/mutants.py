@@ -378,9 +378,7 @@ MUTANTS: dict[str, Mutant] = {
     "compacts what it has not applied": Mutant(
         service,
         "ConsensusService._compact",
-        "self.raft.compact(\n"
-        "        min(compaction_index(log, self.raft.applied, written, self.config), awaited)\n"
-        "    )",
+        "self.raft.compact(min(max(wanted, self._compact_to), awaited))",
         "log.compact(log.last)",
         (H,),
     ),
