@@ -15,7 +15,13 @@ from program_generator import Program
 pytestmark = pytest.mark.slow
 
 RAFT_SEEDS = (4, 12, 16, 20, 23)
-SEEDS = {"raft-3": RAFT_SEEDS, "postgres-1": [7], "postgres-3": [19], "postgres-eventual": [26]}
+SEEDS = {
+    "raft-3": RAFT_SEEDS,
+    "postgres-1": [7],
+    "postgres-3": [19],
+    "postgres-eventual": [26],
+    "postgres-sharded": [19],
+}
 """On PostgreSQL, seeds without an outage of all nodes, which can outlast a run in real time."""
 SERVERS = {"etcd": needs_etcd, "postgres": needs_postgres}
 TRIALS = [

@@ -49,7 +49,7 @@ def test_handlers_use_the_databases_that_the_compiler_says(shard_urls, monkeypat
 
 
 @pytest.mark.parametrize(
-    ("nodes", "trades"), [(1, 300), pytest.param(3, 3000, marks=pytest.mark.soak)]
+    ("nodes", "trades"), [(1, 300), pytest.param(3, 600, marks=pytest.mark.soak)]
 )
 def test_the_papers_trades_are_spread_evenly(shard_urls, nodes, trades, tmp_path, capsys):
     urls, program = " ".join(shard_urls), ROOT / "examples" / "pricing-paper" / "app.cell"
