@@ -771,6 +771,9 @@ MIGRATION_BUSY_SECONDS = 0.0005
 MIGRATION_IDLE_SECONDS = 0.01
 """The computing time of a step while the node has requests, which wait for it, and otherwise."""
 
+MIGRATION_WRITE_SECONDS = 0.000_025
+"""The estimated computing time of committing one row, which a step cannot measure."""
+
 MIGRATION_WAIT_SHARE = 0.2
 """A step may compute for this share of its commit's latency, which requests that write have too."""
 

@@ -261,7 +261,8 @@ class CellRunner:
             fence = cell.fence(transaction)[0]
             if progress is None:
                 transaction.write(cell.table, f"{_CALL}{fence.done}", None)
-        self._seconds = thread_time() - began
+        written = sum(len(pending.data) for pending in transaction.writes.values())
+        self._seconds = thread_time() - began + written * limits.MIGRATION_WRITE_SECONDS
         return fence, progress
 
     # --- reporting --------------------------------------------------------------------------------
