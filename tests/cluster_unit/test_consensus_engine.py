@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
+from copy import copy
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -55,7 +56,9 @@ async def tell(self: Any, name: Value, write: Value) -> Value:
 
 
 SCALE = ScaleSpec(replicas=3, shard="stock", consistency="strong", tolerance=1)
-PARTS = {name: part for name, part in vars(Shop).items() if not name.startswith(("__", "soma"))}
+PARTS = {k: copy(part) for k, part in vars(Shop).items() if not k.startswith(("__", "soma"))}
+for declaration in (part for part in PARTS.values() if hasattr(part, "table")):
+    declaration.table = ""  # the new class names its tables
 Bank: Any = type(
     "Bank", (Cell,), {**PARTS, "soma_name": "Bank", "soma_scale": SCALE, "both": both, "tell": tell}
 )
