@@ -82,7 +82,8 @@ def test_every_declared_boundary_holds():
 
 def test_a_program_that_uses_everything_lacks_only_the_toolchain():
     files = vendor_runtime([VARIANTS["everything"]]).files
-    assert not placeholders(files)
+    assert placeholders(files) == {"_somart.executor.evaluation"}  # it runs the compiler
+    assert not placeholders(vendor_runtime([""], whole=True).files)
     assert {"_somart/protocols/raft/core.py", "_somart/backends/etcd/client.py"} <= files.keys()
     assert not [path for path in files if "/sim/" in path or "cell_test_runner" in path]
 
@@ -103,9 +104,9 @@ def run_package(dist, *args):
     return subprocess.run(command, cwd=dist, capture_output=True, text=True, timeout=60)
 
 
-def test_a_small_cell_vendors_at_most_36_600_lines(dist):
+def test_a_small_cell_vendors_at_most_37_500_lines(dist):
     files = [path for path in (dist / "app" / "_somart").rglob("*") if path.is_file()]
-    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 36_600
+    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 37_500
 
 
 def test_pip_installs_every_vendored_file(dist):

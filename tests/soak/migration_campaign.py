@@ -104,7 +104,7 @@ class Client(threading.Thread):
             except OSError:
                 pass
             self.retries += 1
-            time.sleep(0.05)
+            self.stopping.wait(0.05)
 
     def run(self) -> None:
         try:
@@ -346,7 +346,6 @@ class Campaign:
 
 def progress_of(node: Node) -> dict[str, Any]:
     """Return what the dashboard shows of the running migration, if any."""
-    time.sleep(0.2)  # the dashboard's state is costly, and this is polled
     return next(iter(node.get("/__soma/state")["migrations"]), {})
 
 
