@@ -99,9 +99,9 @@ class EmbeddedBackend:
         from ..cluster.quorum_loss_recovery import restore_recovery_backup
 
         try:
-            restore_recovery_backup(self._options.data, self._log.line)
             if self._options.cluster.join:  # reject `--join` for a program without `scale`
                 validate_program(self._spec, self._options)
+            restore_recovery_backup(self._options.data, self._log.line)
             stop = self._stopper.request
             return ClusterNode(self._spec, self._options, self._on_cluster_event, stop)
         except (BootError, BackupError, OSError) as error:
