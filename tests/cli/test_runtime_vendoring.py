@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tomllib
 import urllib.request
+from functools import cache
 from importlib.util import resolve_name
 from pathlib import PurePosixPath
 
@@ -47,16 +48,26 @@ def placeholders(files):
     return {module_name(path) for path, text in files.items() if text.startswith('"""Placeholder')}
 
 
+@cache
+def imports_in(text):
+    return [n for n in ast.walk(ast.parse(text)) if isinstance(n, ast.Import | ast.ImportFrom)]
+
+
+@cache
+def names_in(text):
+    return {node.id for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Name)}
+
+
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_every_import_of_a_vendored_runtime_resolves(variant):
     """Checked with `ast`, independently of the scanner that chose the files."""
     runtime = vendor_runtime([VARIANTS[variant]])
-    trees = {path: ast.parse(text) for path, text in runtime.files.items() if path.endswith(".py")}
-    modules = {module_name(path): tree for path, tree in trees.items()}
+    sources = {path: text for path, text in runtime.files.items() if path.endswith(".py")}
+    modules = {module_name(path): text for path, text in sources.items()}
     omitted = placeholders(runtime.files)
     libraries = set()
-    for path, tree in trees.items():
-        for node in ast.walk(tree):
+    for path, text in sources.items():
+        for node in imports_in(text):
             if isinstance(node, ast.Import):
                 libraries |= {alias.name.partition(".")[0] for alias in node.names}
             elif isinstance(node, ast.ImportFrom) and not node.level:
@@ -66,8 +77,7 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
                 target = resolve_name("." * node.level + (node.module or ""), package)
                 assert target in modules, f"{path} imports {target}"
                 if target in omitted:
-                    defined = {n.id for n in ast.walk(modules[target]) if isinstance(n, ast.Name)}
-                    assert {alias.name for alias in node.names} <= defined, path
+                    assert {alias.name for alias in node.names} <= names_in(modules[target]), path
     external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry", "psycopg"}
     assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
     assert runtime.has_postgres == ("psycopg" in libraries) == ("ScaleSpec" in VARIANTS[variant])
