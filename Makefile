@@ -31,7 +31,7 @@ demo: $(READY) ## check, verify, build, kill -9, and the paper's six phases on t
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python examples/demo.py
 
 quick: $(READY) ## run the tests that are not marked slow: the inner loop
-	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not slow'
+	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not slow and not soak'
 
 test: $(READY) ## run all tests
 	$(BIN)/python -m pytest -n auto --dist worksteal

@@ -128,7 +128,9 @@ class Tour:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize(
+    "version", [pytest.param(v, marks=pytest.mark.soak) if v == "3.12" else v for v in VERSIONS]
+)
 def test_the_tour_on_each_python(version: str, tmp_path: Path) -> None:
     python = interpreter(version)
     if python is None:

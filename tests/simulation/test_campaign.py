@@ -1,4 +1,4 @@
-"""A hundred seeds, and thousands in `make soak`: 3 to 7 nodes, ten virtual minutes of faults each.
+"""Dozens of seeds, and thousands in `make soak`: 3 to 7 nodes, ten virtual minutes of faults each.
 
 Each failure prints the command that replays it, and `python tests/soak/simulate_campaign.py 1 SEED`
 shows a minimized trace.
@@ -20,9 +20,16 @@ from bundled import Figures
 from planted import MUTANTS
 from workloads import ALL, CAMPAIGNS, NAMES, campaign, failures, run, settings_of
 
-SEEDS = 20
 CHUNK = 10
 ROOT = Path(__file__).resolve().parents[2]
+
+
+def chunks(in_ci: int, in_soak: int) -> list[Any]:
+    """Return the first seed of each chunk. Only `make soak` runs those beyond `in_ci` seeds."""
+    return [
+        pytest.param(first, marks=() if first < in_ci else pytest.mark.soak)
+        for first in range(0, in_soak, CHUNK)
+    ]
 
 
 def judge(kind: str, seeds: Iterable[int], **changes: Any) -> Figures:
@@ -39,7 +46,7 @@ def judge(kind: str, seeds: Iterable[int], **changes: Any) -> Figures:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
+@pytest.mark.parametrize("first", chunks(10, 20))
 def test_seeds(first: int) -> None:
     figures = judge("mixed", range(first, first + CHUNK))
     assert figures["ok calls"] > 50 * CHUNK
@@ -47,7 +54,7 @@ def test_seeds(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 40, CHUNK))
+@pytest.mark.parametrize("first", chunks(20, 40))
 def test_strong_histories(first: int) -> None:
     """Registers, transfers, lists, state machines and key sets, under churn, wipes and compaction.
 
