@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import io
-import shutil
 from contextlib import redirect_stdout
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from somart.backends.sqlite.closed_directory import closed_directory
 from somart.backends.sqlite.database import DATABASE
+from somart.backends.sqlite.encryption import load_key
+from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.backup import BackupError, restore
 from somart.cluster.data_preflight import DataPreflight
 from somart.errors import SomaError
@@ -26,9 +27,20 @@ if TYPE_CHECKING:
 KEY = "soma.key"
 
 
+class DataCopy(NamedTuple):
+    """A standalone data directory, and the key file of the original."""
+
+    directory: Path
+    key: Path | None
+
+    def open(self) -> StandaloneEngine:
+        """Return an engine on the copy. Raises SomaError."""
+        return StandaloneEngine(self.directory, key_file=self.key)
+
+
 def copy_data(
     source: Path | NodeEndpoint | DatabaseUrl, spec: ProgramSpec, work: Path, key: Path | None
-) -> Path:
+) -> DataCopy:
     """Copy a data directory, backup, node or database into `work`, as a standalone directory.
 
     Raises SomaError or OSError.
@@ -46,8 +58,8 @@ def copy_data(
         if (key := key_file_of(key)) is None and is_sealed:
             raise SomaError("the data has [encrypted] slots: pass their key as --key-file")
     if key is not None:
-        shutil.copy(key, data / KEY)
-    return data
+        load_key(key, create=False)  # the engine would write a missing key there
+    return DataCopy(data, key)
 
 
 def _backup_of(source: NodeEndpoint | DatabaseUrl, work: Path, key: Path | None) -> Path:

@@ -10,7 +10,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.backup import BackupError, BackupReader, verify
 from somart.errors import SomaError
 from somart.executor.app import App
@@ -100,7 +99,7 @@ def _convert(
             spec = _compiled(program)
             if not decoder.ran_last(spec):
                 raise SomaError(f"'{program}' is not the version that last started on this data")
-            engine = StandaloneEngine(copy_data(backup, spec, result.parent, key))
+            engine = copy_data(backup, spec, result.parent, key).open()
             copy = stack.enter_context((spec.app_class or App)(spec, engine))
         with progress("exporting"):
             WRITERS[form](result, rows, decoder.slots)

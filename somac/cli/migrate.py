@@ -84,7 +84,6 @@ def _try_on_data(
 
     from somart.backends.placement import SCHEMA
     from somart.backends.sqlite.closed_directory import closed_directory
-    from somart.backends.sqlite.engine import StandaloneEngine
     from somart.errors import SomaError
     from somart.executor.app import App
     from somart.model.slot_properties import SlotRules
@@ -101,10 +100,10 @@ def _try_on_data(
     spec = compile_in_memory(replace(unit, program=program))
     try:
         with TemporaryDirectory(prefix="soma-migrate-") as work:
-            data = copy_data(source, spec, Path(work), key)
-            with closed_directory(data) as directory:
+            copy = copy_data(source, spec, Path(work), key)
+            with closed_directory(copy.directory) as directory:
                 tables = list(directory.names)
-            engine = StandaloneEngine(data)
+            engine = copy.open()
             engine.table(SCHEMA, SlotRules(persistent=True))  # also if the program keeps nothing
             with progress("examining a copy"), (spec.app_class or App)(spec, engine) as app:
                 return trio.run(DataCheck(app, rules, tables).findings)

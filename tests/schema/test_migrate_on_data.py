@@ -164,3 +164,16 @@ def test_fresh_is_rejected_for_shared_data(shared, capsys):
     with pytest.raises(SystemExit):
         options_of(parser, parser.parse_args(["--fresh", *shared]))
     assert "--fresh is for a single node" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("content", [None, b"", b"short", b"k" * 32])
+def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
+    encrypted = {"[persistent]": "[persistent, encrypted]"}
+    with started(tmp_path / "data", changed(OLD, encrypted), None) as app:
+        app.call("People", "fill")
+    key = tmp_path / "other.key"
+    if content is not None:
+        key.write_bytes(content)
+    code, said = migrate(tmp_path / "data", encrypted, "--key-file", str(key))
+    assert (code, f"'{key}'" in said) == (1, True)
+    assert (key.read_bytes() if key.exists() else None) == content
