@@ -7,6 +7,7 @@ prints after `error: `. `kind` classifies the error for Python callers.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Any
 
 from .base import limits
@@ -169,6 +170,21 @@ FAILURES: tuple[type[Exception], ...] = (
 )
 
 _QUOTED_NAME = re.compile(r"'(\w+)'")
+
+
+def omitted(message: str) -> Callable[[str], Any]:
+    """Return the `__getattr__` of a placeholder in a vendored runtime (decision 052)."""
+
+    class Omitted:
+        def __init__(self, *args: object, **kwargs: object) -> None:
+            raise SomaError(message)
+
+    def attribute(name: str) -> type:
+        if name.startswith("__"):
+            raise AttributeError(name)
+        return Omitted
+
+    return attribute
 
 
 def ungrouped(error: BaseException) -> BaseException:

@@ -13,8 +13,8 @@ from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
     from somart.backends.postgres.url import DatabaseUrl
-    from somart.cluster.backup import RestoreSummary
     from somart.cluster.bus.channel import Channel
+    from somart.cluster.restore import RestoreSummary
     from somart.protocols.wire.messages import Message
 
 AHEAD = 8
@@ -24,7 +24,8 @@ AHEAD = 8
 def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | None = None) -> int:
     """Atomically write a backup of a node or a database to `output`. Return the exit code."""
     from somart.base.atomic_files import private_opener, sync_folder
-    from somart.cluster.backup import BackupError, verify
+    from somart.cluster.backup import BackupError
+    from somart.cluster.restore import verify
     from somart.errors import SomaError
 
     target = Path(output)
@@ -132,7 +133,8 @@ def _write_all(file: int, data: bytes) -> None:
 
 def restore_data(file: str, data: str) -> int:
     """Restore a backup into a new data directory. Return the exit code."""
-    from somart.cluster.backup import BackupError, restore
+    from somart.cluster.backup import BackupError
+    from somart.cluster.restore import restore
     from somart.errors import SomaError
 
     try:
@@ -151,7 +153,8 @@ def restore_data(file: str, data: str) -> int:
 
 def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) -> int:
     """Restore a backup into an unused database. Return the exit code."""
-    from somart.cluster.backup import BackupError, BackupReader, verify
+    from somart.cluster.backup import BackupError
+    from somart.cluster.restore import BackupReader, verify
     from somart.errors import SomaError
     from somart.node.database_checks import require_driver
     from somart.node.options import key_file_of

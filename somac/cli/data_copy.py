@@ -11,8 +11,9 @@ from somart.backends.sqlite.closed_directory import closed_directory
 from somart.backends.sqlite.database import DATABASE
 from somart.backends.sqlite.encryption import load_key
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.cluster.backup import BackupError, restore
+from somart.cluster.backup import BackupError
 from somart.cluster.data_preflight import DataPreflight
+from somart.cluster.restore import restore
 from somart.errors import SomaError
 from somart.node.options import key_file_of
 

@@ -10,7 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from somart.cluster.backup import BackupError, BackupReader, verify
+from somart.cluster.backup import BackupError
+from somart.cluster.restore import BackupReader, verify
 from somart.errors import SomaError
 from somart.executor.app import App
 from somart.node.options import key_file_of

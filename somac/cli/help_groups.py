@@ -11,7 +11,7 @@ SECTIONS = {
     "Running": "run test serve build",
     "Verification": "verify simulate replay migrate",
     "Deployment": "deploy auth backup restore export",
-    "Operations": "top show eval calls cluster purge bus recover",
+    "Operations": "top show eval calls cluster reshard purge bus recover",
     "Tooling": "parse tokens ast describe",
 }
 """Command names in display order. Unknown names are skipped; a test checks that every command is

@@ -109,7 +109,10 @@ FEATURES = (
     ),
     Feature(
         markers=("EtcdSpec",),
-        boundary={"backends.etcd.engine": ("EtcdBackend",)},
+        boundary={
+            "backends.etcd.engine": ("EtcdBackend",),
+            "backends.etcd.settings": ("EtcdOptions", "etcd_options_of"),
+        },
         error='this package has no etcd support: set `[cluster] engine = "etcd"` and rebuild it',
     ),
     Feature(
@@ -183,14 +186,14 @@ FEATURES = (
         error="this package cannot use bearer tokens because its soma.toml configures none",
     ),
     Feature(
-        markers=("former_names", "field_defaults", "stored_states"),
+        markers=("former_names", "field_defaults", "stored_states", "soma_migrations"),
         boundary={
             "txn.translation": ("RowTranslation", "Translator"),
         },
         error="this package cannot translate rows because its types have no `was` or default",
     ),
     Feature(
-        markers=("slot_types",),
+        markers=("slot_types", "soma_migrations"),
         boundary={"validation.slot_types": ("SlotTypes",)},
         error="this package cannot check writes to slots because its program needs no such check",
     ),
@@ -207,7 +210,10 @@ FEATURES = (
     ),
     Feature(
         markers=("evict",),
-        boundary={"backends.tables.eviction": ("EvictionOrder", "Victims")},
+        boundary={
+            "backends.tables.eviction": ("EvictionOrder", "Victims"),
+            "txn.eviction_cursor": ("EvictionCursor",),
+        },
         error="this package cannot evict entries because no slot of its program does",
     ),
     Feature(
@@ -232,6 +238,19 @@ FEATURES = (
         error="this package has no key ranges or tuple keys because its program uses none",
     ),
     Feature(
+        markers=("indexes", "first", "containing", "keys_among", "first_keys", "tuple_key"),
+        boundary={"txn.slot_queries": ("SlotQueries", "evaluated", "first_by_scan")},
+        error="this package cannot query slots because its program has no query",
+    ),
+    Feature(
+        markers=("in_steps", "SlotRows"),
+        boundary={
+            "txn.slot_rows": ("SlotRows",),
+            "values.each_steps": ("Steps", "resumable", "within", "within_async"),
+        },
+        error="this package cannot run batches because its program has no `each`",
+    ),
+    Feature(
         markers=("containing",),
         boundary={"backends.tables.item_index": ("ItemIndex",)},
         error="this package has no indexes of List fields because no query of its program uses one",
@@ -247,6 +266,7 @@ FEATURES = (
             "txn.entity_state_machine": (
                 *("Machine", "MachineDecl", "timed_states", "volatile_machines"),
             ),
+            "http.dashboard.machine_diagram": ("machine_svg",),
             "jobs.state_timeouts": ("StateTimeout",),
             "backends.history.entity_records": ("EntityRecords",),
             "backends.history.history_rows": (),
@@ -308,6 +328,8 @@ def vendor_runtime(modules: Iterable[str], whole: bool = False) -> VendoredRunti
 def _identifiers(source: str) -> Iterator[str]:
     for node in ast.walk(ast.parse(source)):
         match node:
+            case ast.Attribute(value=ast.Name(id="std"), attr=name):
+                yield f"std.{name}"
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
                 yield name
             case ast.Call(func=ast.Name(id="Prop"), args=[ast.Constant(value=str(name)), *_]):
@@ -327,7 +349,7 @@ def _library_features(root: Path) -> Iterator[Feature]:
                 origins |= {ast.unparse(alias): origins[name] for alias in aliases}
     for module, functions in imported.items():
         yield Feature(
-            markers=tuple(builtin for builtin, origin in origins.items() if origin == module),
+            markers=tuple(f"std.{name}" for name, origin in origins.items() if origin == module),
             boundary={f"std.{module}": tuple(functions)},
             error=f"this package omits `std.{module}` because its program does not call it",
         )
@@ -422,7 +444,7 @@ class _ImportWalk:
             module=module,
             root="." * len(self._paths[module].parts),
             error=feature.error,
-            callables=sorted(callables),
+            has_callables=bool(callables),
             constants={
                 name: self._constants_of(module)[name] for name in sorted(names - callables)
             },

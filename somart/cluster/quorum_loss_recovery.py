@@ -18,8 +18,8 @@ import trio.lowlevel
 
 from ..backends.eventual.standalone_import import quarantine_database
 from ..base.atomic_files import private_opener, sync_folder
-from .backup import restore
 from .membership.member_table import ALIVE
+from .restore import restore
 
 RECOVER = "recover"
 """The name of the bus command."""

@@ -27,7 +27,7 @@ from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
 from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value, text
-from ..values.each_steps import within_async
+from ..values.each_steps import Steps, within_async
 from ..values.json_codec import to_json
 from .access_log import HIDDEN, SECRET_NAME, ServerLog
 from .auth.credentials import Credentials, credentials_of
@@ -713,7 +713,9 @@ def _with_rollback(body: Callable[..., Any]) -> Callable[..., Any]:
         transaction.trial = True
         mark = transaction.savepoint()
         value = body(*args)
-        value = await within_async(await value if isawaitable(value) else value)
+        value = await value if isawaitable(value) else value
+        if type(value) is Steps:
+            value = await within_async(value)
         transaction.rollback(mark)
         return value
 

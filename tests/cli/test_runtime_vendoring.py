@@ -9,6 +9,7 @@ import sys
 import tomllib
 import urllib.request
 from functools import cache
+from importlib import import_module
 from importlib.util import resolve_name
 from pathlib import PurePosixPath
 
@@ -30,7 +31,7 @@ COUNTER = """cell Counter {
     }
 }
 """
-ALL_BUILTINS = "\n".join(f"std.{name}" for name in std.__all__)
+ALL_BUILTINS = "\n".join(f"std.{name}" for name in vars(std) if name[0] != "_")
 ALL_MARKERS = "\n".join(marker for feature in FEATURES for marker in feature.markers)
 VARIANTS = {
     "nothing": "",
@@ -58,6 +59,13 @@ def names_in(text):
     return {node.id for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Name)}
 
 
+@cache
+def callables_of(placeholder):
+    """The names that a placeholder may stand in for: the real module's functions and classes."""
+    real = import_module(placeholder.removeprefix("_"))
+    return {name for name, value in vars(real).items() if callable(value)}
+
+
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_every_import_of_a_vendored_runtime_resolves(variant):
     """Checked with `ast`, independently of the scanner that chose the files."""
@@ -77,7 +85,8 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
                 target = resolve_name("." * node.level + (node.module or ""), package)
                 assert target in modules, f"{path} imports {target}"
                 if target in omitted:
-                    assert {alias.name for alias in node.names} <= names_in(modules[target]), path
+                    offered = names_in(modules[target]) | callables_of(target)
+                    assert {alias.name for alias in node.names} <= offered, path
     external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry", "psycopg"}
     assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
     assert runtime.has_postgres == ("psycopg" in libraries) == ("ScaleSpec" in VARIANTS[variant])
@@ -114,9 +123,9 @@ def run_package(dist, *args):
     return subprocess.run(command, cwd=dist, capture_output=True, text=True, timeout=60)
 
 
-def test_a_small_cell_vendors_at_most_37_500_lines(dist):
+def test_a_small_cell_vendors_at_most_35_000_lines(dist):
     files = [path for path in (dist / "app" / "_somart").rglob("*") if path.is_file()]
-    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 37_500
+    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 35_000
 
 
 def test_pip_installs_every_vendored_file(dist):
@@ -148,6 +157,21 @@ def test_the_smallest_runtime_serves_operators(dist, soma, tmp_path):
         assert server.call("/bump", {"key": "a"}) == {"result": 2}
     finally:
         server.stop()
+
+
+def test_a_package_with_an_edition_migrates_the_data_of_another(dist, soma, cell, tmp_path):
+    def bump():
+        server = Server(python_module("app"), dist, tmp_path / "data")
+        try:
+            return server.call("/bump", {"key": "a"})["result"]
+        finally:
+            assert server.stop() == 0
+
+    assert bump() == 1
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"\n')
+    migration = "migrate 1 { convert counts(n: Int) { n * 10 } }\n    on bump"
+    assert soma("build", cell(COUNTER.replace("on bump", migration)), "-o", "dist").code == 0
+    assert bump() == 11
 
 
 def test_the_smallest_runtime_explains_why_it_cannot_open_cluster_data(dist, tmp_path):

@@ -18,7 +18,8 @@ from processes import Cluster, Node, build, until
 from somac.cli import run_command
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.cluster.backup import BackupError, BackupSnapshot, restore, verify
+from somart.cluster.backup import BackupError, BackupSnapshot
+from somart.cluster.restore import restore, verify
 from somart.errors import SomaError
 
 ACCOUNTS = 20
@@ -250,9 +251,9 @@ def test_a_backup_is_restored_into_a_new_volume(written: Path, tmp_path: Path) -
 KILLED = """
 import os, sys
 from pathlib import Path
-from somart.cluster import backup
-backup._RestoreWriter.end = lambda writer: (writer._store(), os._exit(9))
-backup.restore(Path(sys.argv[1]), Path(sys.argv[2]))
+from somart.cluster import restore
+restore._RestoreWriter.end = lambda writer: (writer._store(), os._exit(9))
+restore.restore(Path(sys.argv[1]), Path(sys.argv[2]))
 """
 
 

@@ -24,7 +24,8 @@ from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_writer import LocalDisk
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.base import limits
-from somart.cluster.backup import BackupSnapshot, restore
+from somart.cluster.backup import BackupSnapshot
+from somart.cluster.restore import restore
 from somart.errors import SomaError
 from somart.protocols.conflict_resolution import HlcTimestamp
 from somart.protocols.wire.messages import VersionWire, Write

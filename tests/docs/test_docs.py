@@ -22,7 +22,7 @@ import sys
 import termios
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, suppress, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -68,20 +68,19 @@ def pattern(expected: str) -> re.Pattern[str]:
     return re.compile("\n".join(lines), re.DOTALL)
 
 
-def free_port() -> int:
-    """Return a free port whose next two (WebSocket, bus) are also free."""
-    while True:
-        with ExitStack() as stack:
+def free_ports() -> dict[int, int]:
+    """Return a free port for each shown one, whose next two (WebSocket, bus) are also free."""
+    ports: list[int] = []
+    with ExitStack() as stack:  # all stay bound until the end, so that no two servers share one
+        while len(ports) < len(SHOWN_PORTS):
             first = stack.enter_context(socket.socket())
             first.bind(("127.0.0.1", 0))
             port: int = first.getsockname()[1]
-            try:
+            with suppress(OSError, OverflowError):
                 for offset in (1, 2):
-                    other = stack.enter_context(socket.socket())
-                    other.bind(("127.0.0.1", port + offset))
-            except (OSError, OverflowError):
-                continue
-            return port
+                    stack.enter_context(socket.socket()).bind(("127.0.0.1", port + offset))
+                ports.append(port)
+    return dict(zip(SHOWN_PORTS, ports, strict=True))
 
 
 @dataclass
@@ -89,7 +88,7 @@ class Shell:
     """Runs the commands of one page in a directory that contains the examples."""
 
     folder: Path
-    ports: dict[int, int] = field(default_factory=lambda: {n: free_port() for n in SHOWN_PORTS})
+    ports: dict[int, int] = field(default_factory=free_ports)
     servers: dict[int, subprocess.Popen[bytes]] = field(default_factory=dict)  # by job number
     place: Path = Path()
 

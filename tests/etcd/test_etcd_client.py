@@ -14,6 +14,7 @@ from somart.backends.etcd.client import EtcdClient, EtcdError, from_wire, key_af
 from somart.backends.etcd.connection import EtcdConnection, TransportError
 from somart.backends.etcd.settings import EtcdOptions, etcd_options_of, parse_endpoint
 from somart.model.program_spec import EtcdSpec
+from somart.node.options import make_parser, options_of
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 
@@ -317,8 +318,13 @@ def test_an_invalid_endpoint_is_rejected(text: str) -> None:
         parse_endpoint(text)
 
 
+def test_the_environment_alone_does_not_select_etcd(monkeypatch) -> None:
+    monkeypatch.setenv("SOMA_ETCD_ENDPOINTS", "a:1")
+    parser = make_parser()
+    assert options_of(parser, parser.parse_args([])).etcd is None
+
+
 def test_the_environment_comes_before_the_manifest() -> None:
-    assert etcd_options_of(None, {"SOMA_ETCD_ENDPOINTS": "a:1"}) is None
     spec = EtcdSpec(endpoints=("http://a:1",), prefix="/x/", authority="ca.pem")
     found = etcd_options_of(spec, {"SOMA_ETCD_USER": "u", "SOMA_ETCD_PASSWORD": "secret"})
     assert found is not None

@@ -20,7 +20,8 @@ from somart.backends.history.entity_history import _parse_lines
 from somart.backends.history.line_codec import encode_transitions, retained_lines, timestamp_at
 from somart.backends.sqlite.disk_health import storage_error
 from somart.base import limits
-from somart.cluster.backup import BackupSnapshot, restore
+from somart.cluster.backup import BackupSnapshot
+from somart.cluster.restore import restore
 from somart.context.call_context import CallContext
 
 KEEP = 4

@@ -72,13 +72,11 @@ class EtcdOptions:
         return context
 
 
-def etcd_options_of(spec: EtcdSpec | None, environment: Mapping[str, str]) -> EtcdOptions | None:
+def etcd_options_of(spec: EtcdSpec, environment: Mapping[str, str]) -> EtcdOptions:
     """Combine the manifest's settings with the endpoints and credentials in the environment.
 
-    Returns None if the program does not use etcd. Raises ValueError for invalid settings.
+    Raises ValueError for invalid settings.
     """
-    if spec is None:
-        return None
     words = [word.strip() for word in environment.get(ENDPOINTS, "").split(",")]
     listed = tuple(word for word in words if word) or spec.endpoints or DEFAULT_ENDPOINTS
     if bool(spec.certificate) != bool(spec.key):

@@ -17,7 +17,8 @@ from ...executor.node_events import build_of
 from ...txn.cell import Cell
 from ...txn.program import ProgramSpec
 from ..message import HTML_TYPE, Response
-from .proof_panels import data_block, machine_svg, proofs
+from .machine_diagram import machine_svg
+from .proof_panels import data_block, proofs
 
 PARTS = Path(__file__).parent / "assets"
 

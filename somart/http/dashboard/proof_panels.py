@@ -1,4 +1,4 @@
-"""The dashboard's verification panels: badges, memory budget and state diagrams.
+"""The dashboard's verification panels: badges, memory budget and results.
 
 A program served from source carries the checker's results in `ProgramSpec.evidence`. A built
 package has a certificate instead, so its panels show only what its classes declare.
@@ -9,13 +9,11 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from html import escape
-from math import cos, pi, sin
 from typing import Any
 
 from ...base.build_certificate import CERTIFICATE
-from ...model.program_spec import Arrow, CellEvidence
+from ...model.program_spec import CellEvidence
 from ...txn.cell import Cell
-from ...txn.entity_state_machine import MachineDecl
 from ...txn.program import ProgramSpec
 
 _PARTS = {
@@ -111,62 +109,6 @@ def _budget_verdict(evidence: CellEvidence) -> str:
     return (
         f"peak {format_size(evidence.total)} {relation} declared {format_size(evidence.declared)}"
     )
-
-
-# --- state machines -------------------------------------------------------------------------------
-
-_MIDDLE, _RADIUS, _STATE = 150, 110, 24
-
-
-def machine_svg(machine: MachineDecl) -> str:
-    """Render a state machine as SVG, with its states on a circle.
-
-    The initial state has a thick border and guarded transitions are dashed. Wildcard (`*`)
-    transitions start at the center and have a different color.
-    """
-    places = {"*": (float(_MIDDLE), float(_MIDDLE))}
-    for index, state in enumerate(machine.states):
-        angle = 2 * pi * index / len(machine.states) - pi / 2
-        places[state] = (_MIDDLE + _RADIUS * cos(angle), _MIDDLE + _RADIUS * sin(angle))
-    arrows = "".join(_arrow(arrow, places) for arrow in machine.arrows)
-    wild = any(arrow.source == "*" for arrow in machine.arrows)
-    states = "".join(
-        _state(name, place, name == machine.initial)
-        for name, place in places.items()
-        if wild or name != "*"
-    )
-    head = escape(f"head-{machine.name}")
-    return (
-        f"<h3>{escape(machine.name)}</h3>"
-        f'<svg viewBox="0 0 {2 * _MIDDLE} {2 * _MIDDLE}" role="img" '
-        f'aria-label="state machine {escape(machine.name)}"><defs><marker id="{head}" '
-        'viewBox="0 0 8 8" refX="8" refY="4" markerWidth="8" markerHeight="8" orient="auto">'
-        '<path d="M0 0 8 4 0 8"/></marker></defs>'
-        f'<g marker-end="url(#{head})">{arrows}</g>{states}</svg>'
-    )
-
-
-def _state(name: str, place: tuple[float, float], initial: bool) -> str:
-    x, y = place
-    kind = ' class="initial"' if initial else ""
-    radius = _STATE / 3 if name == "*" else _STATE
-    return (
-        f'<circle{kind} cx="{x:.0f}" cy="{y:.0f}" r="{radius:.0f}"/>'
-        f'<text x="{x:.0f}" y="{y + 4:.0f}">{escape(name)}</text>'
-    )
-
-
-def _arrow(arrow: Arrow, places: dict[str, tuple[float, float]]) -> str:
-    kinds = ["wildcard"] * (arrow.source == "*") + ["guarded"] * (arrow.guard is not None)
-    (x1, y1), (x2, y2) = places[arrow.source], places[arrow.target]
-    length = ((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5
-    if length == 0:  # self-loop, drawn at the upper right
-        path = f"M{x1 + 8:.0f} {y1 - 22:.0f} c10 -26 36 -8 16 14"
-    else:
-        dx, dy = (x2 - x1) / length * _STATE, (y2 - y1) / length * _STATE
-        bend = f"{(x1 + x2) / 2 - dy:.0f} {(y1 + y2) / 2 + dx:.0f}"
-        path = f"M{x1 + dx:.0f} {y1 + dy:.0f} Q{bend} {x2 - dx:.0f} {y2 - dy:.0f}"
-    return f'<path class="{" ".join(kinds)}" d="{path}"/>'
 
 
 # --- machine-readable data ------------------------------------------------------------------------

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap
+from ._somart import ManifestSpec, ProgramSpec, SourceMap, StorageFacts
 from .chat import Chat
 from .chat_tests import ChatTests
 
@@ -38,6 +38,9 @@ PROGRAM = ProgramSpec(
     manifest=ManifestSpec(name="chat", version="0.1.0", description="A chat with live events"),
     source_map=_source_map(),
     variants={},
+    storage=StorageFacts(
+        id_sources={"Chat.messages": {"Chat": "post"}, "Chat.rooms#values": {"Chat": "post"}}
+    ),
     package=__package__,
     app_class=App,
 )

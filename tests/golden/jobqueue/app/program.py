@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap
+from ._somart import ManifestSpec, ProgramSpec, SourceMap, StorageFacts
 from .job_queue import JobQueue
 from .job_queue_tests import JobQueueTests
 
@@ -40,6 +40,7 @@ PROGRAM = ProgramSpec(
     ),
     source_map=_source_map(),
     variants={},
+    storage=StorageFacts(id_sources={"JobQueue.jobs": {"JobQueue": "submit"}}),
     package=__package__,
     app_class=App,
 )
