@@ -87,7 +87,9 @@ def measure(folder: Path, rows: int) -> dict[str, list[dict[str, float]]]:
         wait_until_ready(server)
         samples["first sample"].append(sample(server))
         while running := get(server, "/__soma/state")["migrations"]:
+            sys.stderr.write(f"\r{running[0]['text']:60}")  # a million rows take half an hour
             samples[running[0]["phase"]].append(sample(server))
+        sys.stderr.write("\n")
     return samples
 
 
