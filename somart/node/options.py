@@ -282,7 +282,7 @@ def _job_switch(parser: argparse.ArgumentParser, found: argparse.Namespace) -> J
 
 def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOptions | None:
     try:
-        return manifest.etcd and etcd_options_of(manifest.etcd, os.environ)
+        return None if manifest.etcd is None else etcd_options_of(manifest.etcd, os.environ)
     except ValueError as error:
         parser.error(f"[cluster] in soma.toml: {error}")
 
