@@ -19,10 +19,10 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from somac.explore.explorer import ProgramExplorer
-from somac.explore.properties import with_rules
 from somac.explore.search import SearchBudget
 from somac.frontend.load import load
 from somac.manifest import load_manifest
+from somac.verify.data_rules import with_rules
 
 HERE = Path(__file__).resolve().parent
 CASES = HERE.parent / "tests" / "verify" / "rules"

@@ -25,8 +25,8 @@ from somart.txn.transaction import drive
 from somart.values import text
 from somart.values.json_codec import to_json
 
-from .explore.properties import uses_id
 from .migration_check import MigrationFinding, finding_of, scale_findings
+from .verify.data_rules import uses_id
 
 if TYPE_CHECKING:
     from somart.executor.app import App

@@ -89,7 +89,7 @@ def _try_on_data(
     from somart.model.slot_properties import SlotRules
 
     from ..data_check import DataCheck
-    from ..explore.properties import as_handlers, with_rules
+    from ..verify.data_rules import as_handlers, with_rules
     from .compile_pipeline import compile_in_memory
     from .data_copy import copy_data
 

@@ -7,4 +7,5 @@ decision 029.
 from .explorer import ExplorationResult as ExplorationResult
 from .explorer import explore as explore
 from .progress import ExplorationMonitor as ExplorationMonitor
+from .results import PriorResults as PriorResults
 from .search import SearchBudget as SearchBudget

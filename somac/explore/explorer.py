@@ -16,14 +16,15 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.stored_names import without_former_names
+from ..verify.data_rules import as_handlers, with_rules
 from ..verify.declared_properties import final_states_of, has_properties
 from .actions import ActionGenerator
 from .counterexample_report import FindingFormatter, TracedFinding
 from .external_stubs import sandboxed
 from .input_values import ValueGenerator, has_limits, hints_of
 from .program_state import ModelWorld
-from .properties import StateProperties, StateProperty, as_handlers, with_rules
-from .results import CombinedResults, combine_results
+from .properties import StateProperties, StateProperty
+from .results import CombinedResults, PriorResults, combine_results
 from .search import SearchBudget, SearchResult, StateSearch, Violation
 from .search_schedule import (
     AGAIN,
@@ -65,7 +66,10 @@ class ExplorationResult(Frozen):
 
 
 def explore(
-    program: Program, manifest: Manifest, budget: SearchBudget | None = None
+    program: Program,
+    manifest: Manifest,
+    budget: SearchBudget | None = None,
+    prior: PriorResults | None = None,
 ) -> ExplorationResult:
     """Explore the program's state space and check its properties."""
     program, wrong = with_rules(program, manifest)
@@ -73,7 +77,7 @@ def explore(
         return ExplorationResult(diagnostics=tuple(wrong))
     place = ProgramExplorer(program, manifest)
     try:
-        seen = place.search(budget or SearchBudget())
+        seen = place.search(budget or SearchBudget(), prior)
         teller = FindingFormatter(
             program, place.world.app.spec.source_map, place.volatile_dependencies
         )
@@ -109,13 +113,14 @@ class ProgramExplorer:
         self._words = words_of(program) if interchangeable(program, self.hints.ids) else None
         self._left_out: list[str] = []
 
-    def search(self, budget: SearchBudget) -> CombinedResults:
+    def search(self, budget: SearchBudget, prior: PriorResults | None = None) -> CombinedResults:
         """Run the search rounds and combine their results.
 
         A thorough exploration starts with a normal one, so that it finds at least as much even if
         interrupted. It continues only if a property is undecided or none is declared.
         """
-        demands = [demand for demand in self.demands.all if not demand.mistake]
+        proved = prior.proved if prior else ()
+        demands = [one for one in self.demands.all if not (one.mistake or one.name in proved)]
         usual = replace(budget, seconds=min(budget.seconds, SearchBudget.seconds), thorough=False)
         done = list(self._rounds(usual if budget.thorough else budget, demands))
         open_ = _undecided(demands, (found for _, found in done))

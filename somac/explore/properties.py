@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
@@ -20,14 +19,12 @@ from somart.values import text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen
-from ..frontend.parser import parse
-from ..frontend.program import Program, sections, slots_of
-from ..frontend.source import Source, Span
+from ..frontend.source import Span
 from ..frontend.spelling import nearest
-from ..manifest import DATA_KEYS, Manifest, span_of_key
+from ..manifest import DATA_KEYS, Manifest
 from ..resolve.call_syntax import literal_string
+from ..verify.data_rules import id_is_only_a_key, manifest_line, uses_id
 from .input_values import TEXTS
 
 if TYPE_CHECKING:
@@ -36,12 +33,9 @@ if TYPE_CHECKING:
 
     from .program_state import ModelWorld
 
-HIDDEN = "_soma_rule_"
-"""The name prefix of the handlers generated from rules."""
 STATES = "#states"
 """A pseudo slot name that stands for all state machines."""
 _OF_STATES = frozenset({"get_status", "valid_transitions"})
-_BY_KEY = _OF_STATES | {"get", "has"}
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 Test = Callable[[Sequence[str]], str]
 
@@ -62,109 +56,6 @@ class StateProperty(Frozen):
     wish: bool = False
     reads: frozenset[str] | None = frozenset({STATES})
     mistake: str = ""
-
-
-# --- Rules as handlers ----------------------------------------------------------------------------
-
-
-def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
-    """Return the program with the rules from soma.toml added to their cells, and any errors."""
-    wrong: list[Diagnostic] = []
-    added: dict[int, list[n.DataRule]] = {}
-    rules = manifest.verify.get("rules")
-    if any(one.name == "rules" for cell in program.all_cells for one in sections(cell, n.Machine)):
-        rules = _string_entries(rules)  # The other entries configure the machine named "rules".
-    if not isinstance(rules, Mapping | None):
-        wrong.append(_rule_error("rules", 'write it as a table: [verify.rules] name = "EXPR"'))
-    for name, written in (rules if isinstance(rules, Mapping) else {}).items():
-        rule = _parse_rule(name, written, manifest.source)
-        if isinstance(rule, Diagnostic):
-            wrong.append(rule)
-            continue
-        cell = _owner(program, rule)
-        if cell is not None:
-            added.setdefault(id(cell), []).append(rule)
-    if not added:
-        return program, wrong
-    cells = tuple(
-        replace(cell, sections=(*cell.sections, *added.get(id(cell), ()))) for cell in program.cells
-    )
-    return program.with_cells(cells), wrong
-
-
-def _string_entries(table: object) -> dict[str, str]:
-    items = table.items() if isinstance(table, Mapping) else ()
-    return {name: value for name, value in items if isinstance(value, str)}
-
-
-def _rule_error(name: str, why: str) -> Diagnostic:
-    return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
-
-
-def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRule | Diagnostic:
-    if not isinstance(written, str):
-        return _rule_error(name, "write its expression in quotes")
-    source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
-    parsed = parse(source)
-    found = parsed.module.cells[0].sections if parsed.module is not None else ()
-    if len(found) == 1 and isinstance(found[0], n.DataRule):
-        return replace(
-            found[0], name=name, span=_line("verify.rules", name, manifest) or found[0].span
-        )
-    why = parsed.diagnostics[0].message if parsed.diagnostics else "it is no expression"
-    return _rule_error(name, why)
-
-
-def _line(section: str, name: str, manifest: Source | None) -> Span | None:
-    """Return the span from a key in soma.toml to the end of its line."""
-    if manifest is None:
-        return None
-    key = span_of_key(manifest, section, name)
-    end = manifest.text.find("\n", key.start)
-    return Span(manifest, key.start, len(manifest.text) if end < 0 else end)
-
-
-def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
-    """Return the cell that a rule belongs to: the one with the most slots that the rule names.
-
-    If the rule calls `get_status`, cells with a state machine take precedence.
-    """
-    names = {node.name for node in walk(rule) if isinstance(node, n.Name)}
-    asks = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
-
-    def fit(cell: n.Cell) -> tuple[bool, int]:
-        moves = bool(sections(cell, n.Machine))
-        return asks and moves, len(names & slots_of(cell).keys())
-
-    return max(program.live, key=fit, default=None)
-
-
-def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
-    """Return the program with each rule turned into a handler, and the rules by handler name."""
-    rules: dict[str, n.DataRule] = {}
-
-    def handler(rule: n.DataRule) -> n.Handler:
-        name = f"{HIDDEN}{len(rules) + 1}"
-        rules[name] = rule
-        param = n.Param("_id", n.TypeRef("String"))
-        body = n.Block((n.ExprStmt(rule.value, span=rule.value.span),), span=rule.span)
-        return n.Handler(name, (param,), (), body, span=rule.span)
-
-    def section(part: Any) -> Any:
-        if isinstance(part, n.DataRule):
-            return handler(part)
-        if isinstance(part, n.Interior):
-            return replace(part, cells=tuple(map(cell, part.cells)))
-        return part
-
-    def cell(one: n.Cell) -> n.Cell:
-        return replace(one, sections=tuple(map(section, one.sections)))
-
-    cells = tuple(map(cell, program.cells))
-    return program.with_cells(cells), rules
-
-
-# --- Properties as predicates ---------------------------------------------------------------------
 
 
 class StateProperties:
@@ -241,7 +132,7 @@ class StateProperties:
             )
 
     def _make_property(self, kind: str, title: str, test: Test, mistake: str) -> StateProperty:
-        place = _line("verify", kind, self._source)
+        place = manifest_line("verify", kind, self._source)
         return StateProperty(kind, title, test, place, kind == "possible", mistake=mistake)
 
     def _machines_with(self, state: str) -> list[Machine]:
@@ -360,23 +251,10 @@ def _statuses(rule: n.DataRule) -> Iterator[str]:
                 yield from filter(None, [literal_string(state)])
 
 
-def uses_id(rule: n.DataRule) -> bool:
-    """Return whether a rule speaks of each entity, rather than of the data as a whole."""
-    return _extra_ids(rule) is not None
-
-
 def _extra_ids(rule: n.DataRule) -> tuple[str, ...] | None:
-    """Return the values that `_id` ranges over besides keys, or None if the rule does not use it.
-
-    A rule that uses `_id` other than as a key also ranges over the strings that clients send.
-    """
-    nodes = list(walk(rule.value))
-    uses = [node for node in nodes if isinstance(node, n.Name) and node.name == "_id"]
-    calls = (node for node in nodes if isinstance(node, n.Call | n.Method))
-    keys = {id(call.args[0]) for call in calls if call.args and call.name in _BY_KEY}
-    if not uses:
+    if not uses_id(rule):
         return None
-    return () if all(id(use) in keys for use in uses) else TEXTS
+    return () if id_is_only_a_key(rule) else TEXTS
 
 
 def _test(rule: Callable[[str], Any], others: tuple[str, ...] | None) -> Test:

@@ -8,11 +8,11 @@ from pathlib import Path
 
 from ..frontend.load import load
 from ..manifest import load_manifest
+from ..verify.data_rules import with_rules
 from .explorer import ProgramExplorer
 from .external_stubs import sandboxed
 from .fault_injection import FaultInjector
 from .input_values import IDS, ValueGenerator
-from .properties import with_rules
 from .replicas import NODES
 from .trace_runner import replay_violation
 

@@ -2,16 +2,57 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..frontend.lazy_dataclass import Frozen
+from ..verify.data_rules import ClientCall
 from .search import SearchResult, Violation
 from .search_schedule import NEAR, NODES, SearchRound
+from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
     from .write_coverage import CoverageBlock
+
+
+class PriorResults(Frozen):
+    """What the prover knows before the search, by property name.
+
+    Properties in `proved` are not searched, and those in `proved_alone` only on two nodes.
+    `candidates` pairs a property with client calls that may violate it. They are replayed first.
+    """
+
+    proved: Collection[str] = ()
+    proved_alone: Collection[str] = ()
+    candidates: Sequence[tuple[str, Sequence[ClientCall]]] = ()
+
+
+class SearchBounds(Frozen):
+    """The limits within which a search found no violation.
+
+    All sequences of up to `steps` steps were tried, and they reach `states` states. `exhausted`
+    means that longer ones reach no others. `longest` is the length of the longest sampled sequence.
+    `sampled` means that clients could send other values. `stand_ins` names what was simulated.
+    """
+
+    ids: tuple[str, ...]
+    steps: int
+    states: int
+    exhausted: bool
+    longest: int
+    sampled: bool
+    stand_ins: tuple[str, ...]
+
+
+class LostUpdate(Frozen):
+    """Two acknowledged read-modify-writes of one key on two nodes, of which one is overwritten."""
+
+    slot: str
+    key: str
+    lost: TraceEvent
+    kept: TraceEvent
+    steps: tuple[TraceEvent, ...]
 
 
 class CombinedResults(Frozen):
@@ -20,6 +61,8 @@ class CombinedResults(Frozen):
     `alone` and `nodes` give the coverage on one node and on two. `broken` maps a property's name to
     its most serious counterexample. `missed` lists the coverage blocks that no call ran. `closed`
     means that the calls tried reach no other state, even if they miss some blocks.
+    `unmodeled` maps a property's name to the Python functions that can influence it and whose
+    results the search had to invent.
     """
 
     alone: SearchResult
@@ -27,6 +70,10 @@ class CombinedResults(Frozen):
     broken: dict[str, Violation]
     missed: tuple[CoverageBlock, ...]
     closed: bool
+    bounds: SearchBounds
+    node_bounds: SearchBounds | None
+    unmodeled: Mapping[str, tuple[str, ...]]
+    lost_updates: tuple[LostUpdate, ...]
 
 
 def combine_results(
@@ -47,12 +94,24 @@ def combine_results(
         failing=list({one.key: one for one in reversed(failing)}.values())[::-1],
         whole=alone.whole and len(alone.passed) == len(parts),
     )
+    nodes = _widest_search(apart) if apart else None
     return CombinedResults(
         alone,
-        _widest_search(apart) if apart else None,
+        nodes,
         {one.demand.name: one for one in ways},
         tuple(part for number, part in enumerate(parts) if number not in passed),
         closed,
+        _bounds(alone),
+        None if nodes is None else _bounds(nodes),
+        {},
+        (),
+    )
+
+
+def _bounds(found: SearchResult) -> SearchBounds:
+    stand_ins = ("HTTP responses",) if found.guessed else ()
+    return SearchBounds(
+        found.ids, found.depth, found.states, found.whole, found.depth, found.sampled, stand_ins
     )
 
 

@@ -36,6 +36,11 @@ class TraceEvent(Frozen):
         return bool(self.stopped) or self.told == RESTART
 
     @property
+    def remarks(self) -> tuple[str, ...]:
+        """Phrases that say what the environment must do in this step, such as its responses."""
+        return ("and what it asks outside fails",) if self.bad else ()
+
+    @property
     def short(self) -> str:
         """The short form of the step, such as `charge("a", 1)`."""
         if not self.handler:

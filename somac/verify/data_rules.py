@@ -1,0 +1,141 @@
+"""The rules of a program, from its cells and from `[verify.rules]` of soma.toml."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.parser import parse
+from ..frontend.program import Program, sections, slots_of
+from ..frontend.source import Source, Span
+from ..manifest import Manifest, span_of_key
+
+HIDDEN = "_soma_rule_"
+"""The name prefix of the handlers generated from rules."""
+_BY_KEY = frozenset({"get_status", "valid_transitions", "get", "has"})
+
+
+class ClientCall(NamedTuple):
+    """A call of a public handler, with runtime values as arguments and its authenticated user."""
+
+    cell: str
+    handler: str
+    args: tuple[object, ...]
+    user: str = ""
+
+
+def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
+    """Return the program with the rules from soma.toml added to their cells, and any errors."""
+    wrong: list[Diagnostic] = []
+    added: dict[int, list[n.DataRule]] = {}
+    rules = manifest.verify.get("rules")
+    if any(one.name == "rules" for cell in program.all_cells for one in sections(cell, n.Machine)):
+        rules = _string_entries(rules)  # The other entries configure the machine named "rules".
+    if not isinstance(rules, Mapping | None):
+        wrong.append(_rule_error("rules", 'write it as a table: [verify.rules] name = "EXPR"'))
+    for name, written in (rules if isinstance(rules, Mapping) else {}).items():
+        rule = _parse_rule(name, written, manifest.source)
+        if isinstance(rule, Diagnostic):
+            wrong.append(rule)
+            continue
+        cell = _owner(program, rule)
+        if cell is not None:
+            added.setdefault(id(cell), []).append(rule)
+    if not added:
+        return program, wrong
+    cells = tuple(
+        replace(cell, sections=(*cell.sections, *added.get(id(cell), ()))) for cell in program.cells
+    )
+    return program.with_cells(cells), wrong
+
+
+def _string_entries(table: object) -> dict[str, str]:
+    items = table.items() if isinstance(table, Mapping) else ()
+    return {name: value for name, value in items if isinstance(value, str)}
+
+
+def _rule_error(name: str, why: str) -> Diagnostic:
+    return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
+
+
+def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRule | Diagnostic:
+    if not isinstance(written, str):
+        return _rule_error(name, "write its expression in quotes")
+    source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
+    parsed = parse(source)
+    found = parsed.module.cells[0].sections if parsed.module is not None else ()
+    if len(found) == 1 and isinstance(found[0], n.DataRule):
+        return replace(
+            found[0], name=name, span=manifest_line("verify.rules", name, manifest) or found[0].span
+        )
+    why = parsed.diagnostics[0].message if parsed.diagnostics else "it is no expression"
+    return _rule_error(name, why)
+
+
+def manifest_line(section: str, name: str, manifest: Source | None) -> Span | None:
+    """Return the span from a key in soma.toml to the end of its line."""
+    if manifest is None:
+        return None
+    key = span_of_key(manifest, section, name)
+    end = manifest.text.find("\n", key.start)
+    return Span(manifest, key.start, len(manifest.text) if end < 0 else end)
+
+
+def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
+    """Return the cell that a rule belongs to: the one with the most slots that the rule names.
+
+    If the rule calls `get_status`, cells with a state machine take precedence.
+    """
+    names = {node.name for node in walk(rule) if isinstance(node, n.Name)}
+    asks = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
+
+    def fit(cell: n.Cell) -> tuple[bool, int]:
+        moves = bool(sections(cell, n.Machine))
+        return asks and moves, len(names & slots_of(cell).keys())
+
+    return max(program.live, key=fit, default=None)
+
+
+def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
+    """Return the program with each rule turned into a handler, and the rules by handler name."""
+    rules: dict[str, n.DataRule] = {}
+
+    def handler(rule: n.DataRule) -> n.Handler:
+        name = f"{HIDDEN}{len(rules) + 1}"
+        rules[name] = rule
+        param = n.Param("_id", n.TypeRef("String"))
+        body = n.Block((n.ExprStmt(rule.value, span=rule.value.span),), span=rule.span)
+        return n.Handler(name, (param,), (), body, span=rule.span)
+
+    def section(part: Any) -> Any:
+        if isinstance(part, n.DataRule):
+            return handler(part)
+        if isinstance(part, n.Interior):
+            return replace(part, cells=tuple(map(cell, part.cells)))
+        return part
+
+    def cell(one: n.Cell) -> n.Cell:
+        return replace(one, sections=tuple(map(section, one.sections)))
+
+    cells = tuple(map(cell, program.cells))
+    return program.with_cells(cells), rules
+
+
+def uses_id(rule: n.DataRule) -> bool:
+    """Return whether a rule speaks of each entity, rather than of the data as a whole."""
+    return bool(_uses_of_id(rule))
+
+
+def id_is_only_a_key(rule: n.DataRule) -> bool:
+    """Return whether a rule uses `_id` only to look up entries, and not to compare it."""
+    calls = (node for node in walk(rule.value) if isinstance(node, n.Call | n.Method))
+    keys = {id(call.args[0]) for call in calls if call.args and call.name in _BY_KEY}
+    return all(id(use) in keys for use in _uses_of_id(rule))
+
+
+def _uses_of_id(rule: n.DataRule) -> list[n.Name]:
+    return [node for node in walk(rule.value) if isinstance(node, n.Name) and node.name == "_id"]
