@@ -52,6 +52,7 @@ def _cell(cell: n.Cell, inner: frozenset[int]) -> dict[str, Any]:
         ],
         "state_machines": [_machine(m) for m in sections(cell, n.Machine)],
         "scheduled": [_timer(t) for t in cell.sections if isinstance(t, (n.Every, n.After))],
+        "rules": [_rule(rule) for rule in sections(cell, n.DataRule)],
         "face": _face(cell),
         "kind": "agent" if cell.kind == "agent" else None,
     }
@@ -74,6 +75,11 @@ def _handler(handler: n.Handler, inner: bool) -> dict[str, Any]:
     if handler.annotations:
         found["properties"] = list(handler.annotations)
     return found
+
+
+def _rule(rule: n.DataRule) -> dict[str, Any]:
+    found = {"name": rule.name, "condition": source_text(rule.value), "line": rule.span.line}
+    return {**found, "properties": list(rule.annotations)}
 
 
 def _params(params: Sequence[n.Param]) -> list[dict[str, Any]]:

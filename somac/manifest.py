@@ -194,6 +194,8 @@ VERIFY_KEYS = frozenset(
 )
 DATA_KEYS = frozenset({"rules", "together", "at_most_one", "once", "possible"})
 """Keys valid only in the top-level `[verify]`: properties of data and of multiple entities."""
+REQUIRE_PROOF = "require_proof"
+"""The key of the top-level `[verify]` that makes every unproved data property a failure."""
 
 INTERVALS = (
     "heartbeat_ms",
@@ -592,6 +594,8 @@ class _ManifestReader:
         for key in ("at_most_one", "once", "possible"):
             if not isinstance(table.get(key), dict):  # a table is a state machine with that name
                 self._strings("verify", table, key)
+        if not isinstance(table.get(REQUIRE_PROOF, False), dict):
+            self._getter("verify", table)(REQUIRE_PROOF, bool, "a boolean", False)
         for name, section in table.items():
             if name not in VERIFY_KEYS and isinstance(section, dict):
                 self._verify_section(f"verify.{name}", section)

@@ -37,6 +37,34 @@ CODES: tuple[CodeInfo, ...] = (
         "cell A { memory { s: Map<(Int, String), Int> } }",
     ),
     CodeInfo(
+        "E114",
+        "Enforced rule with an effect",
+        "An `[enforced]` rule is checked when a transaction writes what it reads. It must therefore"
+        " depend on slots and states alone, not on the clock, random numbers or other systems, and"
+        " must change nothing.",
+        'cell A { memory { s: Map<String, Int> } rule "r" [enforced] (s.get(_id) ?? 0) < now() }',
+        'cell A { memory { s: Map<String, Int> } rule "r" [enforced] (s.get(_id) ?? 0) < 100 }',
+    ),
+    CodeInfo(
+        "E115",
+        "Enforced rule with an unsupported use of `_id`",
+        "An `[enforced]` rule is checked for the ids that a write can affect. These are known if"
+        " `_id` is a key, is compared with a field to select rows of a slot, or is passed to a"
+        " handler that does the same.",
+        'cell A { memory { s: Map<String, Int> } rule "r" [enforced] !s.has("x{_id}") }',
+        'cell A { memory { s: Map<String, Int> } rule "r" [enforced]'
+        ' s.keys |> all(k => !starts_with(k, "x")) }',
+    ),
+    CodeInfo(
+        "E116",
+        "Enforced rule over data that changes without a check",
+        "Rejecting transactions cannot keep a rule if its data also changes in other ways: rows"
+        " expire or are evicted, a restart loses a part of it, or other nodes write it"
+        " independently.",
+        'cell A { memory { s: Map<String, Int> [ttl(1h)] } rule "r" [enforced] s.len != 1 }',
+        'cell A { memory { s: Map<String, Int> } rule "r" [enforced] s.len != 1 }',
+    ),
+    CodeInfo(
         "W108",
         "Unique cannot be enforced",
         "Under `eventual` and `causal` consistency, each node accepts writes without waiting for"

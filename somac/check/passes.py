@@ -17,6 +17,7 @@ from .declared_types import check_types
 from .determinism import check_determinism
 from .duplicate_declarations import check_structure
 from .each_loops import check_steps
+from .enforced_rules import check_enforced_rules
 from .face_contracts import check_faces
 from .failing_invariants import check_invariants
 from .foreign_operators import check_confusable_syntax
@@ -130,6 +131,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_optional_chaining,
     check_ambiguous_names,
     check_invariants,
+    check_enforced_rules,
 )
 
 

@@ -13,7 +13,7 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import sections
 from ..frontend.spelling import misspelt, nearest
-from ..manifest import DATA_KEYS, VERIFY_KEYS, span_of_key
+from ..manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, span_of_key
 from .context import CheckContext
 
 AFTER_KEYS = frozenset({"eventually", "never"})
@@ -23,7 +23,8 @@ def check_verify_config(context: CheckContext) -> Iterator[Diagnostic]:
     """Check `[verify]`, then `[verify.MACHINE]` for each state machine."""
     machines = {m.name for c in context.program.all_cells for m in sections(c, n.Machine)}
     table = context.manifest.verify
-    yield from _section(context, "verify", table, VERIFY_KEYS | DATA_KEYS | machines)
+    known = VERIFY_KEYS | DATA_KEYS | {REQUIRE_PROOF} | machines
+    yield from _section(context, "verify", table, known)
     for name in machines - VERIFY_KEYS:
         inner = table.get(name)
         if isinstance(inner, dict):

@@ -53,6 +53,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     """
     from ..check.duplicate_declarations import duplicate_handlers
     from ..check.each_loops import step_errors
+    from ..check.enforced_rules import enforcement_errors
     from ..check.former_names import former_name_errors
     from ..check.jobs import later_errors
     from ..check.migrations import migration_errors
@@ -68,7 +69,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     program = unit.program
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
     errors += (*time_errors(program), *access_errors(program), *route_errors(program))
-    errors += tuple(former_name_errors(program))
+    errors += (*former_name_errors(program), *enforcement_errors(program))
     errors += migration_errors(program, unit.manifest)
     if program.edition is not None:
         from ..check.passes import trap_errors

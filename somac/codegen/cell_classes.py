@@ -21,6 +21,7 @@ from ..resolve.jobs import is_outside, is_unique
 from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
+from ..resolve.rule_reads import enforced_rules, rule_reads
 from ..resolve.scale_settings import scale_of, shards_of
 from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
@@ -81,6 +82,13 @@ class Invariant(NamedTuple):
     span: Span
     slots: list[str]
     source: str
+    method: Method
+
+
+class EnforcedRule(NamedTuple):
+    span: Span
+    name: str
+    facts: dict[str, object]  # the keywords of `@enforced_rule`
     method: Method
 
 
@@ -167,6 +175,7 @@ class CellClass(NamedTuple):
     slots: list[Slot]
     machines: list[StateMachine]
     invariants: list[Invariant]
+    rules: list[EnforcedRule]
     handlers: list[Handler]
     timers: list[Timer]
     continuations: dict[str, Method]  # of the `each` loops in timers, by digest
@@ -179,7 +188,7 @@ class CellClass(NamedTuple):
         drops = [drop for one in self.migrations or () for drop in one.drops]
         methods = self.invariants, self.handlers, self.timers, self.transition_hooks, self.tests
         needed = {
-            "Cell": True,
+            "Cell": not self.rules,
             "ScaleSpec": self.scale is not None,
             "MigrationSpec": self.migrations,
             "ConversionSpec": any(one.conversions for one in self.migrations or ()),
@@ -190,8 +199,9 @@ class CellClass(NamedTuple):
             "Prop": any(declaration.properties for declaration in declarations)
             or any(drop.properties for drop in drops),
             "Calendar": any(timer.calendar for timer in self.timers),
-            "Value": any(methods),
+            "Value": any(methods) or self.rules,
             "invariant": self.invariants,
+            "enforced_rules": self.rules,
             "handler": self.handlers,
         }
         return {
@@ -240,6 +250,7 @@ class CellLowering:
             slots=list(self._slots()),
             machines=list(self._machines()),
             invariants=list(self._invariants()),
+            rules=list(self._rules()),
             handlers=[self._handler(name, one) for name, one in handlers_of(cell).items()],
             timers=list(self._timers()),
             continuations=self._continuations,
@@ -432,6 +443,24 @@ class CellLowering:
                 if self._routines.program.edition is not None:
                     method = self._false_on_error(method, expr.span)
                 yield Invariant(expr.span, slots, expr_text(expr), method)
+
+    def _rules(self) -> Iterator[EnforcedRule]:
+        for number, rule in enumerate(enforced_rules(self._cell), 1):
+            sources: dict[str, dict[str, None]] = {"key": {}, "field": {}, "any": {}}
+            for read in rule_reads(self._routines.program, self._cell, rule).reads:
+                names = self._routines.names.of(read.cell)
+                attributes = names.slots if isinstance(read.member, n.Slot) else names.machines
+                path = (names.class_name, attributes[read.member.name], read.field)
+                sources[read.rows][".".join(filter(None, path))] = None
+            facts: dict[str, object] = {
+                "by_key": tuple(sources["key"]),
+                "by_field": tuple(sources["field"]),
+                "anywhere": tuple(sources["any"]),
+                "proved": rule.name in self._module.proved_rules,
+            }
+            routine = self._routines.of(rule.value)
+            method = self._method(f"_rule_{number}", ["_id: str"], routine, rule.span)
+            yield EnforcedRule(rule.span, rule.name, facts, method)
 
     def _false_on_error(self, method: Method, span: Span) -> Method:
         """Make an error violate an invariant. The runtime would let the write pass."""

@@ -54,18 +54,24 @@ class GeneratedProgram(Frozen):
 
 
 def generate(
-    program: Program, manifest: Manifest, *, runtime: str = "._somart"
+    program: Program,
+    manifest: Manifest,
+    *,
+    runtime: str = "._somart",
+    proved_rules: frozenset[str] = frozenset(),
 ) -> GeneratedProgram:
     """Generate the Python modules of a program that was loaded without errors.
 
+    Requests, jobs and timers do not check the `[enforced]` rules that `proved_rules` names.
     Raises `CompileError` if the program is nested too deeply for Python.
     """
     routines = Routines(program)
     effects = EffectAnalysis(routines)
     kinds = TypeInference(routines, effects)
     parameters, answers = ParameterWriter(kinds), ResponseAnalysis(kinds)
+    analyses = routines, effects, kinds, parameters, answers
     modules = [
-        _cell_module(cell, ModuleContext(routines, effects, kinds, parameters, answers), runtime)
+        _cell_module(cell, ModuleContext(*analyses, proved_rules=proved_rules), runtime)
         for cell in program.cells
     ]
     modules.append(_program_module(program, manifest, routines, runtime))
@@ -88,7 +94,8 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
             name=cell.name,
             source=_file_name(cell.span.source),
             runtime=runtime,
-            imports=sorted(imports, key=_import_order),
+            imports=sorted(imports - {"enforced_rules"}, key=_import_order),
+            enforces="enforced_rules" in imports,
             cells=classes,
         )
 

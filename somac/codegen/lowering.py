@@ -83,6 +83,7 @@ class ModuleContext:
     parameters: ParameterWriter
     answers: ResponseAnalysis
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
+    proved_rules: frozenset[str] = frozenset()  # enforced rules that handlers need not check
 
 
 _NAMES = {
@@ -1584,6 +1585,8 @@ class RoutineLowering:
         self.use("ops")
         with self.out.suite("try:"):
             value = self.expr(node.body)
+            if mark and self.routine.cell.kind == "test" and self.routines.enforces_rules:
+                value = PyExpr(f"{self.use('enforced_rules')}.checked({value.text})")
             if value.kind == k.UNIT and not value.pure:
                 self.deliver(value, DROP)
                 value = PyExpr("None")

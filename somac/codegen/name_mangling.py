@@ -44,6 +44,7 @@ RUNTIME_NAMES = frozenset(
         "after",
         "annotations",
         "app",
+        "enforced_rules",
         "every",
         "fail",
         "failed",

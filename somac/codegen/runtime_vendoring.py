@@ -22,6 +22,8 @@ VENDORED_NAME = "_somart"
 
 ENTRY_POINTS = ("api", "asgi", "client", "embedded", "node", "testing")
 """The runtime modules that the files of a generated package import."""
+OPTIONAL_ENTRY_POINTS = {"enforced_rules": "executor.enforced_rules"}
+"""The modules that only generated code imports, by the identifier under which it does."""
 
 REQUIREMENTS = {
     "trio": "trio>=0.26",
@@ -318,7 +320,8 @@ def vendor_runtime(modules: Iterable[str], whole: bool = False) -> VendoredRunti
     identifiers = {name for source in modules for name in _identifiers(source)}
     features = () if whole else (*FEATURES, *_library_features(root))
     walk = _ImportWalk(root, [one for one in features if identifiers.isdisjoint(one.markers)])
-    for module in ENTRY_POINTS:
+    optional = [one for name, one in OPTIONAL_ENTRY_POINTS.items() if whole or name in identifiers]
+    for module in (*ENTRY_POINTS, *optional):
         walk.include(module)
     files = {f"{VENDORED_NAME}/{path}": text for path, text in sorted(walk.files())}
     needed = tuple(line for module, line in REQUIREMENTS.items() if module in walk.libraries)

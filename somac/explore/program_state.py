@@ -304,6 +304,8 @@ class ModelWorld:
                 result = drive(result, "what is explored")
             if type(result) is Steps:
                 self._run_batches(result)
+            if (check := self.app.loop.rules) is not None:
+                drive(check(transaction), "a rule")
             self.passed.update(self.luck.passed)
             for table in self._evicting:
                 pending = transaction.writes.get(table)

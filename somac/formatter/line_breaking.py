@@ -181,6 +181,11 @@ class _LineBreaker:
         if self.fits(start, end, 0):
             self.plain(start, end)
             return
+        if (condition := self.marks.conditions.get(start)) is not None:
+            self.plain(start, condition)
+            self.out.start_line(depth + 1)
+            self.value(condition, end, depth + 1, 0)
+            return
         value = start
         route = next((i for i in self.outside(start, end) if i in self.marks.routes), None)
         if route is not None:

@@ -29,6 +29,7 @@ class TokenRoles:
     types: set[int] = field(default_factory=set)  # `<` and `>` around type arguments
     words: set[int] = field(default_factory=set)  # contextual keywords
     routes: set[int] = field(default_factory=set)  # a `[` of annotations that include a route
+    conditions: dict[int, int] = field(default_factory=dict)  # from `rule` to its expression
     tight: set[int] = field(default_factory=set)  # stays attached to the previous token
 
 
@@ -80,6 +81,7 @@ class _RoleAssigner:
             n.Interior: self.section,
             n.Runtime: self.section,
             n.Rules: self.rules,
+            n.DataRule: self.data_rule,
             n.Migration: self.migration,
             n.Scale: self.row,
             n.Cost: self.cost,
@@ -252,6 +254,12 @@ class _RoleAssigner:
 
     def rules(self, node: n.Rules) -> None:
         self.begin(node.rules)
+
+    def data_rule(self, node: n.DataRule) -> None:
+        start = self.at[node.span.start]
+        condition = self.pieces.partner[start + 2] + 1 if node.annotations else start + 2
+        if node.annotations or self.pieces.fresh[condition]:
+            self.marks.conditions[start] = condition
 
     def migration(self, node: n.Migration) -> None:
         self.marks.bodies.add(self.brace(node))

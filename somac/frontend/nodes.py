@@ -800,10 +800,18 @@ class Rules(Node):
 
 
 class DataRule(Node):
-    """`rule "no order ships unpaid" expr`: must hold for each entity `_id` after every call."""
+    """`rule "no order ships unpaid" expr`: must hold for each entity `_id` after every call.
+
+    `annotations` are "proved" and "enforced", as in `rule "…" [enforced] expr` (decision 070).
+    """
 
     name: str
     value: Expr
+    annotations: tuple[str, ...] = ()
+
+    @property
+    def enforced(self) -> bool:
+        return "enforced" in self.annotations
 
 
 class Test(Node):

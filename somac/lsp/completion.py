@@ -31,7 +31,12 @@ SECTIONS = {
     "after": "what runs once, or for each entity that stays in a state",
     "migrate": "a numbered migration of its slots",
     "interior": "cells within this one",
+    "rule": "a property of its data, which `soma verify` checks",
     "rules": "the assertions of a test cell",
+}
+RULE_ANNOTATIONS = {
+    "enforced": "a transaction that violates the rule is rejected",
+    "proved": "`soma verify` fails unless it proves the rule",
 }
 STATEMENTS = ("let", "if", "for", "while", "match", "return", "require", "emit", "later", "try")
 _STATE = re.compile(
@@ -39,6 +44,7 @@ _STATE = re.compile(
 )
 _MEMBER = re.compile(r"(?<![\w.])(\w+)\.(\w*)$")
 _PROPERTY = re.compile(r"^\s*\w+\s*:[^\[\n]*\[(?:[^\]\n]*,)?\s*(\w*)$")
+_RULE_ANNOTATION = re.compile(r'\brule\s*"[^"]*"\s*\[(?:\w+,\s*)?\w*$')
 _TYPE = re.compile(r"\w+\s*:\s*(?:\w+<(?:\w+,\s*)?)?(\w*)$")
 _WORD = re.compile(r"\w*$")
 _CELL = re.compile(r"^cell\s+(?:(\w+)\s+)?(\w+)", re.MULTILINE)
@@ -70,6 +76,8 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
         return _symbols(symbol_index, SymbolKind.STATE)
     if member := _MEMBER.search(line):
         return _members(program, symbol_index, document.text[start:offset], member[1])
+    if _RULE_ANNOTATION.search(line):
+        return [CompletionCandidate(w, "property", what) for w, what in RULE_ANNOTATIONS.items()]
     if _PROPERTY.match(line) and _inside(before, "memory"):
         return [
             CompletionCandidate(info.name, "property", info.promise) for info in (*BUILT_IN, *ADDED)

@@ -45,6 +45,9 @@ def _child_entries(cell: n.Cell) -> tuple[OutlineEntry, ...]:
         for handler in handlers_of(cell).values():
             if handler.name not in conversions:
                 yield OutlineEntry(handler.name, "handler", handler.span)
+        for rule in sections(cell, n.DataRule):
+            detail = ", ".join(rule.annotations)
+            yield OutlineEntry(f'rule "{rule.name}"', "handler", rule.span, detail)
         for migration in sections(cell, n.Migration):
             yield OutlineEntry(f"migrate {migration.number}", "handler", migration.span)
         for interior in sections(cell, n.Interior):

@@ -61,6 +61,11 @@ def handler_body(cell: n.Cell, handler: n.Handler) -> Body:
     return Body(cell, "handler", handler.name, handler.body, params, handler)
 
 
+def rule_body(cell: n.Cell, rule: n.DataRule) -> Body:
+    """Return the body of a rule."""
+    return Body(cell, "rule", f'rule "{rule.name}"', rule.value, RULE_NAMES)
+
+
 def statement_bodies(cell: n.Cell) -> list[Body]:
     """Return the cell's handlers, then its timers, then its effects, each in source order."""
     effects = (body for body in _transition_bodies(cell) if body.kind == "effect")
@@ -76,8 +81,7 @@ def all_bodies(cell: n.Cell) -> Iterator[Body]:
         names = ", ".join(slot.name for slot in memory.slots)
         for rule in memory.invariants:
             yield Body(cell, "invariant", f"invariant of {names}", rule, INVARIANT_NAMES)
-    for demand in sections(cell, n.DataRule):
-        yield Body(cell, "rule", f'rule "{demand.name}"', demand.value, RULE_NAMES)
+    yield from (rule_body(cell, rule) for rule in sections(cell, n.DataRule))
     for block in sections(cell, n.Test):
         yield Body(cell, "test", f'test "{block.name}"', block.body)
     for section in sections(cell, n.Rules):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import rewrite, walk
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
@@ -101,7 +101,10 @@ def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
 
 
 def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
-    """Return the program with each rule turned into a handler, and the rules by handler name."""
+    """Return the program with each rule turned into a handler, and the rules by handler name.
+
+    An enforced rule also stays a rule, so that it rejects transactions.
+    """
     rules: dict[str, n.DataRule] = {}
 
     def handler(rule: n.DataRule) -> n.Handler:
@@ -111,15 +114,18 @@ def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
         body = n.Block((n.ExprStmt(rule.value, span=rule.value.span),), span=rule.span)
         return n.Handler(name, (param,), (), body, span=rule.span)
 
-    def section(part: Any) -> Any:
+    def section(part: Any) -> Iterator[Any]:
         if isinstance(part, n.DataRule):
-            return handler(part)
-        if isinstance(part, n.Interior):
-            return replace(part, cells=tuple(map(cell, part.cells)))
-        return part
+            yield handler(part)
+            if part.enforced:  # a copy, because names are resolved by the identity of nodes
+                yield rewrite(part, replace)
+        elif isinstance(part, n.Interior):
+            yield replace(part, cells=tuple(map(cell, part.cells)))
+        else:
+            yield part
 
     def cell(one: n.Cell) -> n.Cell:
-        return replace(one, sections=tuple(map(section, one.sections)))
+        return replace(one, sections=tuple(new for old in one.sections for new in section(old)))
 
     cells = tuple(map(cell, program.cells))
     return program.with_cells(cells), rules

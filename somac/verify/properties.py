@@ -15,7 +15,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Source, Span
 from ..frontend.spelling import nearest
-from ..manifest import DATA_KEYS, VERIFY_KEYS, Manifest
+from ..manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, Manifest
 from .ctl import Formula, FormulaError, any_of, atom, atoms, negation, parse
 
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
@@ -169,6 +169,8 @@ class VerifyConfig:
         for key, value in table.items():
             if key in VERIFY_KEYS or (key in DATA_KEYS and key not in self.machines):
                 continue
+            if key == REQUIRE_PROOF and isinstance(value, bool):
+                continue
             if isinstance(value, dict) and key in self.machines:
                 self._sections.append(_VerifySection(f"verify.{key}", value, key))
                 for inner in value:
@@ -181,7 +183,7 @@ class VerifyConfig:
     def _unknown_key(
         self, section: str, key: str, known: Mapping[str, Any] | frozenset[str], table: bool = False
     ) -> None:
-        near = nearest(key, {*known, *VERIFY_KEYS, *DATA_KEYS})
+        near = nearest(key, {*known, *VERIFY_KEYS, *DATA_KEYS, REQUIRE_PROOF})
         message = f"soma.toml: unknown key `{key}` in [{section}]"
         if table:
             message = f"soma.toml: [{section}.{key}] names no state machine of the program"

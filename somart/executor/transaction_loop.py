@@ -96,6 +96,7 @@ class TransactionLoop:
         self.prefetcher = store if isinstance(store, Prefetching) else None
         self.slicer: TimeSlicer | None = None
         self.migrations: Migrations | None = None
+        self.rules: Callable[[Transaction], Awaitable[None]] | None = None  # `enforced_rules.py`
 
     def _note_preempted(
         self, transaction: Transaction, plan: RunPlan, args: Sequence[Value]
@@ -154,6 +155,8 @@ class TransactionLoop:
         try:
             try:
                 result = drive(body(*args), "a handler of memory alone")
+                if self.rules is not None:
+                    drive(self.rules(transaction), "a rule")
                 if migrations is not None:
                     migrations.seal(transaction)
             except (NotFetched, NeedsTask):
@@ -180,6 +183,8 @@ class TransactionLoop:
         token = CURRENT.set(transaction)
         try:
             yield transaction
+            if self.rules is not None:
+                drive(self.rules(transaction), "a rule")
             if self.migrations is not None:
                 self.migrations.seal(transaction)
         except Exception as error:
@@ -238,6 +243,8 @@ class TransactionLoop:
                     await fetch(wanted)
                 result = body(*args)
                 result = await result if isawaitable(result) else result
+                if self.rules is not None:
+                    await self.rules(transaction)
                 if self.migrations is not None:
                     await fetched(self.migrations.seal, transaction)
                 return result

@@ -122,6 +122,7 @@ class CellRunner:
         def unwrapped() -> Any:
             self._migrations.transactions -= 1
             self._migrations.unwrap(CURRENT.get())
+            CURRENT.get().unchecked = True
             return [body(CURRENT.get())]
 
         return (await transact(self._app, self._cell.cell, unwrapped))[0]

@@ -121,6 +121,7 @@ class Transaction(Overlay):
     * `has_fetched`: it has waited for remote data.
     * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
     * `trial`: it is a dry run, and will be rolled back.
+    * `unchecked`: enforced rules do not apply, because it converts rows in their stored form.
     * `final`: it has done something irrevocable.
     * `retryable`: it may be retried, so it can let others run while it waits.
     * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).
@@ -151,6 +152,7 @@ class Transaction(Overlay):
         "session",
         "token",
         "trial",
+        "unchecked",
     )
 
     def __init__(
@@ -173,7 +175,7 @@ class Transaction(Overlay):
         self.events_replicated = False
         self.cursors: dict[TableHandle, EvictionCursor] | None = None
         self.session: TableWrites | None = None
-        self.inline = self.no_wait = self.has_fetched = False
+        self.inline = self.no_wait = self.has_fetched = self.unchecked = False
         self.trial = self.final = self.retryable = self.preemptible = False
         self.entity: str | None = None
 

@@ -474,8 +474,9 @@ class AstBuilder:
         return n.Rules(self.all(tree.kids), bare=True, span=self.span(tree))
 
     def visit_data_rule(self, tree: ParseTree) -> n.DataRule:
-        text, value = tree.kids
-        return n.DataRule(self.plain_string(text), self.build(value), span=self.span(tree))
+        text, *marks, value = tree.kids
+        words = tuple(word.text for group in marks for word in group.kids)
+        return n.DataRule(self.plain_string(text), self.build(value), words, span=self.span(tree))
 
     def visit_migration(self, tree: ParseTree) -> n.Migration:
         number, *parts = tree.kids

@@ -100,8 +100,9 @@ def _plain_section(section: n.Section, indent: int) -> str:
             return f"test {quoted(name)} {ExpressionPrinter(indent).block(body)}"
         case n.Const(name, value):
             return f"const {name} = {_expr(value, indent)}"
-        case n.DataRule(name, value):
-            return f"rule {quoted(name)} {_expr(value, indent)}"
+        case n.DataRule(name, value, annotations):
+            marks = f" [{', '.join(annotations)}]" if annotations else ""
+            return f"rule {quoted(name)}{marks} {_expr(value, indent)}"
         case n.Migration(number, steps, hold):
             head = f"migrate {number}{' [hold]' if hold else ''}"
             return _braces(head, [_migration_step(step, indent + 1) for step in steps], indent)

@@ -1,0 +1,86 @@
+"""Checks that rejecting transactions is enough to keep each `[enforced]` rule (decision 070)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import Program, slots_of
+from ..resolve.rule_reads import Read, enforced_rules, rule_reads
+from ..resolve.scale_settings import consistency_of, is_replicated
+from .context import CheckContext, error
+from .custom_backends import DeclaredBackends
+from .slot_properties import implied_properties, property_table
+
+_KIND = "unenforceable_rule"
+_REMOVE = "or remove `[enforced]`"
+
+
+def check_enforced_rules(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the enforced rules that cannot be enforced."""
+    return enforcement_errors(context.program)
+
+
+def enforcement_errors(program: Program) -> Iterator[Diagnostic]:
+    """Yield the errors of enforced rules. They also keep a program from running."""
+    for cell in program.all_cells:
+        for rule in enforced_rules(cell):
+            found = rule_reads(program, cell, rule)
+            head = f'rule "{rule.name}" cannot be enforced'
+            for node, name in found.effects[:1]:
+                yield error(
+                    "E114",
+                    _KIND,
+                    f"{head}: it uses `{name}`, but may only read slots and states",
+                    node,
+                    f"store the value in a handler and read it in the rule, {_REMOVE}",
+                )
+            for node in () if found.effects else found.other_uses[:1]:
+                yield error(
+                    "E115",
+                    _KIND,
+                    f"{head}: this use of `_id` does not tell which ids a write affects",
+                    node,
+                    "use `_id` as a key, as in `slot.get(_id)`, or to select rows, as in"
+                    f" `slot.values |> filter(row => row.field == _id)`, {_REMOVE}",
+                )
+            if unguarded := next(_unguarded_changes(program, found.reads), None):
+                read, reason, fix = unguarded
+                yield error("E116", _KIND, f"{head}: {reason}", read.node, f"{fix}, {_REMOVE}")
+
+
+def _unguarded_changes(program: Program, reads: Sequence[Read]) -> Iterator[tuple[Read, str, str]]:
+    """Yield (read, reason, fix) for data that can change without a transaction that sees it all."""
+    for read in reads:
+        name, level = read.member.name, consistency_of(read.cell)
+        for prop in sorted({"ttl", "evict"} & _properties(program, read.member)):
+            yield read, f"`{prop}` removes rows of '{name}' by itself", "delete them in a handler"
+        if _is_shared(program, read) and level != "strong":
+            reason = f"with `consistency: {level}`, nodes accept writes to '{name}' independently"
+            yield read, reason, "declare `consistency: strong`"
+    for test, kind in ((_is_shared, "replicated"), (_is_persistent, "persistent")):
+        having = [read for read in reads if test(program, read)]
+        for read in (read for read in reads if having and not test(program, read)):
+            reason = f"'{having[0].member.name}' is {kind}, but '{read.member.name}' is not"
+            yield read, reason, f"make both {kind}"
+
+
+def _properties(program: Program, member: n.Slot | n.Machine) -> set[str]:
+    if isinstance(member, n.Machine):
+        return set()
+    implied = implied_properties(member, property_table(program))
+    return {*(prop.name for prop in member.properties), *implied}
+
+
+def _is_shared(program: Program, read: Read) -> bool:
+    return is_replicated(read.cell, _properties(program, read.member))
+
+
+def _is_persistent(program: Program, read: Read) -> bool:
+    """Return whether data survives a restart. States do if any slot of the program does."""
+    slots = [slot for cell in program.all_cells for slot in slots_of(cell).values()]
+    deciding = slots if isinstance(read.member, n.Machine) else [read.member]
+    names = [_properties(program, slot) for slot in deciding]
+    backends = DeclaredBackends(program)
+    return any("persistent" in one or backends.is_persistent(tuple(one)) for one in names)

@@ -1,0 +1,165 @@
+"""What a rule reads, which decides for which `_id`s a write can change it (decision 070)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.program import Program, sections
+from ..frontend.slot_operations import OPERATIONS
+from .bodies import Body, rule_body
+from .call_syntax import calls
+from .key_queries import tuple_key
+from .name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
+from .scopes import Var
+
+_STATE_READS = ("get_status", "valid_transitions")
+_SELECTIONS = ("filter", "count", "any", "find")
+"""The builtins whose result does not depend on the items for which their lambda is false."""
+_EFFECTS = {n.Emit: "emit", n.Later: "later", n.Cancel: "cancel", n.Each: "each"}
+
+
+class Read(NamedTuple):
+    """A read of a slot or state machine by `node`.
+
+    `rows` is "key" for the row `_id`, "field" for the rows whose `field` equals `_id` (the whole
+    value if `field` is empty), and "any" otherwise.
+    """
+
+    cell: n.Cell
+    member: n.Slot | n.Machine
+    node: n.Node
+    rows: str
+    field: str = ""
+
+
+@dataclass(eq=False, repr=False)
+class RuleReads:
+    """The reads of a rule and of the handlers that it calls.
+
+    They are complete only if there are no `effects`, which are nodes that do more than read memory,
+    with their names, and no `other_uses` of `_id` than those that select rows.
+    """
+
+    reads: list[Read] = field(default_factory=list)
+    effects: list[tuple[n.Node, str]] = field(default_factory=list)
+    other_uses: list[n.Node] = field(default_factory=list)
+
+
+def enforced_rules(cell: n.Cell) -> list[n.DataRule]:
+    """Return the rules of a cell that are annotated with `[enforced]`."""
+    return [rule for rule in sections(cell, n.DataRule) if rule.enforced]
+
+
+def rule_reads(program: Program, cell: n.Cell, rule: n.DataRule) -> RuleReads:
+    """Return what a rule of `cell` reads."""
+    found, seen = RuleReads(), set()
+    pending: list[tuple[Body, tuple[int, ...]]] = [(rule_body(cell, rule), (0,))]
+    for body, positions in pending:  # grows during iteration
+        if (id(body.root), positions) not in seen:
+            seen.add((id(body.root), positions))
+            pending += _BodyReads(resolve(program), body, positions, found).collect()
+    return found
+
+
+class _BodyReads:
+    """The reads of one body, whose parameters at `positions` hold `_id`."""
+
+    def __init__(
+        self, resolution: Resolution, body: Body, positions: tuple[int, ...], found: RuleReads
+    ) -> None:
+        self._resolution = resolution
+        self._body = body
+        self._scopes = resolution.scopes(body)
+        self._names = {name for at, name in enumerate(body.params) if at in positions}
+        self._found = found
+        self._accounted: set[int] = set()  # uses of `_id` and of slots that a `Read` covers
+
+    def collect(self) -> list[tuple[Body, tuple[int, ...]]]:
+        """Add the body's reads, and return the handlers that it calls with the places of `_id`."""
+        nodes, callees = self._resolution.nodes(self._body), []
+        for name, args, node in calls(nodes):
+            target = self._resolution.call(self._body, node, name, args)
+            if isinstance(target, HandlerCall):
+                positions = tuple(at for at, arg in enumerate(args) if self._take_id(arg))
+                callees.append((target.body, positions))
+            elif isinstance(target, BuiltinCall):
+                self._builtin(target, args, node)
+        for node in nodes:  # parents first, so a slot operation comes before its key
+            self._node(node)
+        return callees
+
+    def _is_id(self, node: n.Node) -> bool:
+        var = self._scopes.var(node) if isinstance(node, n.Name) else None
+        return var is not None and var.origin == "param" and var.name in self._names
+
+    def _take_id(self, node: n.Node) -> bool:
+        """Return whether `node` is `_id`, and account for this use of it."""
+        if self._is_id(node):
+            self._accounted.add(id(node))
+        return self._is_id(node)
+
+    def _builtin(self, target: BuiltinCall, args: tuple[n.Expr, ...], node: n.Node) -> None:
+        name = target.builtin.name
+        if name in _STATE_READS:
+            rows = "key" if args and self._take_id(args[0]) else "any"
+            owner = self._resolution.machine_cell(self._body.cell)
+            if owner is not None:
+                self._found.reads.append(Read(owner, sections(owner, n.Machine)[0], node, rows))
+        elif target.builtin.effect != "pure":
+            self._found.effects.append((node, name))
+        elif name in _SELECTIONS and len(args) == 2 and isinstance(args[1], n.Lambda):
+            self._selection(args[0], args[1])
+
+    def _selection(self, source: n.Expr, test: n.Lambda) -> None:
+        """Recognize `slot.values |> filter(row => row.field == _id && …)`."""
+        if not isinstance(source, n.Field) or source.name != "values":
+            return
+        slot = self._resolution.slot(self._body, source.target)
+        for left, right in _equalities(test.body) if slot is not None else ():
+            name = self._field_of(left, self._scopes.var(test))
+            if slot is not None and name is not None and self._take_id(right):
+                self._accounted.add(id(source))
+                self._found.reads.append(Read(*slot, source, "field", name))
+                return
+
+    def _field_of(self, node: n.Expr, row: Var | None) -> str | None:
+        """Return the field of `row` that `node` is, "" for the row itself, or None."""
+        if isinstance(node, n.Call) and node.name == "to_string" and len(node.args) == 1:
+            node = node.args[0]
+        target, name = (node.target, node.name) if isinstance(node, n.Field) else (node, "")
+        return name if isinstance(target, n.Name) and self._scopes.var(target) is row else None
+
+    def _node(self, node: n.Node) -> None:
+        if id(node) in self._accounted:
+            return
+        if self._is_id(node) or (isinstance(node, n.Assign) and node.name in self._names):
+            self._found.other_uses.append(node)
+        elif type(node) in _EFFECTS or isinstance(node, n.PythonCall):
+            self._found.effects.append((node, _EFFECTS.get(type(node), "python")))
+        elif isinstance(node, n.Field | n.Method):
+            slot = self._resolution.slot(self._body, node.target)
+            if slot is not None:
+                self._slot_operation(*slot, node)
+
+    def _slot_operation(self, cell: n.Cell, slot: n.Slot, node: n.Field | n.Method) -> None:
+        operation = OPERATIONS.get(node.name)
+        args = node.args if isinstance(node, n.Method) else ()
+        if operation is not None and operation.writes:
+            self._found.effects.append((node, f"{slot.name}.{node.name}"))
+            return
+        is_lookup = operation is not None and operation.name in ("get", "has") and bool(args)
+        by_key = is_lookup and not tuple_key(slot) and self._take_id(args[0])
+        self._found.reads.append(Read(cell, slot, node, "key" if by_key else "any"))
+
+
+def _equalities(condition: n.Node) -> Iterator[tuple[n.Expr, n.Expr]]:
+    """Yield the operands, in both orders, of each `==` that must hold for `condition` to hold."""
+    match condition:
+        case n.Binary("&&", left, right):
+            yield from _equalities(left)
+            yield from _equalities(right)
+        case n.Binary("==", left, right):
+            yield from ((left, right), (right, left))
