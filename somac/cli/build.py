@@ -11,9 +11,17 @@ from somart.model.program_spec import PYTHON_FOLDER
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
-from ..resolve.python_modules import folder_of, own_files
+from ..resolve.python_modules import folder_of, own_files, python_calls
+from ..resolve.rule_reads import enforced_rules
+from ..verify.findings import PROVED
 from .compile_pipeline import CompilationUnit, read_runnable, static_folder
-from .result_cache import model_cache
+from .result_cache import (
+    digests_read,
+    load_cached,
+    model_cache,
+    solver_fingerprint,
+    store_with_digests,
+)
 from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 
 if TYPE_CHECKING:
@@ -35,7 +43,8 @@ def build_package(
     if findings is None:
         return 1
     with progress("building"):
-        name, files = _files(unit, findings, package, shared, with_compiler)
+        verified = _verified(unit)
+        name, files = _files(unit, findings, verified, package, shared, with_compiler)
         try:
             changed = write_package(files, Path(out), force=force)
         except UnmanagedFilesError as refusal:
@@ -47,6 +56,8 @@ def build_package(
         except UnicodeEncodeError:
             print_error(f"cannot build '{path}': its name is not valid UTF-8; rename it")
             return 1
+    for rule in sorted(_proved_rules(unit.program, verified)):
+        print_stdout(f'rule "{rule}" is proved, so requests, jobs and timers do not check it')
     print_stdout(f"built {out.rstrip('/')}/{name}: {len(files)} files, {changed} changed")
     return 0
 
@@ -66,6 +77,7 @@ def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
 def _files(
     unit: CompilationUnit,
     findings: tuple[Diagnostic, ...],
+    verified: dict[str, Any],
     package: str | None,
     shared: bool,
     with_compiler: bool,
@@ -75,7 +87,8 @@ def _files(
     from ..codegen.package import PackageOptions, package_files, package_name, project_name
 
     runtime = "somart" if shared else "._somart"
-    generated = generate(unit.program, unit.manifest, runtime=runtime)
+    proved = _proved_rules(unit.program, verified)
+    generated = generate(unit.program, unit.manifest, runtime=runtime, proved_rules=proved)
     names = source_names(unit.program)
     modules, source_map = _formatted(generated, names)
     data: dict[str, str | bytes] = {names[s.path]: s.text for s in unit.program.sources}
@@ -92,7 +105,7 @@ def _files(
         shared_runtime=shared,
         with_compiler=with_compiler,
         requires=unit.manifest.python.requires,
-        certificate=certificate(unit.program, findings, _verified(unit)),
+        certificate=certificate(unit.program, findings, verified),
         data=data,
     )
     return options.name, package_files(modules, options)
@@ -102,11 +115,33 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     """Return the verification summary for the certificate. Violations do not fail the build."""
     from somart.protocols.capabilities import delivers
 
+    from ..verdicts import with_verdicts
     from ..verify import verify
     from ..verify.json_report import summary
 
+    path, key = str(unit.path), f"certificate {solver_fingerprint()}"
+    found = load_cached(path, key, whole=True)
+    if isinstance(found, dict):
+        return found
     with model_cache() as memory:
-        return summary(verify([unit.program], unit.manifest, delivers, memory))
+        report = verify([unit.program], unit.manifest, delivers, memory)
+    if not any(d.severity is Severity.ERROR for d in report.diagnostics):
+        report = with_verdicts(report, unit.program, unit.manifest)
+    found = summary(report)
+    if not any(True for _ in python_calls(unit.program)):  # their modules are not tracked
+        read = [*unit.program.sources, *filter(None, [unit.manifest.source])]
+        files = {str(unit.path.parent / "soma.toml"): None}
+        texts = {source.path: source.text for source in read}
+        store_with_digests(path, key, files | digests_read(texts), found, whole=True)
+    return found
+
+
+def _proved_rules(program: Program, verified: dict[str, Any]) -> frozenset[str]:
+    """Return the names of the enforced rules that are proved."""
+    names = {rule.name for cell in program.all_cells for rule in enforced_rules(cell)}
+    results = [one for one in verified.get("rules", ()) if one["demand"] in names]
+    unproved = {one["demand"] for one in results if one["verdict"] != PROVED}
+    return frozenset({one["demand"] for one in results} - unproved)
 
 
 def source_names(program: Program) -> dict[str, str]:

@@ -16,6 +16,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache, partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -210,6 +211,12 @@ def _full_fingerprint() -> str:
     if not (package / "templates").is_dir():  # in a checkout, they are next to the package
         roots.append(package.parent / "templates")
     return _fingerprint(roots, below=True)
+
+
+def solver_fingerprint() -> str:
+    """Return a fingerprint of the installed z3, which takes too long to import for a cache hit."""
+    spec = find_spec("z3")
+    return "" if spec is None or spec.origin is None else _fingerprint([Path(spec.origin).parent])
 
 
 def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:

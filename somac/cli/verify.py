@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .process_setup import INTERRUPTED, with_deep_stack
-from .result_cache import load_cached, model_cache, store_cached
+from .result_cache import load_cached, model_cache, solver_fingerprint, store_cached
 from .terminal import print_error as report_error
 from .terminal import print_stderr, progress, report_diagnostics, use_colour
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ..frontend.diagnostics import Diagnostic
     from ..frontend.program import Program
     from ..verify.report import VerifyReport
-    from .verify_exploration import DeepExploration
+    from .verify_deep import DeepExploration
 
 PAGE, TEXT, JSON = "page", "text", "json"
 
@@ -79,7 +79,7 @@ def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
             return _show(VerifyOutput(*found), form, wanted)
     if not wanted.deep:
         return with_deep_stack(partial(_verify, paths, form, wanted))
-    from .verify_exploration import DeepExploration
+    from .verify_deep import DeepExploration
 
     night = DeepExploration()
     with night.interruptible():
@@ -91,7 +91,7 @@ def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
 
 def _key(form: str, wanted: Wanted) -> str:
     """Return the cache key. The summary page does not depend on `--strict` or terminal colors."""
-    words = ["verify", form, "deep" * wanted.deep]
+    words = ["verify", form, "deep" * wanted.deep, solver_fingerprint()]
     if form != PAGE:
         words += ["strict" * wanted.strict, "colour" * use_colour(), "tty" * sys.stdout.isatty()]
     return " ".join([*words, "plain" * ("NO_COLOR" in os.environ)])
@@ -162,8 +162,8 @@ class _VerifyRun:
         from ..frontend.diagnostics import Severity
         from ..frontend.load import load
         from ..manifest import load_manifest
+        from ..verdicts import with_verdicts, without_verdicts
         from ..verify import verify
-        from .verify_exploration import with_exploration, with_unexplored
 
         programs = []
         for path in self.paths:
@@ -187,10 +187,13 @@ class _VerifyRun:
         with model_cache() as memory:
             report = verify(programs, manifest, _runtime_supports, memory)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
-            # keeps the summary's numbering the same when piped
-            curious = wanted.strict or self.quiet
-            report = with_exploration(report, runnable, manifest, curious, self.night)
-            report = with_unexplored(report, broken, manifest)
+            # `quiet` keeps the numbering of the summary the same when it is piped
+            calls = wanted.strict or wanted.deep or self.quiet or sys.stdout.isatty()
+            budget = self.night.begin() if self.night and runnable else None
+            for program in runnable:
+                report = with_verdicts(report, program, manifest, budget, failing_calls=calls)
+            for program in broken:
+                report = without_verdicts(report, program, manifest)
         if self.wrong(report.diagnostics):
             return None
         self.sources = _sources(programs)

@@ -20,11 +20,13 @@ if TYPE_CHECKING:
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 WIDEST = 120  # columns: longer lines are hard to read
 NARROWEST = 40
-DEMANDS_MAX = 8  # limit on passing properties listed; the others are always listed
+PROPERTIES_MAX = 8  # limit on passing properties listed; the others are always listed
 CALLS_MAX = 5
 PROBLEMS_MAX = 7
 LINES_MAX = 25
 MACHINES_MAX = 3
+BRIEF_REMARKS = ("bug", "hint", "enforcement", "replicas")  # `--full` also has lemmas and the like
+VERDICTS = ("proved", "enforced", "tested", "inconclusive", "violated")
 HARD = "\u00a0"  # non-breaking space
 
 
@@ -45,6 +47,8 @@ class SummaryEntry(NamedTuple):
     extent: str = ""
     number: int = 0
     see: int = 0
+    verdict: str = ""
+    remarks: Sequence[Sequence[str]] = ()
 
 
 class VerifySummary(NamedTuple):
@@ -70,19 +74,23 @@ def summary_from_json(data: list[Any]) -> VerifySummary:
 def summary_from_report(told: ReportSummary, mistakes: Sequence[str] = ()) -> VerifySummary:
     """Build the summary of a report.
 
-    A property that a separate problem already describes refers to that problem's number.
+    Equal problems are listed once. A property refers to the problem that describes it.
     """
     spoken = {f.sentence for f in told.findings if f.status != "pass" and not f.demand}
-    numbers: dict[str, int] = {}
+    numbers: dict[tuple[object, ...], int] = {}
     entries = []
-    for finding in told.findings:
-        entry = _entry(finding)
-        if entry.status != "pass" and not (entry.demand and finding.sentence in spoken):
-            entry = entry._replace(number=len(numbers) + 1)
-            numbers[finding.sentence] = entry.number
-        entries.append(entry)
+    for entry in map(_entry, told.findings):
+        problem = entry.status, entry.sentence, entry.place, *entry.calls
+        if entry.status == "pass" or (entry.demand and entry.sentence in spoken):
+            entries.append(entry)
+        elif problem not in numbers:
+            numbers[problem] = len(numbers) + 1
+            entries.append(entry._replace(number=numbers[problem]))
+        elif entry.demand:
+            entries.append(entry._replace(see=numbers[problem]))
+    separate = {entry.sentence: entry.number for entry in entries if not entry.demand}
     entries = [
-        entry if entry.number else entry._replace(see=numbers.get(entry.sentence, 0))
+        entry if entry.number or entry.see else entry._replace(see=separate.get(entry.sentence, 0))
         for entry in entries
     ]
     return VerifySummary(told.machines, entries, told.hints, told.fine, mistakes)
@@ -103,6 +111,8 @@ def _entry(finding: Finding) -> SummaryEntry:
         [printable(step) for step in finding.steps],
         [printable(call) for call in finding.calls],
         finding.extent,
+        verdict=finding.verdict,
+        remarks=[(label, printable(text)) for label, text in finding.remarks],
     )
 
 
@@ -121,37 +131,40 @@ class SummaryRenderer:
     def lines(self, page: VerifySummary) -> list[str]:
         """Return the page with as many calls and problems as fit a screen.
 
-        The calls of warnings are dropped first.
+        The calls of warnings are dropped first, then the remarks on properties.
         """
         counts = range(PROBLEMS_MAX, PROBLEMS_MAX // 2, -1)
-        choices: list[tuple[tuple[str, ...], int]] = [(("fail", "warning"), PROBLEMS_MAX)]
-        choices += [(called, count) for called in (("fail",), ()) for count in counts]
+        choices: list[tuple[tuple[str, ...], int]] = [
+            (("fail", "warning", "remarks"), PROBLEMS_MAX)
+        ]
+        choices += [(("fail", "remarks"), PROBLEMS_MAX)]
+        choices += [(details, count) for details in (("fail",), ()) for count in counts]
         choices += [((), count) for count in range(PROBLEMS_MAX // 2, 0, -1)]
-        for called, count in choices:
-            lines = list(self.render_selected(page, called, count))
+        for details, count in choices:
+            lines = list(self.render_selected(page, details, count))
             if len(lines) <= LINES_MAX:
                 break
         return lines
 
     def render_selected(
-        self, page: VerifySummary, called: Sequence[str], count: int
+        self, page: VerifySummary, details: Sequence[str], count: int
     ) -> Iterator[str]:
-        """Yield the page with `count` problems, and calls for the statuses in `called`."""
+        """Yield the page with `count` problems. `details` has "remarks" and statuses with calls."""
         for text in page.mistakes:
             yield from self.marked("fail", text, "")
         yield from self.machines(page.machines)
         if not page.machines and not page.entries:
             yield "There is no state machine and no rule, and so nothing to prove."
             return
-        demands = [entry for entry in page.entries if entry.demand]
-        if demands:
-            yield from ("", self.paint("You demanded", "1"))
-            yield from self.demands(demands)
+        properties = [entry for entry in page.entries if entry.demand]
+        if properties:
+            yield from ("", self.paint("Properties", "1"))
+            yield from self.properties(properties, "remarks" in details)
         if page.problems:
             yield from ("", self.paint("What can go wrong", "1"))
             for entry in page.problems[:count]:
                 yield from self.problem(entry)
-                if entry.status in called:
+                if entry.status in details:
                     yield from self.calls(entry)
             left = page.problems[count:]
             if left:
@@ -161,9 +174,9 @@ class SummaryRenderer:
         yield ""
         if page.fine:
             yield self.fine(
-                "All else is well" if demands or page.problems else "All is well", page.fine
+                "All else is well" if properties or page.problems else "All is well", page.fine
             )
-        yield from self.verdict(page, demands)
+        yield from self.verdict(page, properties)
 
     def machines(self, machines: Sequence[str]) -> Iterator[str]:
         for text in machines[:MACHINES_MAX]:
@@ -171,15 +184,20 @@ class SummaryRenderer:
         if len(machines) > MACHINES_MAX:
             yield f"… and {len(machines) - MACHINES_MAX} more state machines"
 
-    def demands(self, demands: Sequence[SummaryEntry]) -> Iterator[str]:
-        kept = [entry for entry in demands if entry.status == "pass"]
-        silent = {id(entry) for entry in kept[DEMANDS_MAX:]}
-        for entry in demands:
+    def properties(self, properties: Sequence[SummaryEntry], with_remarks: bool) -> Iterator[str]:
+        kept = [entry for entry in properties if entry.status == "pass"]
+        silent = {id(entry) for entry in kept[PROPERTIES_MAX:]}
+        for entry in properties:
             if id(entry) not in silent:
                 number = entry.number or entry.see
-                see = f" (see{HARD}{number})" if number else ""
-                looked = f", {entry.extent}" if entry.extent else ""
-                yield from self.marked(entry.status, entry.demand + looked, see)
+                notes = filter(None, [entry.verdict, f"see{HARD}{number}" * bool(number)])
+                extent = f", {entry.extent}" if entry.extent else ""
+                yield from self.marked(
+                    entry.status, entry.demand + extent, f" ({', '.join(notes)})"
+                )
+                for label, text in entry.remarks if with_remarks else ():
+                    if label in BRIEF_REMARKS:
+                        yield from self.wrapped(f"{label}: {text}", "      ")
         if silent:
             yield from self.marked("pass", f"and {len(silent)} more", "")
 
@@ -205,7 +223,9 @@ class SummaryRenderer:
         """Yield a problem with all its steps."""
         yield from self.problem(entry)
         if entry.demand:
-            yield from self.wrapped(f"You demanded: {entry.demand}", "      ")
+            yield from self.wrapped(f"Property: {entry.demand} ({entry.verdict})", "      ")
+        for label, text in entry.remarks:
+            yield from self.wrapped(f"{label}: {text}", "      ")
         yield ""
         for text in (*entry.calls, *entry.steps):
             yield f"      {text}"
@@ -220,18 +240,18 @@ class SummaryRenderer:
             text = longer
         return text
 
-    def verdict(self, page: VerifySummary, demands: Sequence[SummaryEntry]) -> Iterator[str]:
+    def verdict(self, page: VerifySummary, properties: Sequence[SummaryEntry]) -> Iterator[str]:
         """Yield the final line, with the full counts and the options that show more."""
         states = [entry.status for entry in page.entries if entry.demand or entry.number]
         failures = states.count("fail")
-        kept = [entry.status for entry in demands].count("pass")
-        hold = "holds" if len(demands) == 1 else "hold"
-        parts = [f"{kept} of {pluralize(len(demands), 'demand')} {hold}"] if demands else []
-        doubts = [entry.status for entry in page.problems].count("warning")
-        parts += [pluralize(doubts, "doubt"), pluralize(failures, "failure")]
-        worst = "fail" if failures else "warning" if doubts or page.mistakes else "pass"
+        found = [entry.verdict for entry in properties]
+        verdicts = ", ".join(f"{found.count(word)} {word}" for word in VERDICTS if word in found)
+        warnings = [entry.status for entry in page.problems].count("warning")
+        problems = f"{pluralize(warnings, 'warning')}, {pluralize(failures, 'failure')}"
+        text = f"{verdicts}; {problems}" if verdicts else problems
+        worst = "fail" if failures else "warning" if warnings or page.mistakes else "pass"
         more = "--explain 1, --full" if page.problems else "--full"
-        yield from self.marked(worst, ", ".join(parts), f" (more: {more})", indent="")
+        yield from self.marked(worst, text, f" (more: {more})", indent="")
 
     # --- line formatting --------------------------------------------------------------------------
 

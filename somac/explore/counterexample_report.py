@@ -5,17 +5,19 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from decimal import Decimal
 
 from somart.model.error_location import locate
 from somart.model.program_spec import SourceMap
 
 from ..frontend.program import Program, handlers_of
+from ..verify.finding_messages import join_names
 from ..verify.findings import Finding
 from .program_state import NEW
 from .properties import StateProperty
-from .results import CombinedResults
-from .search import FailedCall, SearchResult, Violation
+from .results import CombinedResults, LostUpdate, SearchBounds
+from .search import FailedCall, Violation
 from .trace_step import TraceEvent
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
@@ -23,9 +25,10 @@ _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `eac
 
 
 class TracedFinding(Finding):
-    """A finding that carries its trace, so that a test can replay it."""
+    """A finding that carries its trace, so that a test can replay it. It has no verdict yet."""
 
     way: tuple[TraceEvent, ...] = ()
+    is_malformed: bool = False
 
 
 class FindingFormatter:
@@ -47,8 +50,10 @@ class FindingFormatter:
     def all(
         self, seen: CombinedResults, demands: Sequence[StateProperty]
     ) -> Iterator[TracedFinding]:
-        """Yield a finding for each property, in order, then the findings for failing calls."""
-        yield from (self._property_finding(demand, seen) for demand in demands)
+        """Yield a finding for each property, in order, then for lost updates and failing calls."""
+        for one in demands:
+            yield replace(self._property_finding(one, seen), kind=one.kind, declared=one.place)
+        yield from map(self._lost_update_finding, seen.lost_updates)
         found = seen.alone
         unknown = [one for one in found.failing if one.unknown]
         known = {one.key[:3] for one in found.failing if not one.unknown}
@@ -70,29 +75,41 @@ class FindingFormatter:
         return TracedFinding("warning", sentence, calls=calls, counted=False, way=first.steps)
 
     def _property_finding(self, demand: StateProperty, seen: CombinedResults) -> TracedFinding:
+        name, place = demand.name, demand.place
         if demand.mistake:
-            return TracedFinding(
-                "warning", f"not tried: {demand.mistake}", demand.name, demand.place
-            )
-        broken = seen.broken.get(demand.name)
+            sentence = f"not tried: {demand.mistake}"
+            return TracedFinding("warning", sentence, name, place, is_malformed=True)
+        broken = seen.broken.get(name)
         if broken is not None:
             return self._trace_finding(demand, broken)
-        looked = describe_coverage(seen.alone)
+        looked = describe_bounds(seen.bounds)
         if demand.wish:
             sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
-            status = "fail" if sure else "warning"
-            return TracedFinding(status, f"nothing leads there {looked}", demand.name, demand.place)
+            status = "fail" if sure and name not in seen.unmodeled else "warning"
+            return TracedFinding(status, f"nothing leads there {looked}", name, place)
         for part in seen.missed:
             if demand.reads is None or demand.reads & part.written:
                 line = f"{part.place.source.path}:{part.place.line}"
                 sentence = f"no call that was tried gets through {line}, which may break it"
                 steps = (f"Without that line it holds {looked}.",)
-                return TracedFinding(
-                    "warning", sentence, demand.name, part.place, steps, counted=False
-                )
-        if seen.nodes is not None:
-            looked += f"; on two nodes {describe_coverage(seen.nodes)}"
-        return TracedFinding("pass", f"holds {looked}", demand.name, demand.place, extent=looked)
+                return TracedFinding("warning", sentence, name, part.place, steps, counted=False)
+        if functions := seen.unmodeled.get(name):
+            sentence = f"it depends on {_python(functions)}, whose results were invented"
+            return TracedFinding(
+                "warning", sentence, name, place, (f"With those it holds {looked}.",)
+            )
+        if seen.node_bounds is not None:
+            looked += f"; on two nodes {describe_bounds(seen.node_bounds, brief=True)}"
+        return TracedFinding("pass", f"holds {looked}", name, place, extent=looked)
+
+    def _lost_update_finding(self, one: LostUpdate) -> TracedFinding:
+        """Report an overwritten update. It breaks no rule, so `--strict` accepts it."""
+        sentence = (
+            f"lost update: `{one.lost.short}` succeeds, and `{one.kept.short}` on another node"
+            f" overwrites its change of {one.slot}[{json.dumps(one.key)}]"
+        )
+        calls = tuple(self.lines(one.steps))
+        return TracedFinding("warning", sentence, calls=calls, counted=False, way=one.steps)
 
     def _trace_finding(self, demand: StateProperty, broken: Violation) -> TracedFinding:
         steps = broken.steps
@@ -110,7 +127,9 @@ class FindingFormatter:
             sentence += ": an `each` lets others see, and change, what is half done"
         elif broken.needs_fault:
             sentence += ": a restart forgets what is not [persistent]"
-        status = "warning" if broken.needs_fault else "fail"
+        if assumed := getattr(broken, "assumes", ()):
+            sentence += f", with invented results of {_python(assumed)}"
+        status = "warning" if broken.needs_fault or assumed else "fail"
         return TracedFinding(status, sentence, demand.name, demand.place, calls=calls, way=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:
@@ -149,7 +168,7 @@ class FindingFormatter:
                 f"on {step.node}" * bool(step.node and not step.told.startswith(step.node)),
                 *(f"for {name}, write what `uuid` has given" for name in made),
                 _STOPPED[step.stopped],
-                "and what it asks outside fails" * step.bad,
+                *step.remarks,
             ]
             remark = " ".join(filter(None, remarks))
             yield f"{self._line(step)}  # {remark}" if remark else self._line(step)
@@ -164,15 +183,23 @@ class FindingFormatter:
         return shlex.join(["soma", "run", self._path, *dashes, *words])
 
 
-def describe_coverage(found: SearchResult) -> str:
-    """Describe how much of the state space a search covered."""
-    states = "the one state" if found.states == 1 else f"all {found.states:,} states"
-    if found.whole:
-        ids = f"ids {', '.join(found.ids[:-1])} and {found.ids[-1]}"
-        tried = f"the values tried and {ids}" if found.sampled or found.guessed else ids
-        are = "is" if found.states == 1 else "are"
-        return f"in {states} that there {are} with {tried}: proved for these"
-    return f"in {states} that {count(found.depth, 'step')} reach{'es' * (found.depth == 1)}"
+def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:
+    """Describe the limits of a search. `brief` omits those that another one has already stated."""
+    states = "the one state" if bounds.states == 1 else f"all {bounds.states:,} states"
+    steps = "any number of steps" if bounds.exhausted else count(bounds.steps, "step")
+    text = f"in {states} that {steps} reach{'es' * (bounds.exhausted or bounds.steps == 1)}"
+    if not bounds.exhausted and bounds.longest > bounds.steps:
+        text += f" and in samples of up to {bounds.longest:,} steps"
+    limits = [f"{'id' if len(bounds.ids) == 1 else 'ids'} {join_names(bounds.ids, 'and')}"]
+    limits += [] if brief else ["sampled values"]
+    if bounds.stand_ins and not brief:
+        limits.append(f"stand-ins for {', '.join(bounds.stand_ins)}")
+    return f"{text}, with {', '.join(limits if bounds.ids else limits[1:])}".removesuffix(", with ")
+
+
+def _python(functions: Sequence[str]) -> str:
+    names = join_names((f"`{name}`" for name in functions), "and")
+    return f"the Python function{'s' * (len(functions) > 1)} {names}"
 
 
 def count(number: int, noun: str) -> str:

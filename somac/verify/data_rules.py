@@ -69,6 +69,8 @@ def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRu
     parsed = parse(source)
     found = parsed.module.cells[0].sections if parsed.module is not None else ()
     if len(found) == 1 and isinstance(found[0], n.DataRule):
+        if found[0].enforced:
+            return _rule_error(name, "only a rule in a cell can be `[enforced]`")
         return replace(
             found[0], name=name, span=manifest_line("verify.rules", name, manifest) or found[0].span
         )

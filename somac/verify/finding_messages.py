@@ -23,6 +23,7 @@ from .report import (
     TemporalResults,
     VerifyReport,
     status_of,
+    verdict_of,
 )
 
 _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
@@ -30,7 +31,6 @@ _SHORT = 3  # A shorter machine name is not used as a noun.
 _PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
 _REASON = re.compile(r" can (fail with|be refused).*")
 _SILENT = ("told by the verdict on deadlocks", "told by its verdict")
-_GOING_ON = ("deadlock_free", "eventually", "after_eventually")
 STUCK = "nothing gets stuck"
 LISTED = 4  # The number of names listed in one sentence.
 
@@ -50,11 +50,11 @@ class ReportSummary(Frozen):
 def summarize_report(report: VerifyReport) -> ReportSummary:
     """Summarize a report. Declared properties come first, and failures lead each group."""
     blocks = {block.name: block for block in report.blocks}
-    found = [_of_verdict(m, v) for m in report.temporal for v in m.verdicts]
-    demanded = [finding for finding in found if finding.demand]
-    others = [finding for finding in found if not finding.demand and finding.status != "pass"]
-    # Properties that another finding makes inconclusive, with that finding's sentence.
-    elsewhere: dict[str, str] = {}
+    told = {finding.sentence for finding in report.findings}
+    found = [(v, _of_verdict(m, v, told)) for m in report.temporal for v in m.verdicts]
+    others = [finding for _, finding in found if not finding.demand and finding.status != "pass"]
+    # Properties that a replica or its client may not observe, with the sentence that says so.
+    unobserved: dict[str, str] = {}
     for survival in report.survivals:
         for kind, finding in _of_lines(survival.machine, survival.checks):
             others.append(finding)
@@ -62,37 +62,26 @@ def summarize_report(report: VerifyReport) -> ReportSummary:
                 names = [
                     c.about.names[0] for c, _ in survival.checks if c.about and c.about.kind == kind
                 ]
-                elsewhere.update(dict.fromkeys(names, finding.sentence))
-    elsewhere |= dict(_blocked_by_data(report))
+                unobserved.update(dict.fromkeys(names, finding.sentence))
     for block in report.blocks:
         others += [found for _, found in _of_lines(block.name, [(c, ()) for c in block.checks])]
     others += map(_of_diagnostic, filter(_is_reported, report.diagnostics))
-    verdicts = [v for v in report.verdicts if v.demand is not None]
-    demanded = [
+    declared = [
         (
-            replace(finding, status="warning", sentence=elsewhere[verdict.property])
-            if verdict.passed and verdict.property in elsewhere
+            replace(finding, sentence=unobserved[verdict.property], extent="on one node")
+            if finding.status == "pass" and verdict.property in unobserved
             else finding
         )
-        for verdict, finding in zip(verdicts, demanded, strict=True)
+        for verdict, finding in found
+        if finding.demand
     ]
-    everything = [*demanded, *_deduplicate(report.findings), *others]
+    everything = [*declared, *_deduplicate(report.findings), *others]
     return ReportSummary(
         tuple(_machine(blocks[m.machine], m) for m in report.temporal if m.machine in blocks),
         tuple(sorted(everything, key=_severity_key)),
         tuple(dict.fromkeys(_hints(report))),
         tuple(_passed_summary(report)),
     )
-
-
-def _blocked_by_data(report: VerifyReport) -> Iterator[tuple[str, str]]:
-    """Yield (property, sentence) for each liveness property that a stuck entity undermines."""
-    stuck = [(*found.stuck, found.sentence) for found in report.findings if found.stuck]
-    for machine, state, sentence in stuck:
-        for verdict in (v for m in report.temporal if m.machine == machine for v in m.verdicts):
-            demand = verdict.demand
-            if demand is not None and demand.kind in _GOING_ON and state not in demand.names:
-                yield verdict.property, sentence
 
 
 def _deduplicate(findings: Iterable[Finding]) -> Iterator[Finding]:
@@ -166,7 +155,8 @@ def describe_property(demand: TemporalProperty, what: str) -> str:
     return f"{demand.title}: {demand.formula}"
 
 
-def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict) -> Finding:
+def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, told: set[str]) -> Finding:
+    """Return a verdict as a finding. It keeps a sentence in `told`, and so refers to that one."""
     what = entity_noun(machine.machine)
     wanted = describe_property(verdict.demand, what) if verdict.demand is not None else ""
     status = status_of(verdict)
@@ -176,7 +166,8 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict) -> Finding:
     place = verdict.steps[-1].place if verdict.steps else None
     if place is None and verdict.demand is not None:
         place = verdict.demand.place
-    return Finding(status, _sentence(verdict, what), wanted, place, steps)
+    sentence = verdict.message if verdict.message in told else _sentence(verdict, what)
+    return Finding(status, sentence, wanted, place, steps, verdict=verdict_of(verdict))
 
 
 def _sentence(verdict: PropertyVerdict, what: str) -> str:
@@ -285,13 +276,14 @@ SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
         f"a client that asks another node can see '{found[0].names[1]}' after '{found[0].names[0]}'"
     ),
     "missed": lambda what, found: (
-        f"one node may not see all that happens to {_with_article(what)}: demands"
-        " marked ⚠ can fail there"
+        f"one node may not see all that happens to {_with_article(what)}: properties"
+        " that refer to this can fail there"
     ),
 }
 
 
 def _hints(report: VerifyReport) -> Iterator[str]:
+    yield from report.advice
     for check in (*report.checks, *(c for s in report.survivals for c, _ in s.checks)):
         if check.about is None:
             continue

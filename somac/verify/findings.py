@@ -7,6 +7,10 @@ from collections.abc import Sequence
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
 
+PROVED, TESTED, VIOLATED, INCONCLUSIVE = "proved", "tested", "violated", "inconclusive"
+ENFORCED = "enforced"
+"""Replaces "tested" and "inconclusive" for a rule that holds because violations are rejected."""
+
 
 class Finding(Frozen):
     """The result for a declared property, or a possible problem. All strings are plain text.
@@ -19,6 +23,10 @@ class Finding(Frozen):
 
     A warning that casts no doubt on this program is not `counted`, so `--strict` accepts it. If
     data blocks an entity, `stuck` names the machine and the state.
+
+    A property has a `verdict`, and `remarks` with a label each, such as a "hint". Its status is
+    "fail" if it is violated or lacks a required proof. A data property also has its `kind`, such as
+    "rule", and the place where it is `declared`.
     """
 
     status: str
@@ -30,6 +38,10 @@ class Finding(Frozen):
     counted: bool = True
     extent: str = ""
     stuck: tuple[str, str] | None = None
+    kind: str = ""
+    declared: Span | None = None
+    verdict: str = ""
+    remarks: tuple[tuple[str, str], ...] = ()
 
     @property
     def refused(self) -> bool:
@@ -43,6 +55,8 @@ def finding_lines(findings: Sequence[Finding], marks: dict[str, str]) -> list[st
     for found in findings:
         lines.append(f"  {marks[found.status]} {found.demand or found.sentence}")
         lines[-1] += f" — {found.sentence}" if found.demand else ""
+        lines[-1] += f" ({found.verdict})" if found.verdict else ""
         lines += [f"    call: {call}" for call in found.calls]
         lines += [f"    {step}" for step in found.steps]
+        lines += [f"    {label}: {text}" for label, text in found.remarks]
     return lines

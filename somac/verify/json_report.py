@@ -12,8 +12,15 @@ from typing import Any
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.source import Span
-from .findings import Finding
-from .report import CheckResult, PropertyVerdict, ReplicationReport, ReportBlock, VerifyReport
+from .findings import PROVED, Finding
+from .report import (
+    CheckResult,
+    PropertyVerdict,
+    ReplicationReport,
+    ReportBlock,
+    VerifyReport,
+    verdict_of,
+)
 from .text_report import PER_CELL, count_statuses
 from .trace_steps import TraceStep
 
@@ -42,7 +49,7 @@ def json_report(report: VerifyReport) -> str:
             replicas=[
                 _replication_report(found) for found in report.survivals if not found.of_cluster
             ],
-            notes=list(report.notes),
+            notes=[*report.notes, *report.advice],
             shards=[found.as_json() for found in report.routings],
             rules=[_finding(found) for found in report.findings],
             warnings=[_diagnostic(found) for found in report.diagnostics],
@@ -56,8 +63,8 @@ def json_report(report: VerifyReport) -> str:
 def summary(report: VerifyReport) -> Data:
     """Return the summary for a certificate: counts, each property's verdict, and other findings.
 
-    It contains no paths of the build machine, so that builds are reproducible. `mistakes` lists
-    errors in the manifest; if there are any, nothing was verified.
+    It has no paths of the build machine and no bounds of a search, so that builds are reproducible.
+    `mistakes` lists errors in the manifest; if there are any, nothing was verified.
     """
     wrong = [d.message for d in report.diagnostics if d.severity is Severity.ERROR]
     doubtful = [d for d in report.diagnostics if d.severity is Severity.WARNING]
@@ -70,6 +77,7 @@ def summary(report: VerifyReport) -> Data:
                 "machine": machine.machine,
                 "property": verdict.property,
                 "passed": verdict.passed,
+                "verdict": verdict_of(verdict),
                 **_inconclusive(verdict),
                 **_nonempty(steps=[_step(step, short=True) for step in verdict.steps]),
             }
@@ -79,7 +87,7 @@ def summary(report: VerifyReport) -> Data:
         **_nonempty(
             replicas=[_findings(found) for found in report.survivals if not found.of_cluster],
             cluster=[_findings(found) for found in report.survivals if found.of_cluster],
-            rules=[_finding(found, short=True) for found in report.findings],
+            rules=[_certified(found) for found in report.findings if found.demand],
             warnings=[found.message for found in doubtful],
         ),
     }
@@ -110,6 +118,7 @@ def _verdict(verdict: PropertyVerdict) -> Data:
     data: Data = {
         "property": verdict.property,
         "passed": verdict.passed,
+        "verdict": verdict_of(verdict),
         "message": verdict.message,
         **_inconclusive(verdict),
         **_nonempty(
@@ -138,14 +147,21 @@ def _location(span: Span | None, short: bool = False) -> Data:
     return {**({"file": Path(path).name if short else path} if path else {}), "line": span.line}
 
 
-def _finding(found: Finding, short: bool = False) -> Data:
+def _finding(found: Finding) -> Data:
     return {
         "status": found.status,
         "message": found.sentence,
-        **({"demand": found.demand} if found.demand else {}),
+        **({"demand": found.demand, "verdict": found.verdict} if found.demand else {}),
         **_nonempty(calls=list(found.calls), steps=list(found.steps)),
-        **_location(found.place, short),
+        **dict(found.remarks),
+        **_location(found.place),
     }
+
+
+def _certified(found: Finding) -> Data:
+    remarks = dict(found.remarks) if found.verdict == PROVED else {}
+    data = {"demand": found.demand, "status": found.status, "verdict": found.verdict}
+    return {**data, **remarks, **_location(found.declared or found.place, short=True)}
 
 
 def _replication_report(found: ReplicationReport) -> Data:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
-from .findings import Finding
+from .findings import INCONCLUSIVE, PROVED, VIOLATED, Finding
 from .trace_steps import TraceStep
 
 if TYPE_CHECKING:
@@ -109,6 +109,11 @@ def status_of(verdict: PropertyVerdict) -> str:
     return "warning" if verdict.doubtful else "pass"
 
 
+def verdict_of(verdict: PropertyVerdict) -> str:
+    """Return the word for a verdict of the model checker, whose search is always exhaustive."""
+    return {"pass": PROVED, "warning": INCONCLUSIVE, "fail": VIOLATED}[status_of(verdict)]
+
+
 class TemporalResults(Frozen):
     """The verdicts on one machine, in the order of the manifest's keys.
 
@@ -140,8 +145,9 @@ class VerifyReport(Frozen):
     """The complete result of verifying some programs.
 
     `diagnostics` concern the manifest and source locations; if they include an error, nothing was
-    verified. `notes` are additional remarks on the cells. `findings` come from exploring data:
-    rules and failing calls. `routings` say which shards each handler and timer uses.
+    verified. `notes` are additional remarks on the cells, and `advice` those that the summary shows
+    too. `findings` concern data: rules and failing calls. `routings` say which shards each handler
+    and timer uses.
     """
 
     blocks: tuple[ReportBlock, ...] = ()
@@ -153,6 +159,7 @@ class VerifyReport(Frozen):
     findings: tuple[Finding, ...] = ()
     user_properties: int = 0
     cells: int = 0
+    advice: tuple[str, ...] = ()
 
     @property
     def is_empty(self) -> bool:

@@ -111,7 +111,7 @@ def note_lines(report: VerifyReport) -> list[str]:
         for found in report.temporal
         if found.drawn
     ]
-    return [f"note: {note}" for note in (*report.notes, *drawn)]
+    return [f"note: {note}" for note in (*report.notes, *report.advice, *drawn)]
 
 
 def summary_lines(report: VerifyReport) -> list[str]:

@@ -15,6 +15,7 @@ from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
 from somac.frontend.load import load, load_text
 from somac.manifest import Manifest, load_manifest
+from somac.verdicts import with_blocked_entities
 from somac.verify import verify
 from somac.verify.finding_messages import summarize_report
 from somart.protocols.capabilities import delivers
@@ -69,13 +70,16 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
     assert program is not None
     report = verify([program], load_manifest(path)[0], delivers)
     assert [one.status for one in summarize_report(report).findings] == ["pass"]
-    demanded, _ = summarize_report(replace(report, findings=findings(path))).findings
+    demanded, _ = summarize_report(
+        with_blocked_entities(replace(report, findings=findings(path)))
+    ).findings
     assert (demanded.status, demanded.sentence[:14]) == ("warning", "a stays 'held'")
 
 
-def test_a_line_that_no_call_gets_through_is_no_reason_to_reject() -> None:
+def test_a_line_that_no_call_gets_through_is_no_violation() -> None:
     [found] = findings(CASES / "chance" / "app.cell")
-    assert not found.refused
+    assert found.status == "warning"
+    assert not found.refused  # until `somac.verdicts` finds no proof either
 
 
 def test_calls_say_when_they_need_one_process(tmp_path: Path) -> None:

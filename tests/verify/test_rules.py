@@ -54,9 +54,9 @@ SWITCH = """cell Switch {
 }"""
 
 
-def test_it_says_proved_only_when_there_is_no_other_state(tmp_path: Path) -> None:
+def test_it_says_when_there_is_no_other_state(tmp_path: Path) -> None:
     [line] = told(tmp_path, SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)"))
-    assert line.endswith("states that there are with ids a, b, c and d: proved for these")
+    assert line.endswith("any number of steps reaches, with ids a, b, c and d, sampled values")
 
 
 def test_it_reports_how_far_it_has_looked(tmp_path: Path) -> None:
@@ -68,7 +68,8 @@ def test_it_reports_how_far_it_has_looked(tmp_path: Path) -> None:
     [line] = told(tmp_path, text, SearchBudget(seconds=60, states=100))
     assert "proved" not in line
     assert line.startswith("pass it counts up: holds in all ")
-    assert line.endswith("steps reach")
+    assert "steps reach" in line
+    assert line.endswith("with ids a and b, sampled values")
 
 
 def test_a_rule_that_cannot_be_evaluated_does_not_hold(tmp_path: Path) -> None:

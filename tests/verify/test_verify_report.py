@@ -120,6 +120,7 @@ def test_json_has_the_documented_keys() -> None:
                 ("lost", "packed", "retry", 10),
             ]
         ],
+        "verdict": "violated",
     }
     assert text == json.dumps(data, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
 

@@ -74,13 +74,14 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
     place = Span(Source("app.cell", "a\nrule x\n"), 2, 8)
     broken = Finding("fail", "`refund` breaks it", "refunds fit", place, calls=('refund("a", 1)',))
     kept = Finding("pass", "holds", "one leader", extent="in all 9 states that two steps reach")
-    report = replace(report_on(machine("a -> b")), findings=(kept, broken))
+    findings = replace(kept, verdict="tested"), replace(broken, verdict="violated")
+    report = replace(report_on(machine("a -> b")), findings=findings)
     assert laid_out(summary_from_report(summarize_report(report))) == [
         "m: 2 states, from 'a' on; judged as drawn, since no handler moves it",
         "",
-        "You demanded",
-        "  ✗ refunds fit (see 1)",
-        "  ✓ one leader, in all 9 states that two steps reach",
+        "Properties",
+        "  ✗ refunds fit (violated, see 1)",
+        "  ✓ one leader, in all 9 states that two steps reach (tested)",
         "",
         "What can go wrong",
         "  1 ✗ `refund` breaks it",
@@ -90,7 +91,7 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
         "      app.cell:2  a -> b",
         "",
         "All else is well: nothing gets stuck.",
-        "✗ 1 of 2 demands hold, 1 doubt, 1 failure (more: --explain 1, --full)",
+        "✗ 1 tested, 1 violated; 1 warning, 1 failure (more: --explain 1, --full)",
     ]
 
 

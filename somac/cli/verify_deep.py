@@ -1,0 +1,63 @@
+"""`soma verify --deep`: the budget, progress and interruption of a long exploration."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import FrameType
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ..explore import ExplorationMonitor, SearchBudget
+
+DEEP = 8 * 3600.0
+"""The time budget of `--deep` in seconds, meant for an overnight run."""
+
+
+class DeepExploration:
+    """The progress and interruption of a `--deep` exploration. `str()` gives its current status."""
+
+    def __init__(self) -> None:
+        self._pace: ExplorationMonitor | None = None
+
+    def __str__(self) -> str:
+        if self._pace is None:
+            return "verifying"
+        return f"trying calls (Ctrl-C ends it): {self.progress_text}"
+
+    @property
+    def progress_text(self) -> str:
+        """The number of states explored and the depth reached."""
+        assert self._pace is not None
+        return f"{self._pace.states:,} states, {self._pace.depth} steps deep"
+
+    @property
+    def stopped(self) -> bool:
+        """Whether the exploration was stopped early."""
+        return self._pace is not None and self._pace.stopped
+
+    def begin(self) -> SearchBudget:
+        """Start monitoring and return the search budget, which allows half of the memory."""
+        from ..explore import ExplorationMonitor, SearchBudget
+        from ..explore.progress import half_of_memory
+
+        self._pace = ExplorationMonitor(half_of_memory())
+        most = sys.maxsize
+        return SearchBudget(DEEP, states=most, depth=most, pace=self._pace, thorough=True)
+
+    @contextmanager
+    def interruptible(self) -> Iterator[None]:
+        """Within the block, make Ctrl-C stop the exploration, and a second one the command."""
+
+        def end(number: int, frame: FrameType | None) -> None:
+            if self._pace is None or self._pace.stopped:
+                raise KeyboardInterrupt
+            self._pace.stopped = True
+
+        before = signal.signal(signal.SIGINT, end)
+        try:
+            yield
+        finally:
+            signal.signal(signal.SIGINT, before)

@@ -1,0 +1,237 @@
+"""The verdict on each property, decided here for every output format (decision 070).
+
+The prover runs first. The explorer then searches for violations of what is not proved, and a
+violation that it has replayed always wins.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from .frontend import nodes as n
+from .frontend.program import Program, sections
+from .manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
+from .resolve.rule_reads import rule_reads
+from .resolve.scale_settings import consistency_of
+from .verify.data_rules import manifest_line, with_rules
+from .verify.declared_properties import final_states_of, has_properties
+from .verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
+from .verify.report import PropertyVerdict, VerifyReport
+
+if TYPE_CHECKING:
+    from .explore import SearchBudget
+    from .explore.counterexample_report import TracedFinding
+    from .prove.results import Obstacle, Proof
+
+Remark = tuple[str, str]
+
+_LIVENESS = ("deadlock_free", "eventually", "after_eventually")
+_WEAK = ("eventual", "causal")
+_BY_STATUS = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
+_PROVER_BUG = "the prover accepted this property, which is a bug in Soma: please report it"
+
+
+def with_verdicts(
+    report: VerifyReport,
+    program: Program,
+    manifest: Manifest,
+    budget: SearchBudget | None = None,
+    failing_calls: bool = False,
+) -> VerifyReport:
+    """Return the model checker's report with the verdicts on the data of a program that compiles.
+
+    A program without data properties gets findings about its calls only with `failing_calls`, so
+    that its piped output stays the same. A thorough `budget` also searches what is proved.
+    """
+    is_complete = failing_calls or has_properties(program, manifest)
+    if not (is_complete or _has_liveness(report, manifest)):
+        return report
+    from .explore import PriorResults, explore  # imports the runtime
+
+    ruled, errors = with_rules(program, manifest)
+    if errors:
+        return replace(report, diagnostics=(*report.diagnostics, *errors))
+    proofs = _proofs(ruled, manifest)
+    proved = [name for name, proof in proofs.items() if proof.proved]
+    prior = PriorResults(proved=() if budget is not None and budget.thorough else proved)
+    found = explore(program, manifest, budget, prior)
+    judge = _Judge(ruled, manifest, proofs)
+    findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
+    return with_blocked_entities(
+        replace(
+            report,
+            findings=(*report.findings, *findings),
+            notes=(*report.notes, *(found.notes if is_complete else ())),
+            advice=(*report.advice, *judge.weaker_levels(findings)),
+        )
+    )
+
+
+def _proofs(program: Program, manifest: Manifest) -> Mapping[str, Proof]:
+    if not has_properties(program, manifest):
+        return {}
+    return {}
+
+
+def _has_liveness(report: VerifyReport, manifest: Manifest) -> bool:
+    return any(final_states_of(manifest.verify, one.machine) is not None for one in report.temporal)
+
+
+def with_blocked_entities(report: VerifyReport) -> VerifyReport:
+    """Make the liveness properties inconclusive that an entity blocked by its data undermines."""
+
+    def judged(machine: str, verdict: PropertyVerdict) -> PropertyVerdict:
+        wanted = verdict.demand
+        if wanted is None or wanted.kind not in _LIVENESS or not verdict.passed:
+            return verdict
+        for found in report.findings:
+            if found.stuck and found.stuck[0] == machine and found.stuck[1] not in wanted.names:
+                return verdict.on(wanted, found.sentence)
+        return verdict
+
+    temporal = tuple(
+        replace(one, verdicts=tuple(judged(one.machine, verdict) for verdict in one.verdicts))
+        for one in report.temporal
+    )
+    return replace(report, temporal=temporal)
+
+
+def without_verdicts(report: VerifyReport, program: Program, manifest: Manifest) -> VerifyReport:
+    """Return the report with each data property inconclusive, for a program with `check` errors."""
+    ruled = with_rules(program, manifest)[0]
+    machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
+    named = [(rule.name, rule.span) for _, rule in _rules(ruled)]
+    findings = list(report.findings)
+    judge = _Judge(ruled, manifest, {})
+    keys = [key for key in sorted(DATA_KEYS - machines - {"rules"}) if manifest.verify.get(key)]
+    for name, place in (*named, *((k, manifest_line("verify", k, manifest.source)) for k in keys)):
+        sentence = f"not tried: `soma check` finds errors in {program.source.path}"
+        finding = Finding("warning", sentence, name, place, declared=place, verdict=INCONCLUSIVE)
+        findings.append(judge.with_requirement(finding))
+    return replace(report, findings=tuple(findings))
+
+
+def _rules(program: Program) -> list[tuple[n.Cell, n.DataRule]]:
+    return [(cell, rule) for cell in program.all_cells for rule in sections(cell, n.DataRule)]
+
+
+class _Judge:
+    """Combines the explorer's finding on a property with its proof and its annotations."""
+
+    def __init__(self, program: Program, manifest: Manifest, proofs: Mapping[str, Proof]) -> None:
+        self._program = program
+        self._proofs = proofs
+        self._rules = _rules(program)
+        self._requires_proofs = manifest.verify.get(REQUIRE_PROOF) is True
+
+    def decide(self, found: TracedFinding) -> Finding:
+        """Return a finding with its verdict, if it is about a property."""
+        if not found.demand:
+            return found
+        if found.kind == "possible":  # a witness is all that it needs
+            return replace(found, verdict=_BY_STATUS[found.status])
+        decided = self._verdict(found, self._proofs.get(found.demand))
+        remarks = (*decided.remarks, *self._consistency(decided))
+        return self.with_requirement(replace(decided, remarks=remarks))
+
+    def _verdict(self, found: TracedFinding, proof: Proof | None) -> TracedFinding:
+        plain = replace(found, verdict=_BY_STATUS[found.status], counted=True)
+        if found.is_malformed:
+            return plain
+        is_proved = proof is not None and proof.proved
+        if found.status == "fail" or found.way:
+            return replace(plain, remarks=(("bug", _PROVER_BUG),) * is_proved)
+        rule = self._rule(found)
+        is_enforced = rule is not None and rule[1].enforced
+        holding = replace(plain, status="pass", place=found.declared, steps=(), extent="")
+        if proof is not None and is_proved:
+            sentence = "holds for all data and any number of calls"
+            remarks = tuple(_proof_remarks(proof, is_enforced))
+            return replace(holding, sentence=sentence, verdict=PROVED, remarks=remarks)
+        if is_enforced:
+            sentence = "holds by rejection: a transaction that would violate it is rolled back"
+            plain = replace(holding, sentence=sentence, verdict=ENFORCED)
+        if proof is None or proof.obstacle is None:
+            return plain
+        return replace(plain, remarks=(("hint", _hint(proof.obstacle)),))
+
+    def with_requirement(self, found: Finding) -> Finding:
+        """Make a property fail that lacks the proof that the user requires."""
+        rule = self._rule(found)
+        is_required = self._requires_proofs or (
+            rule is not None and "proved" in rule[1].annotations
+        )
+        if not is_required or found.verdict in (PROVED, VIOLATED):
+            return found
+        sentence = f"a proof is required, but there is none; {found.sentence}"
+        return replace(found, status="fail", sentence=sentence, extent="")
+
+    def _rule(self, found: Finding) -> tuple[n.Cell, n.DataRule] | None:
+        wanted = found.demand, found.declared
+        return next((one for one in self._rules if (one[1].name, one[1].span) == wanted), None)
+
+    # --- Consistency levels -----------------------------------------------------------------------
+
+    def _cells(self, found: Finding) -> list[n.Cell]:
+        """Return the cells whose data a property reads."""
+        rule = self._rule(found)
+        if rule is None:
+            return [cell for cell in self._program.all_cells if sections(cell, n.Machine)]
+        return [read.cell for read in rule_reads(self._program, *rule).reads]
+
+    def _consistency(self, found: TracedFinding) -> Iterator[Remark]:
+        """Say whether a property survives the weakest level of the replicated cells it reads."""
+        levels = set(map(consistency_of, self._cells(found)))
+        level = next((one for one in (*_WEAK, "strong") if one in levels), None)
+        if level is None or found.is_malformed:
+            return
+        declared = f"`consistency: {level}`"
+        if any(step.node for step in found.way):
+            fix = "; `strong` rules this out" if level in _WEAK else ""
+            yield "replicas", f"does not survive {declared}: the calls run on two nodes{fix}"
+        elif found.verdict in (PROVED, ENFORCED):
+            is_free = level == "strong" and self._is_confluent(found)
+            yield "replicas", f"survives {declared}{', and would survive `eventual`' * is_free}"
+        elif level not in _WEAK or found.way or found.verdict == VIOLATED:
+            yield "replicas", f"with {declared}, the verdict is the same as on one node"
+        else:
+            yield "replicas", f"there is no proof that it survives {declared}"
+
+    def _is_confluent(self, found: Finding) -> bool:
+        proof = self._proofs.get(found.demand)
+        return found.verdict == PROVED and proof is not None and proof.confluent is True
+
+    def weaker_levels(self, findings: Sequence[Finding]) -> Iterator[str]:
+        """Yield a note for each `strong` cell whose properties all survive concurrent writers."""
+        safety = [one for one in findings if one.demand and one.kind != "possible"]
+        for cell in self._program.all_cells:
+            own = [one for one in safety if any(read is cell for read in self._cells(one))]
+            if consistency_of(cell) == "strong" and own and all(map(self._is_confluent, own)):
+                yield (
+                    f"the rules of {cell.name} would also survive `consistency: causal` or"
+                    " `eventual`, under which updates and transitions can be lost"
+                )
+
+
+def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
+    used = (*proof.lemmas, *(f'rule "{name}"' for name in proof.rules))
+    if used:
+        yield "lemmas", "; ".join(used)
+    if proof.assumptions:
+        yield "assumptions", "; ".join(proof.assumptions)
+    if is_enforced:
+        yield "enforcement", "`soma build` drops the check for requests, jobs and timers"
+
+
+def _hint(obstacle: Obstacle) -> str:
+    """Say why there is no proof, and for a failed induction what would give one."""
+    if obstacle.kind != "induction" or not obstacle.step:
+        where = "" if obstacle.span is None else f" (line {obstacle.span.line})"
+        return f"no proof, because {obstacle.message}{where}"
+    state = f" where {', '.join(obstacle.state)}" if obstacle.state else " that has no rows for it"
+    return (
+        f"no proof, because `{obstacle.step}` breaks it from a state{state};"
+        " if that state is unreachable, add a rule that excludes it"
+    )
