@@ -256,10 +256,9 @@ class _RoleAssigner:
         self.begin(node.rules)
 
     def data_rule(self, node: n.DataRule) -> None:
-        start = self.at[node.span.start]
-        condition = self.pieces.partner[start + 2] + 1 if node.annotations else start + 2
-        if node.annotations or self.pieces.fresh[condition]:
-            self.marks.conditions[start] = condition
+        if node.annotations:  # other rules keep their released layout
+            start = self.at[node.span.start]
+            self.marks.conditions[start] = self.pieces.partner[start + 2] + 1
 
     def migration(self, node: n.Migration) -> None:
         self.marks.bodies.add(self.brace(node))

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -68,10 +69,13 @@ def summary(report: VerifyReport) -> Data:
     """
     wrong = [d.message for d in report.diagnostics if d.severity is Severity.ERROR]
     doubtful = [d for d in report.diagnostics if d.severity is Severity.WARNING]
+    verdicts = Counter(verdict_of(one) for one in report.verdicts if one.demand is not None)
+    verdicts.update(found.verdict for found in report.findings if found.verdict)
     return {
         "passed": report.passed and not wrong,
         "mistakes": wrong,
         "checks": count_statuses(report),
+        **({"verdicts": dict(sorted(verdicts.items()))} if verdicts else {}),
         "properties": [
             {
                 "machine": machine.machine,
@@ -160,7 +164,7 @@ def _finding(found: Finding) -> Data:
 
 def _certified(found: Finding) -> Data:
     remarks = dict(found.remarks) if found.verdict == PROVED else {}
-    data = {"demand": found.demand, "status": found.status, "verdict": found.verdict}
+    data = {"demand": found.demand, "passed": found.status != "fail", "verdict": found.verdict}
     return {**data, **remarks, **_location(found.declared or found.place, short=True)}
 
 

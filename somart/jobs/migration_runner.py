@@ -122,7 +122,7 @@ class CellRunner:
         def unwrapped() -> Any:
             self._migrations.transactions -= 1
             self._migrations.unwrap(CURRENT.get())
-            CURRENT.get().unchecked = True
+            CURRENT.get().unchecked = True  # it sees rows in their stored form
             return [body(CURRENT.get())]
 
         return (await transact(self._app, self._cell.cell, unwrapped))[0]

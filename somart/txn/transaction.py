@@ -120,8 +120,7 @@ class Transaction(Overlay):
     * `no_wait`: a read of remote data raises `NotFetched`, for an enclosing operation to handle.
     * `has_fetched`: it has waited for remote data.
     * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
-    * `trial`: it is a dry run, and will be rolled back.
-    * `unchecked`: enforced rules do not apply, because it converts rows in their stored form.
+    * `trial`: it is a dry run, and will be rolled back. `unchecked`: enforced rules do not apply.
     * `final`: it has done something irrevocable.
     * `retryable`: it may be retried, so it can let others run while it waits.
     * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).

@@ -7,7 +7,6 @@ package has a certificate instead, so its panels show only what its classes decl
 from __future__ import annotations
 
 import json
-from collections import Counter
 from collections.abc import Iterator
 from html import escape
 from typing import Any
@@ -48,14 +47,13 @@ def proofs_line(spec: ProgramSpec) -> dict[str, str]:
     if not found:
         text = "This program was started without verification results. Run `soma verify`."
         return {"level": "warn", "text": text}
-    rules, properties = found.get("rules", []), found.get("properties", [])
-    failed = [str(one["property"]) for one in properties if not one["passed"]]
-    failed += [one["demand"] for one in rules if one["status"] == "fail"]
-    verdicts = Counter(one["verdict"] for one in (*properties, *rules) if "verdict" in one)
-    counts, words = (", ".join(f"{n} {w}" for w, n in one.items()) for one in (checks, verdicts))
-    text = f"Proofs of this build: {counts}." + f" Properties: {words}." * bool(words)
+    results = [*found.get("properties", ()), *found.get("rules", ())]
+    failed = [one.get("property") or one["demand"] for one in results if not one["passed"]]
+    counts = ", ".join(f"{count} {name}" for name, count in checks.items())
+    verdicts = ", ".join(f"{count} {name}" for name, count in found.get("verdicts", {}).items())
+    text = f"Proofs of this build: {counts}." + f" Properties: {verdicts}." * bool(verdicts)
     if found.get("passed") and not failed:
-        return {"level": "warn" if verdicts["inconclusive"] else "ok", "text": text}
+        return {"level": "warn" if "inconclusive" in verdicts else "ok", "text": text}
     return {"level": "bad", "text": f"{text} `soma verify` fails: {'; '.join(failed)[:300]}"}
 
 
