@@ -14,7 +14,7 @@ from .context import CheckContext, warning
 def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn of each `on init()` outside the served cell that nothing calls."""
     program = context.program
-    served = _served_cell(program)
+    served = served_cell(program)
     hooks = [(cell, handlers_of(cell).get("init")) for cell in program.live if cell is not served]
     idle = [(cell, hook) for cell, hook in hooks if hook and not hook.params and not hook.routes]
     if served is None or not idle:
@@ -32,7 +32,7 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
             yield warning("W383", message, hook, fix)
 
 
-def _served_cell(program: Program) -> n.Cell | None:
+def served_cell(program: Program) -> n.Cell | None:
     """Return the cell that a node serves, as `somart.txn.program.served_cell` chooses it."""
     cells = [cell for cell in program.live if handlers_of(cell)]
     with_request = (cell for cell in cells if "request" in handlers_of(cell))

@@ -1,0 +1,286 @@
+"""The builtins on symbolic values. One that is not listed here returns anything, or fails."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from fractions import Fraction
+from typing import TYPE_CHECKING
+
+from ..frontend import nodes as n
+from ..frontend.builtins import HIGHER_ORDER, Builtin
+from . import assumptions
+from . import terms as t
+from . import values as v
+from .execution import Gap, Unmodelled
+from .list_queries import ListQueries
+from .operators import both, first_of, length
+from .terms import TRUE, Path, Sort, Symbol, Term
+from .values import DECIMAL, EXACT, INT, LIST, MAP, NULL, STRING, UNIT, Value, choice
+
+if TYPE_CHECKING:
+    from .interpreter import Interpreter
+
+Case = tuple[Term, Value]
+"""The condition under which a builtin is modelled, and its result then."""
+
+
+class Builtins:
+    """The builtins of one interpreter."""
+
+    def __init__(self, code: Interpreter) -> None:
+        self._code = code
+        self._run = code.run
+        self._ops = code.ops
+        self._queries = ListQueries(code)
+
+    def call(self, builtin: Builtin, written: Sequence[n.Expr], node: n.Node) -> Value:
+        name, code = builtin.name, self._code
+        if name == "decimal" and len(written) == 1 and isinstance(written[0], n.Float):
+            return v.of_fraction(DECIMAL, Fraction(written[0].digits or repr(written[0].value)))
+        args = [code.value(arg) for arg in written]
+        if builtin.effect == "context":
+            return self._of_cell(builtin, args, written, node)
+        if name == "map" and not (args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)):
+            return self._with(v.of_map({}, t.ZERO), args, node)
+        if name == "map" and args[0].may_be(*(kind for kind in v.ANY if kind != LIST)):
+            return self._map_or_entry(args, node)
+        if name in HIGHER_ORDER:
+            return self._queries.higher_order(name, args, node)
+        if name == "list" and written and _is_list_literal(written[0]):
+            return v.of_elements(args)
+        if name in ("list", "push", "with"):
+            return self.update(name, args, node)
+        if builtin.family == "HTTP client":
+            self._run.assumptions[assumptions.REENTRANT] = None
+        found = (
+            self._scalar(name, args) or self._list(name, args, node) or self._map(name, args, node)
+        )
+        applies, result = found or (t.FALSE, v.NOTHING)
+        return choice(applies, result, self._unmodelled(builtin, args, t.not_(applies), node))
+
+    def update(self, name: str, args: list[Value], node: n.Node) -> Value:
+        """Evaluate `with`, `list`, `push` or `append`."""
+        if name == "with":
+            self._run.fail(t.not_(args[0].is_(MAP)) if args else TRUE)
+            pairs = args[1 : len(args) - (len(args) + 1) % 2]
+            return self._with(args[0].only(MAP), pairs, node) if args else v.NOTHING
+        if len(args) < 2 or not args[0].may_be(LIST):
+            self._run.fail(t.boolean(name == "append"))
+            return v.of_elements(args)
+        if name == "append":
+            self._run.fail(t.not_(args[0].is_(LIST)))
+        return self._code.branch(
+            args[0].is_(LIST),
+            lambda: self._ops.pushed(args[0], tuple(args[1:])),
+            lambda: v.of_elements(args),
+        )
+
+    def _map_or_entry(self, args: list[Value], node: n.Node) -> Value:
+        """Evaluate `map(x, f)`, which builds a Map unless `x` is a List."""
+        return self._code.branch(
+            args[0].is_(LIST),
+            lambda: self._queries.higher_order("map", args, node),
+            lambda: self._ops.opaque(TRUE, "this `map`", node, (MAP,)),
+        )
+
+    def _unmodelled(self, builtin: Builtin, args: list[Value], used: Term, node: n.Node) -> Value:
+        if used is t.FALSE:
+            return v.NOTHING
+        types = (builtin.result,) if builtin.result in v.ANY else v.ANY
+        if builtin.effect != "pure":
+            self._run.may_fail(used if builtin.effect not in ("print", "clock") else t.FALSE)
+            return self._run.unknown(types)
+        if any(tuple(arg.cases) not in ((INT,), (STRING,)) for arg in args):
+            return self._ops.opaque(used, f"`{builtin.name}`", node, types)
+        given = [arg.number if arg.may_be(INT) else arg.atom for arg in args]
+
+        def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
+            return t.apply(Symbol("pure", builtin.name, path, part), sort, *given, *at)
+
+        self._run.gaps[builtin.name] = Gap(f"`{builtin.name}`", node.span)
+        self._run.fail(t.and_(used, read((), "fails", "Bool", ())))
+        return v.symbolic(read, lambda path: v.ANY if path else types)
+
+    def _of_cell(
+        self, builtin: Builtin, args: list[Value], written: Sequence[n.Expr], node: n.Node
+    ) -> Value:
+        code, memory = self._code, self._code.memory
+        match builtin.name, args:
+            case "transition", [entity, target]:
+                return memory.transition(entity, target, node)
+            case "get_status", [entity]:
+                return memory.get_status(entity)
+            case "forget", [entity]:
+                return memory.forget(entity, node)
+            case "next_id", []:
+                return memory.next_id()
+            case "delegate", [cell, name, *rest]:
+                callees = code.context.resolution.delegates(code.frame.body.cell, written)
+                is_literal = all(isinstance(one, n.Str) for one in written[:2])
+                if is_literal and cell.literal and name.literal and len(callees) == 1:
+                    return code.call(callees[0], rest, node)
+                return code.unknown_call("`delegate` with a computed name", node, callees)
+            case "transition" | "forget" | "next_id", _:
+                raise Unmodelled(f"`{builtin.name}` with these arguments", node)
+        return self._ops.opaque(TRUE, f"`{builtin.name}`", node)
+
+    # --- Numbers and Strings ----------------------------------------------------------------------
+
+    def _scalar(self, name: str, args: list[Value]) -> Case | None:
+        match name, args:
+            case "min" | "max", [a, b]:
+                low, high = (a, b) if name == "max" else (b, a)
+                larger = choice(t.lt(low.number, high.number), b.only(*EXACT), a.only(*EXACT))
+                known = first_of((a.is_(UNIT), b), (b.is_(UNIT), a), (TRUE, larger))
+                return both(a, b, UNIT, *EXACT), known.only(UNIT, *EXACT)
+            case "abs", [a]:
+                amount = t.ite(t.lt(a.number, t.ZERO), t.neg(a.number), a.number)
+                self._run.may_fail(t.and_(a.is_(INT), t.eq(a.number, t.number(-(2**63)))))
+                return a.is_(*EXACT), replace(a, number=amount).only(*EXACT)
+            case "clamp", [a, low, high]:
+                applies = t.and_(a.is_(*EXACT), both(low, high, *EXACT))
+                self._run.fail(t.and_(applies, t.lt(high.number, low.number)))
+                below, above = t.lt(a.number, low.number), t.lt(high.number, a.number)
+                return applies, first_of((below, low), (above, high), (TRUE, a)).only(*EXACT)
+            case "idiv", [a, b]:
+                x, y = a.only(INT).number, b.only(INT).number
+                self._run.fail(t.and_(both(a, b, INT), t.eq(y, t.ZERO)))
+                return both(a, b, INT), v.of_int(t.quotient(x, y))
+            case "to_int" | "round" | "floor" | "ceil", [a]:
+                return a.is_(INT), a.only(INT)
+            case "decimal", [a]:
+                self._run.may_fail(t.boolean(a.number.op != "constant" and not self._run.instant))
+                return a.is_(*EXACT), Value({DECIMAL: TRUE}, t.real(a.number))
+            case "random", [*bounds] if bounds and len(bounds) <= 2:
+                low, high = [v.of_int(0), *bounds][-2:]
+                return both(low, high, INT), self._between(low.only(INT), high.only(INT))
+            case "to_string", [a]:
+                return TRUE, v.of_string(self._ops.text(a))
+            case "concat", [a, b]:
+                return TRUE, v.of_string(t.concat(self._ops.text(a), self._ops.text(b)))
+            case "len", [a]:
+                self._run.fail(t.not_(a.is_(LIST, MAP, STRING, v.OTHER)))
+                size = first_of((a.is_(STRING), v.of_int(length(a.atom))), (TRUE, v.of_int(a.size)))
+                return t.not_(a.is_(v.OTHER)), size
+        return None
+
+    def _between(self, low: Value, high: Value) -> Value:
+        found = self._run.fresh("Int")
+        inside = t.and_(t.le(low.number, found), t.lt(found, high.number))
+        return v.of_int(t.ite(inside, found, low.number))
+
+    # --- Lists ------------------------------------------------------------------------------------
+
+    def _list(self, name: str, args: list[Value], node: n.Node) -> Case | None:
+        if name == "range" and len(args) == 2:
+            return both(args[0], args[1], INT), self._range(args[0].only(INT), args[1].only(INT))
+        if not args or not args[0].may_be(LIST):
+            return None
+        applies = t.and_(args[0].is_(LIST), *(arg.is_(INT) for arg in args[1:] if name in _COUNTED))
+        with self._run.when(applies):
+            found = self._of_list(name, args[0].only(LIST), args[1:], node)
+        return None if found is None else (applies, found)
+
+    def _of_list(self, name: str, items: Value, args: list[Value], node: n.Node) -> Value | None:
+        ops, queries, size = self._ops, self._queries, items.size
+        match name, args:
+            case "first" | "last", []:
+                return ops.item_at(items, t.ZERO if name == "first" else t.sub(size, t.ONE))
+            case "nth", [index]:
+                return ops.item_at(items, index.only(INT).number)
+            case "reverse" | "sort" | "sort_by", _:
+                self._run.may_fail(t.boolean(name != "reverse"))
+                return replace(items, elements=None)
+            case "take" | "top" | "bottom" | "drop", [wanted]:
+                count = wanted.only(INT).number
+                taken = t.ite(t.lt(size, count), size, count)
+                kept = t.sub(size, taken) if name == "drop" else taken
+                return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, kept))
+            case "distinct", []:
+                kept = self._between(v.of_int(0), v.of_int(t.add(size, t.ONE)))
+                return self._part_of(items, kept.number)
+            case "contains", [wanted]:
+                return queries.select("any", items, lambda one: ops.same(one, wanted, node), node)
+            case "sum_by", [field] if field.literal is not None:
+                return queries.sum_by(items, field.literal, node)
+            case "pluck", [field] if (label := field.literal) is not None:
+                return queries.mapped(items, lambda row: self._cell(row, label, node), node)
+            case "count_by", [field, wanted] if (column := field.literal) is not None:
+                return queries.select(
+                    "count", items, lambda row: self._has_text(row, column, wanted, node), node
+                )
+        return None
+
+    def _cell(self, row: Value, name: str, node: n.Node) -> Value:
+        other = self._ops.opaque(t.not_(row.is_(MAP)), "a row that is not a Map", node)
+        return choice(row.is_(MAP), v.field_of(row, name), other)
+
+    def _has_text(self, row: Value, name: str, wanted: Value, node: n.Node) -> Term:
+        cell = self._cell(row, name, node)
+        exists = t.implies(cell.is_(UNIT), self._run.fresh("Bool"))
+        return t.and_(exists, t.eq(self._ops.text(cell), self._ops.text(wanted)))
+
+    def _part_of(self, items: Value, size: Term) -> Value:
+        some = self._run.unknown((LIST,))
+        return v.of_list(size, lambda at: t.and_(items.member(at), some.member(at)), items.item)
+
+    def _range(self, low: Value, high: Value) -> Value:
+        some = self._run.unknown((LIST,))
+
+        def item(position: Term) -> Value:
+            return some.item(position).only(INT)
+
+        def member(position: Term) -> Term:
+            found = item(position).number
+            return t.and_(some.member(position), t.le(low.number, found), t.lt(found, high.number))
+
+        size = t.ite(t.lt(low.number, high.number), t.sub(high.number, low.number), t.ZERO)
+        return v.of_list(size, member, item)
+
+    # --- Maps -------------------------------------------------------------------------------------
+
+    def _map(self, name: str, args: list[Value], node: n.Node) -> Case | None:
+        match name, args:
+            case "without", [base, *keys] if all(key.literal is not None for key in keys):
+                gone = dict.fromkeys((key.literal or "" for key in keys), NULL)
+                rest = v.of_map(gone, self._some_size(), base.only(MAP))
+                return base.is_(MAP), replace(rest, names=None)
+            case "merge", [a, b]:
+                return both(a, b, MAP), self._merged(a.only(MAP), b.only(MAP))
+        return None
+
+    def _merged(self, a: Value, b: Value) -> Value:
+        """Merge two Maps. An entry of `b` that is `()` may be missing, or hide that of `a`."""
+        hidden = self._run.unknown((MAP,))
+        if b.names is not None:
+            return v.of_map({name: b.field(name) for name in b.names}, hidden.size, a)
+
+        def field(name: str) -> Value:
+            is_missing = t.and_(b.field(name).is_(UNIT), hidden.field(name).truth)
+            if a.field(name).is_(UNIT) is TRUE:
+                return b.field(name)
+            return choice(is_missing, a.field(name), b.field(name))
+
+        return Value({MAP: TRUE}, size=hidden.size, field=field)
+
+    def _with(self, base: Value, pairs: list[Value], node: n.Node) -> Value:
+        self._run.fail(t.boolean(len(pairs) % 2 == 1))
+        keys = [self._ops.text(key) for key in pairs[::2]]
+        if any(key.op != "constant" for key in keys):
+            return self._run.unknown((MAP,), Gap("a computed key of a Map value", node.span))
+        fields = {key.data: value for key, value in zip(keys, pairs[1::2], strict=False)}
+        if base.names is not None:
+            return v.of_map(fields, t.number(len({*base.names, *fields})), base)
+        return v.of_map(fields, self._some_size(), base)
+
+    def _some_size(self) -> Term:
+        return self._run.unknown((MAP,)).size
+
+
+_COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
+"""The builtins that take a List and an Int."""
+
+
+def _is_list_literal(node: n.Node) -> bool:
+    return isinstance(node, n.ListLit) or (isinstance(node, n.Call) and node.name == "list")

@@ -1,0 +1,195 @@
+"""Renders lemmas and failed inductions in the notation of the language."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from fractions import Fraction
+
+from . import terms as t
+from .limits import HINT_FACTS
+from .queries import GOAL
+from .solver import Script, Solver
+from .state import HAS
+from .steps import Step
+from .tables import Table
+from .terms import ITEM, Term
+from .values import ANY
+
+_OR, _AND, _COMPARISON, _SUM, _PRODUCT, _ATOM = range(6)
+_OPERATORS = {"product": "*", "remainder": "%"}
+
+
+class LemmaPrinter:
+    """Prints terms. Sums and the tables that exist only in proofs have no exact notation."""
+
+    def __init__(self, tables: Mapping[str, Table]) -> None:
+        self._tables = tables
+
+    def lemma(self, facts: Iterable[Term]) -> str:
+        """Return the statement that the facts never hold together."""
+        return self._text(t.not_(t.and_(*facts)), _OR)
+
+    def _text(self, term: Term, level: int) -> str:
+        text, own = self._leveled(term)
+        return text if own >= level else f"({text})"
+
+    def _leveled(self, term: Term) -> tuple[str, int]:
+        negated = term.op == "not"
+        inner = term.args[0] if negated else term
+        if inner.op in ("and", "or"):
+            word, level = ("&&", _AND) if (inner.op == "and") != negated else ("||", _OR)
+            parts = [t.not_(arg) if negated else arg for arg in self._without_guards(inner)]
+            if len(parts) == 1:
+                return self._leveled(parts[0])
+            return f" {word} ".join(self._text(part, level) for part in parts), level
+        if inner.op in ("=", "<="):
+            a, b = (self._text(arg, _SUM) for arg in inner.args)
+            if inner.op == "=":
+                return f"{a} {'!=' if negated else '=='} {b}", _COMPARISON
+            if inner.args[0].op == "constant":
+                return f"{b} {'<' if negated else '>='} {a}", _COMPARISON
+            return f"{a} {'>' if negated else '<='} {b}", _COMPARISON
+        if inner.op == "apply" and inner.data.part in ANY:
+            test = "!=" if negated else "=="
+            return f'type_of({self.place(inner)}) {test} "{inner.data.part}"', _COMPARISON
+        return (f"!{self._text(inner, _ATOM)}", _ATOM) if negated else self._value(term)
+
+    def _without_guards(self, term: Term) -> list[Term]:
+        """Drop the tests that an entity has a row, which `get_status` includes."""
+        states = {
+            (one.data.name, one.args[0])
+            for arg in term.args
+            for one in (arg.args if arg.op == "=" else ())
+            if self._is_status(one)
+        }
+        tests = ((arg, arg.args[0] if arg.op == "not" else arg) for arg in term.args)
+        return [
+            arg
+            for arg, test in tests
+            if not (t.has_role(test, "column") and (test.data.name, test.args[0]) in states)
+        ]
+
+    def _is_status(self, term: Term) -> bool:
+        return t.has_role(term, "column") and self._tables[term.data.name].kind == "machine"
+
+    def _value(self, term: Term) -> tuple[str, int]:
+        args = term.args
+        match term.op:
+            case "constant":
+                return literal(term.data), _ATOM
+            case "variable":
+                return term.data.replace("bound ", "k"), _ATOM
+            case "to_real" | "to_int" | "text":
+                return self._leveled(args[0])
+            case "+":
+                return " + ".join(self._text(a, _SUM) for a in args).replace("+ -1 * ", "- "), _SUM
+            case "*":
+                return " * ".join(self._text(arg, _PRODUCT) for arg in args), _PRODUCT
+            case "ite":
+                return self._choice(*args), _ATOM
+            case "sum":
+                name, body = self._text(args[0], _OR), args[1]
+                is_count = body.op == "ite" and body.args[1:] == (t.ONE, t.ZERO)
+                word, body = ("count", body.args[0]) if is_count else ("sum", body)
+                return f"{word}({name} => {self._text(body, _OR)})", _ATOM
+            case "apply" if t.is_concat(term):
+                return " + ".join(self._text(arg, _PRODUCT) for arg in args), _SUM
+            case "apply" if term.data.role == "column":
+                return self.place(term) + (".len" if term.data.part == "size" else ""), _ATOM
+        name = "idiv" if term.op == "div" else term.data.name
+        if name in _OPERATORS:
+            return f" {_OPERATORS[name]} ".join(self._text(arg, _ATOM) for arg in args), _PRODUCT
+        return f"{name}({', '.join(self._text(arg, _OR) for arg in args)})", _ATOM
+
+    def _choice(self, condition: Term, a: Term, b: Term) -> str:
+        if t.has_role(condition, "column") and t.has_role(a, "column"):
+            if self._is_status(a):
+                return self.place(a)
+            if (condition.data.name, condition.args) == (a.data.name, a.args) and not a.data.path:
+                return f"({self._text(a, _ATOM)} ?? {self._text(b, _SUM)})"
+        test, then, otherwise = (self._text(term, _OR) for term in (condition, a, b))
+        return f"(if {test} {{ {then} }} else {{ {otherwise} }})"
+
+    def place(self, term: Term, keys: list[str] | None = None) -> str:
+        """Return the expression that reads a column."""
+        key, *positions = keys or [self._text(arg, _OR) for arg in term.args] or [""]
+        if term.data.role != "column":
+            return f"{term.data.name}({key}){''.join(term.data.path)}"
+        table = self._tables[term.data.name]
+        name = table.name if table.kind in ("slot", "log") else f"<{table.name}>"
+        if term.data.part == HAS:
+            return f"{name}.has({key})"
+        text = f"get_status({key})" if table.kind == "machine" else f"{name}.get({key})"
+        for step in term.data.path:
+            text += f"[{positions.pop(0)}]" if step == ITEM else step
+        return f"{text}.has({positions[0]})" if positions else text
+
+
+def literal(value: object) -> str:
+    if isinstance(value, Fraction):
+        return str(value.numerator if value.denominator == 1 else float(value))
+    return json.dumps(value, ensure_ascii=False)
+
+
+class Model:
+    """The values in the solver's current counterexample."""
+
+    def __init__(self, solver: Solver, script: Script) -> None:
+        self._solver, self._script = solver, script
+        self._invented: dict[int, str] = {}
+
+    def value(self, term: Term) -> object:
+        """Return the value of a term that occurs in the script, or of a constant."""
+        if term.op == "constant":
+            return term.data
+        found = self._solver.values([self._script.name(term)])[0]
+        if term.sort != "String":
+            return (
+                bool(found) if term.sort == "Bool" else int(found) if term.sort == "Int" else found
+            )
+        code = int(found)
+        if code not in self._script.literals and code not in self._invented:
+            self._invented[code] = f"id{len(self._invented) + 1}"
+        return self._script.literals.get(code, self._invented.get(code))
+
+    def knows(self, term: Term) -> bool:
+        return term.op == "constant" or term in self._script
+
+
+def describe_failure(
+    step: Step, touched: list[Term], model: Model, tables: Mapping[str, Table]
+) -> tuple[str, tuple[str, ...]]:
+    """Return the step of a failed induction with its arguments, and facts about its state."""
+    args = []
+    for arg in step.args:
+        parts = {"Int": arg.number, "Decimal": arg.number, "String": arg.atom, "Bool": arg.truth}
+        part = parts.get(" ".join(arg.cases))
+        args.append(literal(model.value(part)) if part and model.knows(part) else "…")
+    printer, facts = LemmaPrinter(tables), dict[str, None]()
+    if model.knows(GOAL):
+        facts[f"_id = {literal(model.value(GOAL))}"] = None
+    for term in t.subterms(touched):
+        symbol = term.data
+        if t.has_role(term, "column") and not symbol.version and len(term.args) == 1:
+            table, has = tables[symbol.name], t.apply(
+                symbol._replace(path=(), part=HAS), "Bool", *term.args
+            )
+            if table.kind in ("slot", "machine") and model.knows(has) and len(facts) < HINT_FACTS:
+                facts.update(dict.fromkeys(_row_fact(term, table, has, model, printer)))
+    is_call = step.body is not None and step.body.kind == "handler"
+    return f"{step.name}({', '.join(args)})" if is_call else step.name, tuple(facts)
+
+
+def _row_fact(
+    term: Term, table: Table, has: Term, model: Model, printer: LemmaPrinter
+) -> list[str]:
+    key = literal(model.value(term.args[0]))
+    if not model.value(has):
+        missing = literal(table.states[0]) if table.states else "()"
+        row = f"get_status({key})" if table.states else f"{table.name}.get({key})"
+        return [f"{row} = {missing}"]
+    if term.data.part not in ("int", "real", "atom", "truth", "size"):
+        return []
+    place = printer.place(term, [key]) + (".len" if term.data.part == "size" else "")
+    return [f"{place} = {literal(model.value(term))}"]

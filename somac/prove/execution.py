@@ -1,0 +1,239 @@
+"""The symbolic execution of one step: its state, its path condition and what must be proved.
+
+All branches are followed at once. A write applies if `path` holds, and the transaction aborts if
+`failed` does, so nothing needs to stop at a failure: whatever is computed after one is discarded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+
+from ..frontend import nodes as n
+from ..frontend.source import Span
+from . import terms as t
+from .state import BEFORE, State, thinned, written
+from .tables import RowTypes, Table
+from .terms import FALSE, TRUE, Path, Sort, Symbol, Term
+from .values import ANY, Types, Value, symbolic
+
+
+class Unmodelled(Exception):
+    """A construct that cannot be translated, even as an arbitrary value."""
+
+    def __init__(self, what: str, node: n.Node) -> None:
+        super().__init__(what)
+        self.gap = Gap(what, node.span)
+
+
+@dataclass(frozen=True)
+class Gap:
+    """A construct whose effect or result is arbitrary in the model, but not in reality."""
+
+    what: str
+    span: Span
+
+
+@dataclass(frozen=True)
+class Checkpoint:
+    """A state in which the invariant holds if `condition` does.
+
+    With `tables`, this concerns only the lemmas that read one of them.
+    """
+
+    condition: Term
+    state: State
+    tables: tuple[str, ...] | None = None
+
+
+@dataclass(frozen=True)
+class Obligation:
+    """The claim that `goal` follows from the `assumed` checkpoints, which precede it."""
+
+    assumed: tuple[Checkpoint, ...]
+    goal: Checkpoint
+
+
+@dataclass(frozen=True)
+class Write:
+    """A write, or a deletion if `value` is None. `key` is None if it may affect any row."""
+
+    table: Table
+    key: Term | None
+    value: Value | None
+    guard: Term
+    node: n.Node | None = None
+
+
+@dataclass
+class Progress:
+    """The part of an execution that a trial run changes and that can be restored.
+
+    `reads` has the table and key of each access, and `doomed` tells whether a failure has
+    happened outside the innermost `try`.
+    """
+
+    state: State = BEFORE
+    path: Term = TRUE
+    failed: Term = FALSE
+    doomed: Term = FALSE
+    writes: tuple[Write, ...] = ()
+    reads: tuple[tuple[Table, Term], ...] = ()
+    assumed: tuple[Checkpoint, ...] = (Checkpoint(TRUE, BEFORE),)
+    obligations: tuple[Obligation, ...] = ()
+
+
+@dataclass
+class Execution:
+    """One step or rule in execution. `name` distinguishes its symbols from those of others.
+
+    Nothing expires while an `instant` execution runs. `gaps` explains unknown symbols by name.
+    """
+
+    name: str
+    types: RowTypes
+    instant: bool = False
+    is_job: bool = False
+    now: Progress = field(default_factory=Progress)
+    gaps: dict[str, Gap] = field(default_factory=dict)
+    tables_read: dict[str, None] = field(default_factory=dict)
+    assumptions: dict[str, None] = field(default_factory=dict)
+    bound: tuple[Term, ...] = ()
+    _symbols: int = 0
+
+    # --- Unknowns ---------------------------------------------------------------------------------
+
+    def new_name(self, gap: Gap | None = None) -> str:
+        self._symbols += 1
+        name = f"{self.name} {self._symbols}"
+        if gap is not None:
+            self.gaps[name] = gap
+        return name
+
+    def fresh(self, sort: Sort, *args: Term, gap: Gap | None = None) -> Term:
+        """Return an arbitrary term, which may differ in each iteration of the enclosing loops."""
+        return t.apply(Symbol("unknown", self.new_name(gap)), sort, *self.bound, *args)
+
+    def unknown(self, types: Types = ANY, gap: Gap | None = None) -> Value:
+        """Return an arbitrary value of one of these types."""
+        name, bound = self.new_name(gap), self.bound
+
+        def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
+            return t.apply(Symbol("unknown", name, path, part), sort, *bound, *at)
+
+        return symbolic(read, lambda path: ANY if path else types)
+
+    @contextmanager
+    def for_each(self) -> Iterator[Term]:
+        """Bind a variable that stands for every key or position."""
+        outer = self.bound
+        self.bound = (*outer, t.variable(self.new_name()))
+        try:
+            yield self.bound[-1]
+        finally:
+            self.bound = outer
+
+    # --- Control ----------------------------------------------------------------------------------
+
+    def fail(self, condition: Term = TRUE) -> None:
+        self.now.failed = t.or_(self.now.failed, t.and_(self.now.path, condition))
+
+    def may_fail(self, condition: Term = TRUE, gap: Gap | None = None) -> None:
+        if condition is not FALSE:
+            self.fail(t.and_(condition, self.fresh("Bool", gap=gap)))
+
+    def assume(self, condition: Term) -> None:
+        """Restrict the choice of an unknown. The other choices fail, which never hides a run."""
+        self.fail(t.not_(condition))
+
+    @contextmanager
+    def when(self, condition: Term) -> Iterator[None]:
+        """Run code that cannot jump elsewhere under a further condition."""
+        outer = self.now.path
+        self.now.path = t.and_(outer, condition)
+        yield
+        self.now.path = outer
+
+    @property
+    def alive(self) -> Term:
+        """The condition that execution reaches this point."""
+        return t.and_(self.now.path, t.not_(self.now.failed), t.not_(self.now.doomed))
+
+    def begin_attempt(self) -> Progress:
+        """Start to collect failures separately. Return the progress to pass to `end_attempt`."""
+        before = replace(self.now)
+        self.now.doomed, self.now.failed = t.or_(before.doomed, before.failed), FALSE
+        return before
+
+    def end_attempt(self, before: Progress) -> Term:
+        """Return whether the attempt has failed, and roll it back if so."""
+        failed = self.now.failed
+        self.now.state = self.now.state.unless(failed, before.state)
+        self.now.failed, self.now.doomed, self.now.path = before.failed, before.doomed, before.path
+        return failed
+
+    # --- Checkpoints ------------------------------------------------------------------------------
+
+    def require_invariant(self, tables: tuple[str, ...] | None = None) -> None:
+        goal = Checkpoint(self.alive, self.now.state, tables)
+        self.now.obligations += (Obligation(self.now.assumed, goal),)
+
+    def skip_ahead(self, tables: Iterable[Table], partial: bool) -> None:
+        """Continue in any state that differs in `tables` and satisfies the invariant.
+
+        If `partial`, only the lemmas that read these tables are known to hold.
+        """
+        tables = tuple(tables)
+        names = tuple(table.name for table in tables)
+        changed = self.now.state.arbitrary(names, self.new_name())
+        self.now.state = changed.unless(t.not_(self.now.path), self.now.state)
+        self.now.assumed += (Checkpoint(self.alive, changed, names if partial else None),)
+        self.now.writes += tuple(Write(table, None, None, self.now.path) for table in tables)
+
+    # --- Tables -----------------------------------------------------------------------------------
+
+    def has(self, table: Table, key: Term) -> Term:
+        self.tables_read[table.name] = None
+        self.now.reads += ((table, key),)
+        return self.now.state.has(table.name, key) if self.types.at(table, ()) else FALSE
+
+    def row(self, table: Table, key: Term) -> Value:
+        """Return the value of a row, which is junk unless the row exists."""
+        return stored_row(self.types, self.now.state, table, key)
+
+    def write(self, table: Table, key: Term, value: Value | None, node: n.Node | None) -> None:
+        """Store a row, or delete it if `value` is None."""
+        now = self.now
+        if now.path is not FALSE:
+            layer = written(now.state.layer(table.name), now.path, key, value)
+            now.state = now.state.with_layer(table.name, layer)
+            now.writes += (Write(table, key, value, now.path, node),)
+
+    def lose_rows(self, table: Table) -> None:
+        """Delete any rows, as expiry and eviction do."""
+        now, symbol, bound = self.now, Symbol("unknown", self.new_name()), self.bound
+        path = now.path
+        layer = thinned(
+            now.state.layer(table.name),
+            lambda key: t.implies(path, t.apply(symbol, "Bool", *bound, key)),
+        )
+        now.state = now.state.with_layer(table.name, layer)
+        now.writes += (Write(table, None, None, path),)
+
+    def write_anything(self, tables: Iterable[Table], gap: Gap) -> None:
+        now, version = self.now, self.new_name(gap)
+        for table in tables:
+            value = self.unknown(("String",) if table.kind == "machine" else ANY)
+            changed = now.state.arbitrary([table.name], version)
+            now.state = changed.unless(t.not_(now.path), now.state)
+            now.writes += (Write(table, None, value, now.path),)
+
+
+def stored_row(types: RowTypes, state: State, table: Table, key: Term) -> Value:
+    """Return the value of a row in a state, which is junk unless the row exists."""
+    layer = state.layer(table.name)
+    return symbolic(
+        lambda path, part, sort, at: layer(path, part, sort, (key, *at)),
+        lambda path: types.at(table, path),
+    )

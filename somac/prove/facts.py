@@ -1,0 +1,316 @@
+"""Guesses the facts from which lemmas are built. A bad guess costs time, but never soundness."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import combinations, product
+from math import gcd
+from typing import NamedTuple
+
+from . import terms as t
+from . import values as v
+from .axioms import id_in
+from .context import Context
+from .execution import stored_row
+from .limits import CONSTANT_KEYS
+from .properties import KEY
+from .queries import Fact
+from .state import BEFORE, HAS
+from .steps import Step
+from .tables import RowTypes, Table
+from .terms import ITEM, ONE, TRUE, ZERO, Path, Term
+from .values import EXACT, STRING, Value
+
+
+class _Place(NamedTuple):
+    """A row or one of its fields. `value` is meaningful if `exists` holds."""
+
+    table: Table
+    path: Path
+    key: Term
+    exists: Term
+    value: Value
+
+    @property
+    def is_number(self) -> bool:
+        return self.value.may_be(*EXACT) and self.table.kind != "ids"
+
+    @property
+    def has_number(self) -> Term:
+        return t.and_(self.exists, self.value.is_(*EXACT))
+
+    @property
+    def amount(self) -> Term:
+        """The number, or zero if there is none."""
+        return t.ite(self.has_number, self.value.only(*EXACT).number, ZERO)
+
+    @property
+    def has_key(self) -> Term:
+        return t.and_(self.exists, self.value.is_(STRING, v.INT))
+
+    @property
+    def as_key(self) -> Term:
+        number = t.text(self.value.only(v.INT).number)
+        return t.ite(self.value.is_(STRING), self.value.atom, number)
+
+
+class FactFinder:
+    """Collects how the steps of a program use its tables, and proposes facts about them."""
+
+    def __init__(self, context: Context, steps: Sequence[Step]) -> None:
+        self._types, self._tables = context.types, context.tables.by_name
+        self._steps = steps
+        self._constant_keys: dict[str, dict[Term, None]] = {}
+        self._has_other_keys: set[str] = set()
+        self._siblings: set[tuple[str, str]] = set()
+        self._written: dict[tuple[str, Path], dict[Term, None]] = {}
+        self._targets: dict[tuple[str, Path], dict[str, None]] = {}
+        for step in steps:
+            self._study(step)
+
+    def _study(self, step: Step) -> None:
+        now = step.run.now
+        users: dict[Term, dict[str, None]] = {}
+        for table, key in (*now.reads, *((w.table, w.key) for w in now.writes if w.key)):
+            users.setdefault(key, {})[table.name] = None
+        for key, names in users.items():
+            self._siblings.update(product(names, names))
+            for name in names if key.op == "constant" else ():
+                self._constant_keys.setdefault(name, {})[key] = None
+            for leaf in _leaves(key):
+                if t.has_role(leaf, "column"):
+                    self._targets.setdefault((leaf.data.name, leaf.data.path), {}).update(names)
+        for write in (write for write in now.writes if write.value is not None):
+            if write.key is None or write.key.op != "constant":
+                self._has_other_keys.add(write.table.name)
+            for path in self._paths(write.table):
+                value, place = v.descend(write.value or v.NULL, path, ()), (write.table.name, path)
+                for term in (value.atom, value.number):
+                    self._written.setdefault(place, {}).update(dict.fromkeys(_leaves(term)))
+                if value.may_be(STRING, v.INT):
+                    key = value.atom if value.may_be(STRING) else t.text(t.floor(value.number))
+                    self._targets.setdefault(place, {}).update(users.get(key, {}))
+
+    def _paths(self, table: Table) -> list[Path]:
+        return [path for path in self._types.paths(table) if ITEM not in path]
+
+    def _keys(self, table: Table) -> list[Term]:
+        constants = list(self._constant_keys.get(table.name, ()))[:CONSTANT_KEYS]
+        return [KEY, *constants] if table.name in self._has_other_keys else constants
+
+    def _places(self, table: Table, key: Term, guard: Term = TRUE) -> Iterator[_Place]:
+        row = stored_row(self._types, BEFORE, table, key)
+        for path in self._paths(table) if table.kind != "machine" else ():
+            parents = (v.descend(row, path[:at], ()).is_(v.MAP) for at in range(len(path)))
+            exists = t.and_(guard, BEFORE.has(table.name, key), *parents)
+            yield _Place(table, path, key, exists, v.descend(row, path, ()))
+
+    def facts(self, names: Collection[str], rules: Sequence[Term]) -> list[Fact]:
+        """Return facts about these tables, the most promising first."""
+        tables = [self._tables[name] for name in names if self._types.at(self._tables[name], ())]
+        rows = [(table, key) for table in tables for key in self._keys(table)]
+        places = [place for table, key in rows for place in self._places(table, key)]
+        conditions = [
+            term
+            for step in self._steps
+            if any(write.table.name in names for write in step.run.now.writes)
+            for term in (step.result.condition, *(write.guard for write in step.run.now.writes))
+        ]
+        pairable = [
+            *(fact for table, key in rows for fact in _of_row(table, key, self._types)),
+            *_of_conditions(rules),
+            *(fact for place in places for fact in self._of_content(place)),
+            *(fact for place in places for fact in self._of_reference(place, names)),
+            *_of_conditions(conditions),
+            *self._of_siblings(places),
+        ]
+        single = [
+            *(fact for place in places for fact in self._of_range(place)),
+            *self._of_ids(tables, places),
+            *(fact for table in tables for fact in self._of_items(table)),
+            *_of_totals(rules, places, rows),
+        ]
+        found = dict.fromkeys(pairable, True) | {s: False for s in single if s not in pairable}
+        facts = (Fact(term, pairs) for term, pairs in found.items() if term.op != "constant")
+        return [fact for fact in facts if all(name in names for name in fact.tables)]
+
+    def _of_content(self, place: _Place) -> Iterator[Term]:
+        value, written = place.value, self._written.get((place.table.name, place.path), {})
+        if value.may_be(v.BOOL):
+            yield from _both_ways(t.and_(place.exists, value.is_(v.BOOL)), value.truth)
+        if value.may_be(v.UNIT) and len(value.cases) > 1:
+            yield from _both_ways(place.exists, value.is_(v.UNIT))
+        if value.may_be(STRING, v.VARIANT):
+            exists = t.and_(place.exists, value.is_(STRING, v.VARIANT))
+            for term in written:
+                if term.op == "constant" and term.sort == "String" and term is not t.EMPTY:
+                    yield from _both_ways(exists, t.eq(value.atom, term))
+        if place.is_number:
+            yield from _both_ways(place.has_number, t.eq(value.number, ZERO))
+
+    def _of_range(self, place: _Place) -> Iterator[Term]:
+        value = place.value
+        yield from (
+            t.and_(place.exists, value.is_(name))
+            for name in value.cases
+            if value.cases[name] is not TRUE
+        )
+        if not place.is_number:
+            return
+        written = self._written.get((place.table.name, place.path), {})
+        constants = [term for term in written if term.op == "constant" and term.sort == "Int"]
+        largest = max((1, *(term.data for term in constants)))
+        tests = [t.lt(value.number, ZERO), t.le(value.number, ZERO), t.lt(ONE, value.number)]
+        tests.append(t.lt(t.number(largest), value.number))
+        unit = gcd(
+            *(
+                term.data
+                for key, some in self._written.items()
+                for term in some
+                if key[0] == place.table.name and term.op == "constant" and term.sort == "Int"
+            )
+        )
+        if unit > 1 and value.number.sort == "Int":
+            tests.append(t.not_(t.eq(t.remainder(value.number, t.number(unit)), ZERO)))
+        yield from (t.and_(place.has_number, test) for test in tests)
+
+    def _of_reference(self, place: _Place, names: Collection[str]) -> Iterator[Term]:
+        """Yield facts about the rows whose key a place holds."""
+        if not place.value.may_be(STRING, v.INT):
+            return
+        guard, key = place.has_key, place.as_key
+        for name in self._targets.get((place.table.name, place.path), ()):
+            target = self._tables[name]
+            if name == place.table.name:
+                yield t.and_(guard, t.not_(t.eq(key, place.key)))
+            elif name in names and self._types.at(target, ()):
+                yield from (t.and_(guard, fact) for fact in _of_row(target, key, self._types))
+                for other in self._places(target, key, guard):
+                    if place.table.name in self._targets.get((name, other.path), ()) or (
+                        other.value.may_be(STRING) and not other.path
+                    ):
+                        points_back = t.and_(other.has_key, t.eq(other.as_key, place.key))
+                        yield from _both_ways(guard, points_back)
+                        yield t.and_(other.exists, t.not_(points_back))
+                    for own in self._places(place.table, place.key) if other.is_number else ():
+                        if own.is_number:
+                            yield from _orders(
+                                t.and_(guard, own.has_number), own.amount, other.amount
+                            )
+
+    def _of_siblings(self, places: list[_Place]) -> Iterator[Term]:
+        """Yield comparisons of two numbers under the same key."""
+        for a, b in combinations((place for place in places if place.is_number), 2):
+            is_related = (a.table.name, b.table.name) in self._siblings
+            if (a.key is b.key and is_related) or not (a.key.free or b.key.free):
+                yield from (t.lt(a.amount, b.amount), t.lt(b.amount, a.amount))
+
+    def _of_ids(self, tables: list[Table], places: list[_Place]) -> Iterator[Term]:
+        """Yield the facts that a key, or a reference, has an id that `next_id` may still return."""
+        for ids in (table for table in tables if table.kind == "ids"):
+            for table in tables:
+                yield t.and_(BEFORE.has(table.name, KEY), t.not_(BEFORE.has(ids.name, id_in(KEY))))
+            for place in places:
+                if self._targets.get((place.table.name, place.path)):
+                    yield t.and_(place.has_key, t.not_(BEFORE.has(ids.name, id_in(place.as_key))))
+
+    def _of_items(self, table: Table) -> Iterator[Term]:
+        """Yield the facts that a number in a stored List is not positive."""
+        row, position = stored_row(self._types, BEFORE, table, KEY), t.variable("item")
+        for path in (path for path in self._types.paths(table) if path.count(ITEM) == 1):
+            items, value = v.descend(row, path[: path.index(ITEM)], ()), v.descend(
+                row, path, [position]
+            )
+            is_number = t.and_(items.member(position), value.is_(*EXACT))
+            for test in (t.lt(value.number, ZERO), t.le(value.number, ZERO)):
+                if value.may_be(*EXACT):
+                    yield t.and_(
+                        BEFORE.has(table.name, KEY), t.exists(position, t.and_(is_number, test))
+                    )
+
+
+def _leaves(term: Term) -> Iterator[Term]:
+    """Yield the terms among which a term chooses."""
+    pending, seen = [term], {term}
+    for one in pending:  # The list grows during iteration.
+        if one.op not in ("ite", "text"):
+            yield one
+            continue
+        pending += (arg for arg in one.args[-2:] if arg not in seen)
+        seen.update(one.args)
+
+
+def _both_ways(guard: Term, test: Term) -> Iterator[Term]:
+    yield from (t.and_(guard, test), t.and_(guard, t.not_(test)))
+
+
+def _orders(guard: Term, a: Term, b: Term) -> Iterator[Term]:
+    yield from _both_ways(guard, t.lt(a, b))
+    yield from _both_ways(guard, t.lt(b, a))
+
+
+def _of_row(table: Table, key: Term, types: RowTypes) -> Iterator[Term]:
+    has = BEFORE.has(table.name, key)
+    if table.kind == "machine":
+        state = t.ite(has, stored_row(types, BEFORE, table, key).atom, t.string(table.states[0]))
+        yield from (t.eq(state, t.string(name)) for name in table.states)
+    elif table.kind != "ids":
+        yield from _both_ways(TRUE, has)
+
+
+def _of_totals(
+    rules: Sequence[Term], places: list[_Place], rows: list[tuple[Table, Term]]
+) -> Iterator[Term]:
+    """Yield the bounds of the rules, tightened by what a table holds in reserve."""
+    position = t.variable("row")
+    reserves = [t.ite(BEFORE.has(table.name, KEY), ONE, ZERO) for table, key in rows if key is KEY]
+    reserves += (place.amount for place in places if place.is_number and place.key is KEY)
+    for bound in t.subterms(rules):
+        if bound.op == "<=" and bound.free <= {KEY} and _is_about_state(bound):
+            for reserve in reserves:
+                total = t.total(position, t.substitute(reserve, KEY, position))
+                extra = reserve if bound.free else total
+                yield t.and_(_guard(bound), t.lt(bound.args[1], t.add(bound.args[0], extra)))
+
+
+def _of_conditions(conditions: Sequence[Term]) -> Iterator[Term]:
+    """Yield the tests that the program itself makes, for any key."""
+    tests: dict[Term, None] = {}
+    for term in t.subterms(conditions):
+        is_comparison = term.op in ("=", "<=") and term.args[0].sort != "Bool"
+        if is_comparison or (t.has_role(term, "column") and term.data.part == HAS):
+            tests.update(dict.fromkeys(_generalized(term)))
+    for test in tests:
+        if test.op in ("=", "<=") and test.args[0].sort in ("Int", "Real"):
+            yield from _orders(_guard(test), *test.args)
+        else:
+            yield from _both_ways(_guard(test), test)
+
+
+def _generalized(test: Term) -> Iterator[Term]:
+    """Yield the test with one of its keys replaced by `KEY`, and without the amounts of a call."""
+    inner = list(t.subterms([test]))
+    amounts = {one: ZERO for one in inner if t.has_role(one, "input") and one.sort == "Int"}
+    keys = dict.fromkeys(one.args[0] for one in inner if t.has_role(one, "column"))
+    keys |= dict.fromkeys(one for one in inner if t.has_role(one, "input") and one.sort == "String")
+    for key in keys:
+        if key.op != "variable" or key in test.free:
+            found = t.replace(test, amounts if key.op == "constant" else {**amounts, key: KEY})
+            if found.free <= {KEY} and _is_about_state(found):
+                yield found
+    if not test.free - {KEY} and test.height and _is_about_state(found := t.replace(test, amounts)):
+        yield found
+
+
+def _is_about_state(test: Term) -> bool:
+    symbols = [term.data for term in t.subterms([test]) if term.op == "apply"]
+    is_closed = all(one.role in ("column", "pure") and not one.version for one in symbols)
+    return is_closed and any(one.role == "column" for one in symbols)
+
+
+def _guard(test: Term) -> Term:
+    """Return the condition that the rows exist whose content a test takes for granted."""
+    inner = dict.fromkeys(t.subterms([test]))
+    rows = (term for term in inner if t.has_role(term, "column") and term.free <= {KEY})
+    exist = (BEFORE.has(term.data.name, term.args[0]) for term in rows)
+    return t.and_(*(has for has in exist if has not in inner))

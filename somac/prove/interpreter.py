@@ -1,0 +1,408 @@
+"""Evaluates expressions and statements symbolically. It follows `somac/codegen/lowering.py`."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from fractions import Fraction
+
+from ..frontend import nodes as n
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import pipe_parts
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ..resolve.scopes import Scopes, Var
+from . import terms as t
+from . import values as v
+from .builtin_calls import Builtins
+from .context import Context
+from .execution import Execution, Gap, Unmodelled
+from .limits import NODES_PER_STEP
+from .loops import Loops
+from .memory import Memory
+from .operators import Operators, first_of
+from .patterns import matches
+from .terms import FALSE, TRUE, Term
+from .values import BOOL, INT, LIST, MAP, NOTHING, NULL, OTHER, STRING, UNIT, Value, choice
+
+
+@dataclass
+class Frame:
+    """A running handler or lambda. The lists have the path conditions of the jumps so far."""
+
+    body: Body
+    scopes: Scopes
+    variables: dict[Var, Value]
+    returns: list[tuple[Term, Value]] = field(default_factory=list)
+    breaks: list[Term] | None = None
+    continues: list[Term] = field(default_factory=list)
+
+
+class Interpreter:
+    """Runs bodies in one execution."""
+
+    frame: Frame
+
+    def __init__(self, context: Context, run: Execution) -> None:
+        self.context, self.run = context, run
+        self.ops = Operators(run, context.unit_variants)
+        self.memory = Memory(self)
+        self.loops = Loops(self)
+        self._builtins = Builtins(self)
+        self._resolution = context.resolution
+        self._stack: list[Body] = []
+        self._nodes = 0
+
+    # --- Calls ------------------------------------------------------------------------------------
+
+    def call(self, body: Body, args: Sequence[Value], node: n.Node) -> Value:
+        """Run a body and return its result."""
+        if not body.takes(len(args)):
+            self.run.fail()
+            return NOTHING
+        if body.native:
+            return self.ops.opaque(TRUE, "a native handler", node)
+        if any(running.root is body.root for running in self._stack):
+            return self.unknown_call("recursion", node, [body])
+        scopes = self._resolution.scopes(body)
+        frame = Frame(body, scopes, {})
+        omitted = body.handler.params[len(args) :] if body.handler else ()
+        given = [*args, *(self.default(param) for param in omitted)]
+        parameters = [var for var in scopes.function.variables if var.origin == "param"]
+        frame.variables.update(zip(parameters, given, strict=True))
+        self._stack.append(body)
+        result = self._enter(frame, body.root)
+        self._stack.pop()
+        return result
+
+    def default(self, param: n.Param) -> Value:
+        """Return the value of an omitted argument."""
+        match param.default:
+            case None | n.Unit():
+                return NULL
+            case n.Str(text):
+                return v.of_string(text)
+            case n.Int() | n.Bool() | n.Duration() if param.type.name in ("Int", "Bool"):
+                return self.value(param.default)
+        return self.run.unknown()
+
+    def unknown_call(self, what: str, node: n.Node, bodies: Sequence[Body] | None = None) -> Value:
+        """Run code that is not translated, which is one of `bodies` or else any code."""
+        self.run.write_anything(self.context.may_write(bodies), Gap(what, node.span))
+        return self.ops.opaque(TRUE, what, node)
+
+    def _enter(self, frame: Frame, root: n.Node) -> Value:
+        outer, path = getattr(self, "frame", frame), self.run.now.path
+        self.frame = frame
+        last = self.value(root)
+        self.frame, self.run.now.path = outer, path
+        return first_of(*frame.returns, (TRUE, last))
+
+    def _lambda(self, node: n.Lambda) -> Value:
+        body, scopes, captured = self.frame.body, self.frame.scopes, dict(self.frame.variables)
+        for outer, copy in scopes.functions[id(node)].copies.items():
+            captured[copy] = captured.get(outer) or self.run.unknown()
+
+        def call(argument: Value) -> Value:
+            variables = {**captured, scopes.variables[id(node)]: argument}
+            return self._enter(Frame(body, scopes, variables), node.body)
+
+        return Value({OTHER: TRUE}, call=call)
+
+    def _call(self, node: n.Node, name: str, args: Sequence[n.Expr]) -> Value:
+        target = self._resolution.call(self.frame.body, node, name, args)
+        if isinstance(target, BuiltinCall):
+            return self._builtins.call(target.builtin, args, node)
+        values = [self.value(arg) for arg in args]
+        if isinstance(target, HandlerCall):
+            return self.call(target.body, values, node)
+        if isinstance(target, LocalCall):
+            function = self.frame.variables.get(target.var, NOTHING).call
+            if function is None:
+                return self.unknown_call("a call of a computed lambda", node)
+            self.run.may_fail(t.boolean(len(values) != 1))
+            return function(values[0] if len(values) == 1 else v.of_elements(values))
+        if isinstance(target, VariantCall) and len(values) == len(target.info.decl.types):
+            return _variant(name, {str(at): value for at, value in enumerate(values)})
+        self.run.fail()
+        return NOTHING
+
+    # --- Control flow -----------------------------------------------------------------------------
+
+    def branch(
+        self, condition: Term, then: Callable[[], Value], otherwise: Callable[[], Value]
+    ) -> Value:
+        """Run both branches, each under its condition, and merge their values."""
+        entry = self.run.now.path
+        paths = t.and_(entry, condition), t.and_(entry, t.not_(condition))
+        results, ends = [], []
+        for path, code in zip(paths, (then, otherwise), strict=True):
+            self.run.now.path = path
+            results.append(NOTHING if path is FALSE else code())
+            ends.append(self.run.now.path)
+        self.run.now.path = entry if tuple(ends) == paths else t.or_(*ends)
+        return choice(condition, *results)
+
+    def leave(self, result: Value) -> Value:
+        """Return from the current handler or lambda."""
+        self.frame.returns.append((self.run.now.path, result))
+        self.run.now.path = FALSE
+        return NOTHING
+
+    def bind(self, node: n.Node, value: Value) -> None:
+        """Give a value to the variable that `node` declares."""
+        var = self.frame.scopes.var(node)
+        if var is not None:
+            self.frame.variables[var] = value
+
+    def _block(self, statements: Sequence[n.Stmt]) -> Value:
+        last = NULL
+        for statement in statements:
+            if self.run.now.path is not FALSE:
+                last = self.value(statement)
+        return NOTHING if self.run.now.path is FALSE else last
+
+    def _match(self, subject: Value, arms: Sequence[n.Arm]) -> Value:
+        if not arms:
+            return NULL
+        arm = arms[0]
+        condition = matches(self, arm.patterns, subject)
+        if (guard := arm.guard) is not None:
+            condition = self._both(condition, lambda: self.ops.truthy(self.value(guard)))
+        return self.branch(
+            condition, lambda: self.value(arm.body), lambda: self._match(subject, arms[1:])
+        )
+
+    def _try(self, node: n.Try) -> Value:
+        run, variables = self.run, dict(self.frame.variables)
+        before = run.begin_attempt()
+        value = self.value(node.body)
+        if run.now.path is not before.path:
+            raise Unmodelled("a jump out of `try`", node)
+        run.may_fail(t.boolean(not run.instant))  # A limit or a slot property may reject anything.
+        failed = run.end_attempt(before)
+        for var, now in self.frame.variables.items():
+            if now is not variables.get(var):  # Variables are not rolled back.
+                self.frame.variables[var] = choice(failed, run.unknown(), now)
+        error = choice(failed, run.unknown((STRING,)), NULL)
+        return v.of_map({"value": choice(failed, NULL, value), "error": error}, t.number(2))
+
+    def _propagate(self, value: Value) -> Value:
+        is_error = t.and_(value.is_(MAP), t.not_(v.field_of(value, "error").is_(UNIT)))
+        if self.run.is_job:  # The body of a successful response is never an error.
+            is_error = t.and_(is_error, self.run.fresh("Bool"))
+        self.branch(is_error, lambda: self.leave(value), lambda: NULL)
+        if not value.may_be(MAP):
+            return value
+        inner = value.field("value")
+        is_missing = t.and_(inner.is_(UNIT), self.run.fresh("Bool"))
+        return choice(t.and_(value.is_(MAP), t.not_(is_missing)), inner, value)
+
+    # --- Expressions ------------------------------------------------------------------------------
+
+    def value(self, node: n.Node) -> Value:
+        """Evaluate an expression, a statement or a block."""
+        self._nodes += 1
+        if self._nodes > NODES_PER_STEP:
+            raise Unmodelled(f"a step of more than {NODES_PER_STEP:,} operations", node)
+        match node:
+            case n.Name():
+                return self._name(node)
+            case n.Str():
+                return self._string(node)
+            case n.Binary():
+                return self._binary(node)
+            case n.Method() | n.Field():
+                return self._member(node)
+            case n.Call(name, args):
+                return self._call(node, name, args)
+            case n.Pipe() if (parts := pipe_parts(node)) is not None:
+                return self._call(*parts)
+            case n.Block(statements):
+                return self._block(statements)
+            case n.ExprStmt(value):
+                return self.value(value)
+            case n.If(condition, then, otherwise) | n.IfExpr(condition, then, otherwise):
+                return self.branch(
+                    self.ops.truthy(self.value(condition)),
+                    lambda: self.value(then),
+                    lambda: NULL if otherwise is None else self.value(otherwise),
+                )
+            case n.Unary("!", operand):
+                return v.of_bool(self.ops.negation(self.value(operand)))
+            case n.Unary("-", operand):
+                return self.ops.arithmetic("-", v.of_int(0), self.value(operand), node)
+            case n.Match(subject, arms):
+                return self._match(self.value(subject), arms)
+            case n.Try():
+                return self._try(node)
+            case n.Propagate(value):
+                return self._propagate(self.value(value))
+        return self._construct(node) or self._statement(node)
+
+    def _construct(self, node: n.Node) -> Value | None:
+        match node:
+            case n.Int(amount) | n.Duration(amount):
+                return v.of_int(amount)
+            case n.Bool(truth):
+                return v.of_bool(t.boolean(truth))
+            case n.Unit():
+                return NULL
+            case n.Float(amount) | n.Percent(amount) if math.isfinite(amount):
+                return v.of_fraction(v.FLOAT, Fraction(amount))
+            case n.ListLit(items):
+                return v.of_elements([self.value(item) for item in items])
+            case n.Record():
+                return self._record(node)
+            case n.Lambda():
+                return self._lambda(node)
+            case n.PythonCall():
+                self.run.may_fail()
+                return self.run.unknown()
+        return None
+
+    def _name(self, node: n.Name) -> Value:
+        var = self.frame.scopes.var(node)
+        if var is not None:
+            known = self.frame.variables.get(var)
+            return known or self.ops.opaque(TRUE, "a variable that may be unassigned", node)
+        if node.name in self.context.unit_variants:
+            return _variant(node.name, {})
+        return self.ops.opaque(TRUE, f"`{node.name}` as a value", node)
+
+    def _string(self, node: n.Str) -> Value:
+        parts = [
+            (
+                t.string(part)
+                if isinstance(part, str)
+                else self.ops.text(self.value(part.expr or part))
+            )
+            for part in self.frame.scopes.parts(node)
+        ]
+        return v.of_string(t.concat(*parts))
+
+    def _record(self, node: n.Record) -> Value:
+        fields = {name: self.value(value) for name, value in node.fields}
+        info = self.context.program.variants.get(node.name)
+        if info is None or info.decl.shape != "struct":
+            fields = {"_type": v.of_string(node.name), **fields}
+            return v.of_map(fields, t.number(len(fields)))
+        if fields.keys() != dict(info.decl.fields).keys():
+            raise Unmodelled("a variant with other fields than declared", node)
+        return _variant(node.name, fields)
+
+    def _both(self, first: Term, second: Callable[[], Term]) -> Term:
+        return t.and_(first, self.branch(first, lambda: v.of_bool(second()), lambda: NOTHING).truth)
+
+    def _either(self, first: Term, second: Callable[[], Term]) -> Term:
+        return t.not_(self._both(t.not_(first), lambda: t.not_(second())))
+
+    def _binary(self, node: n.Binary) -> Value:
+        op, ops, left = node.op, self.ops, self.value(node.left)
+        if op == "??":
+            present = left.only(*(name for name in v.ANY if name != UNIT))
+            return self.branch(left.is_(UNIT), lambda: self.value(node.right), lambda: present)
+        if op in ("&&", "||"):
+            join = self._both if op == "&&" else self._either
+            return v.of_bool(join(ops.truthy(left), lambda: ops.truthy(self.value(node.right))))
+        right = self.value(node.right)
+        if op in ("==", "!="):
+            compare = ops.same if self.frame.body.kind == "guard" else ops.equal
+            same = compare(left, right, node)
+            return v.of_bool(same if op == "==" else t.not_(same))
+        if op in ("<", "<=", ">", ">="):
+            low, high = (left, right) if op[0] == "<" else (right, left)
+            return v.of_bool(ops.less(low, high, len(op) == 1, node))
+        return ops.arithmetic(op, left, right, node)
+
+    def _member(self, node: n.Method | n.Field) -> Value:
+        slot = self._resolution.slot(self.frame.body, node.target)
+        if slot is not None:
+            return self.memory.operation(slot, node)
+        target = self.value(node.target)
+        if isinstance(node, n.Field):
+            return self.ops.field(target, node.name, node)
+        args = [self.value(arg) for arg in node.args]
+        if node.name == n.ARGUMENT and len(target.elements or ()) == args[1].number.data:
+            return (target.elements or ())[int(args[0].number.data)]
+        if node.name in ("len", "length") and tuple(target.cases) in ((LIST,), (STRING,)):
+            return self.ops.field(target, node.name, node)
+        if node.name in ("get", n.INDEX) and args and tuple(target.cases) == (MAP,):
+            return self.ops.entry(target, args[0], node)
+        if node.name == n.INDEX and (*target.cases, *args[0].cases) == (LIST, INT):
+            at = args[0].number
+            at = t.ite(t.lt(at, t.ZERO), t.add(at, target.size), at)
+            self.run.fail(t.or_(t.lt(at, t.ZERO), t.le(target.size, at)))
+            return self.ops.item_at(target, at)
+        return self.ops.opaque(TRUE, "this method", node, (BOOL,) if node.name == "has" else v.ANY)
+
+    # --- Statements -------------------------------------------------------------------------------
+
+    def _statement(self, node: n.Node) -> Value:
+        match node:
+            case n.Let(_, value):
+                self.bind(node, self.value(value))
+            case n.Assign():
+                self._assign(node)
+            case n.Return(value):
+                return self.leave(self.value(value))
+            case n.Require():
+                self._require(node)
+            case n.Ensure(condition):
+                self.run.fail(t.not_(self.ops.truthy(self.value(condition))))
+            case n.Break() | n.Continue() if self.frame.breaks is not None:
+                jumps = self.frame.breaks if isinstance(node, n.Break) else self.frame.continues
+                jumps.append(self.run.now.path)
+                self.run.now.path = FALSE
+            case n.For() | n.While() | n.Each():
+                return self.loops.run(node)
+            case n.Emit(name, args):
+                values = [self.value(arg) for arg in args]
+                for receiver in self._resolution.receivers(self.frame.body.cell, name):
+                    self.call(receiver, values, node)
+            case n.Later():
+                self.memory.later(node)
+            case _:
+                raise Unmodelled("this construct", node)
+        return NULL
+
+    def _assign(self, node: n.Assign) -> None:
+        var = self.frame.scopes.var(node)
+        if var is None:
+            raise Unmodelled("an assignment to an undefined variable", node)
+        old = self.frame.variables.get(var) or self.run.unknown()
+        update = self._resolution.update(self.frame.body, node)
+        if update is not None:
+            name, args = update
+            given = args[:2] if name == "with" else args
+            new = self._builtins.update(name, [old, *map(self.value, given)], node)
+        elif node.divisor is not None and self.context.program.truncates(node):
+            new = self.ops.arithmetic("//", old, self.value(node.divisor), node)
+        elif node.op == "=":
+            new = self.value(node.value)
+        else:
+            new = self.ops.arithmetic(node.op[0], old, self.value(node.value), node)
+        previous = self.frame.variables.get(var, old)
+        self.frame.variables[var] = choice(self.run.now.path, new, previous)
+
+    def _require(self, node: n.Require) -> None:
+        self.run.fail(t.not_(self._constraint(node.constraint)))
+
+    def _constraint(self, node: n.Constraint) -> Term:
+        match node:
+            case n.Not(operand):
+                return t.not_(self._constraint(operand))
+            case n.AllOf(items) | n.AnyOf(items):
+                join = self._both if isinstance(node, n.AllOf) else self._either
+                found = self._constraint(items[0])
+                for item in items[1:]:
+                    found = join(found, lambda item=item: self._constraint(item))  # type: ignore
+                return found
+            case n.Name() if self.frame.scopes.var(node) is not None:
+                return t.not_(self.ops.negation(self.value(node)))
+        return self.ops.equal(self.value(node), v.of_bool(TRUE), node)
+
+
+def _variant(name: str, fields: dict[str, Value]) -> Value:
+    parts = v.of_map(fields, t.ZERO)
+    return Value({v.VARIANT: TRUE}, atom=t.string(name), field=parts.field)

@@ -1,0 +1,26 @@
+"""The limits of the prover. They count work and never time, so results are reproducible."""
+
+PATH_DEPTH = 4
+"""How deep inside a stored value types are inferred."""
+NODES_PER_STEP = 20_000
+"""The syntax nodes that one step may evaluate, including those of calls and unrolled loops."""
+UNROLLED_ITEMS = 12
+"""The longest List literal that a loop or a query visits item by item."""
+KEYS_PER_SUM = 8
+"""The keys whose summands are stated one by one."""
+INSTANCES = 16
+"""The keys at which one query assumes the invariant."""
+WITNESSES = 24
+"""The keys that one query introduces to relate sums to each other."""
+FACTS = 90
+"""The facts from which the lemmas for one property are built."""
+QUERY_RESOURCES = 3_000_000
+"""The `rlimit` of z3 for one query."""
+PROPERTY_RESOURCES = 12_000_000
+"""The resources that the search for lemmas may use for one property, in the same unit."""
+CONSTANT_KEYS = 4
+"""The literal keys of one table about which facts are guessed."""
+SINGLE_FACTS = 240
+"""The facts that are tried as lemmas of their own."""
+HINT_FACTS = 8
+"""The facts about the state before a failed step that a hint shows."""

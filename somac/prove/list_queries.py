@@ -1,0 +1,117 @@
+"""The builtins that visit the items of a List, as sums over its positions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ..frontend import nodes as n
+from . import terms as t
+from . import values as v
+from .execution import Gap
+from .loops import Iteration, iterate
+from .operators import first_of
+from .terms import FALSE, TRUE, Term
+from .values import EXACT, LIST, MAP, NULL, UNIT, Value
+
+if TYPE_CHECKING:
+    from .interpreter import Interpreter
+
+Function = Callable[[Value], Value]
+
+
+class ListQueries:
+    """The queries of one interpreter."""
+
+    def __init__(self, code: Interpreter) -> None:
+        self._code = code
+        self._run = code.run
+
+    def higher_order(self, name: str, args: list[Value], node: n.Node) -> Value:
+        """Evaluate `map`, `filter`, `find`, `any`, `all`, `count` or `reduce`."""
+        function = args[-1].call if len(args) == (3 if name == "reduce" else 2) else None
+        if function is None:
+            return self._code.unknown_call(f"`{name}` with a computed lambda", node)
+        self._run.fail(t.not_(args[0].is_(LIST)))
+        items = args[0].only(LIST)
+        if name == "reduce":
+            return self._reduce(items, args[1], function, node)
+        if name == "map":
+            return self.mapped(items, function, node)
+        truthy = self._code.ops.truthy
+        return self.select(name, items, lambda item: truthy(function(item)), node)
+
+    def mapped(self, items: Value, function: Function, node: n.Node) -> Value:
+        one = self._visit(items, None, lambda item, _: function(item), node)
+        if one is None:
+            return self._run.unknown((LIST,))
+        result = one.result
+        return v.of_list(
+            items.size, items.member, lambda at: v.substituted(result, one.position, at)
+        )
+
+    def select(self, name: str, items: Value, test: Callable[[Value], Term], node: n.Node) -> Value:
+        """Evaluate `filter`, `find`, `any`, `all` or `count`."""
+        run = self._run
+
+        def passes(item: Value, _: Value) -> Value:
+            holds = test(item)
+            # An index may skip a row for which the test would fail.
+            return v.of_bool(t.ite(run.now.failed, run.fresh("Bool"), holds))
+
+        one = self._visit(items, None, passes, node)
+        if one is None:
+            return run.unknown()
+        if name == "all":
+            return v.of_bool(t.not_(one.somewhere(t.not_(one.result.truth))))
+        member = t.and_(one.member, one.result.truth)
+        found = t.count(one.position, member)
+        kept = v.of_list(found, lambda at: t.substitute(member, one.position, at), items.item)
+        if name == "find":
+            return self._code.ops.item_at(kept, t.ZERO)
+        results = {"filter": kept, "count": v.of_int(found), "any": v.of_bool(t.lt(t.ZERO, found))}
+        return results[name]
+
+    def sum_by(self, items: Value, name: str, node: n.Node) -> Value:
+        def plus(item: Value, total: Value) -> Value:
+            cell = v.field_of(item, name)
+            # An empty column is an error if another one differs only in case.
+            self._run.may_fail(cell.is_(UNIT))
+            amount = first_of((cell.is_(*EXACT), cell.only(*EXACT)), (TRUE, v.of_int(0)))
+            is_plain = t.and_(item.is_(MAP), cell.is_(UNIT, *EXACT))
+            other = self._code.ops.opaque(t.not_(is_plain), "this `sum_by`", node, v.NUMBERS)
+            return v.choice(is_plain, self._code.ops.arithmetic("+", total, amount, node), other)
+
+        one = self._visit(items, v.of_int(0), plus, node)
+        return self._run.unknown() if one is None else one.finals[None]
+
+    def _reduce(self, items: Value, start: Value, function: Function, node: n.Node) -> Value:
+        def step(item: Value, total: Value) -> Value:
+            pair = v.of_map({"acc": total, "val": item}, t.number(2))
+            return function(replace(pair, elements=(total, item)))
+
+        one = self._visit(items, start, step, node)
+        return self._run.unknown() if one is None else one.finals[None]
+
+    def _visit(
+        self, items: Value, start: Value | None, step: Callable[[Value, Value], Value], node: n.Node
+    ) -> Iteration[None, Value] | None:
+        """Run `step` on each item and an accumulator. Return None if it writes, and so is a loop."""
+        run, loops = self._run, self._code.loops
+
+        def body(item: Value, heads: dict[None, Value]) -> tuple[dict[None, Value], Value]:
+            result = step(item, heads.get(None, NULL))
+            return {None: result}, result
+
+        def iteration() -> Term:
+            step(loops.any_item(items), run.unknown())
+            return FALSE
+
+        gap = Gap("a `reduce` that is not a sum", node.span)
+        one = iterate(run, items, {} if start is None else {None: start}, body, gap)
+        if one.progress.writes:
+            loops.repeat(n.Unit(span=node.span), iteration)
+            return None
+        run.may_fail(one.somewhere(one.progress.failed))
+        return one

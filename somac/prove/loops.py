@@ -1,0 +1,299 @@
+"""Loops and other iteration over Lists.
+
+Iterations that do not depend on each other are summarized exactly, as one iteration for an
+arbitrary position. Any other loop is proved by induction: the invariant must hold at its head.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..resolve.each_sources import EachSources
+from ..resolve.scopes import Var
+from . import terms as t
+from . import values as v
+from .execution import Execution, Gap, Progress, Unmodelled
+from .limits import UNROLLED_ITEMS
+from .operators import first_of
+from .state import Layer
+from .tables import Table
+from .terms import FALSE, TRUE, Path, Sort, Term
+from .values import EXACT, LIST, NULL, Value
+
+if TYPE_CHECKING:
+    from .interpreter import Interpreter
+
+K = TypeVar("K")
+R = TypeVar("R")
+
+
+@dataclass(frozen=True)
+class Iteration(Generic[K, R]):
+    """One iteration at the variable `position`, from the state before the loop.
+
+    `finals` are the values of the accumulators after all iterations.
+    """
+
+    position: Term
+    member: Term
+    result: R
+    finals: dict[K, Value]
+    progress: Progress
+
+    def somewhere(self, condition: Term) -> Term:
+        return t.exists(self.position, t.and_(self.member, condition))
+
+
+def iterate(
+    run: Execution,
+    items: Value,
+    initial: Mapping[K, Value],
+    body: Callable[[Value, dict[K, Value]], tuple[Mapping[K, Value], R]],
+    gap: Gap,
+) -> Iteration[K, R]:
+    """Run `body` for an arbitrary item and arbitrary accumulators, and leave the state as it is."""
+    before, types = run.now, {key: v.union(value.cases) for key, value in initial.items()}
+    while True:
+        run.now = replace(before, path=TRUE, failed=FALSE, writes=(), reads=(), obligations=())
+        with run.for_each() as position:
+            heads = {key: _accumulator(run, some, gap) for key, some in types.items()}
+            ends, result = body(v.item_of(items, position), dict(heads))
+        wider = {key: v.union(some, ends[key].cases) for key, some in types.items()}
+        if wider == types:
+            break
+        types = wider
+    inner, run.now = run.now, replace(before, reads=before.reads + run.now.reads)
+    member, finals = items.member(position), {}
+    for key, start in initial.items():
+        final = finals[key] = run.unknown(types[key], gap)
+        step = _increment(ends[key].number, heads[key].number)
+        if step is not None and set(types[key]) <= set(EXACT):
+            added = t.total(position, t.ite(member, step, t.ZERO))
+            finals[key] = replace(final, number=t.add(start.number, added))
+    return Iteration(position, member, result, finals, inner)
+
+
+def _accumulator(run: Execution, types: v.Types, gap: Gap) -> Value:
+    value = run.unknown(types, gap)
+    return replace(value, number=run.fresh(value.number.sort, gap=gap))
+
+
+def _increment(term: Term, start: Term) -> Term | None:
+    """Return `term - start` if `term` is `start` plus something."""
+    if term is start:
+        return t.ZERO
+    if term.op == "ite":
+        a, b = (_increment(branch, start) for branch in term.args[1:])
+        return a and b and t.ite(term.args[0], a, b)
+    for at, arg in enumerate(term.args if term.op == "+" else ()):
+        if (rest := _increment(arg, start)) is not None:
+            return t.add(rest, *term.args[:at], *term.args[at + 1 :])
+    return None
+
+
+@dataclass(frozen=True)
+class _Jumps:
+    """How one iteration has left its loop."""
+
+    breaks: Term
+    returns: Term
+    result: Value
+
+
+class Loops:
+    """The loops of one interpreter."""
+
+    def __init__(self, code: Interpreter) -> None:
+        self._code = code
+        self._run = code.run
+
+    def run(self, node: n.For | n.While | n.Each) -> Value:
+        code = self._code
+        if isinstance(node, n.While):
+            self.repeat(node, lambda: self._while_iteration(node))
+            return NULL
+        items = self._items(code.value(node.iterable), node)
+        if isinstance(node, n.Each):
+            return self._each(node, items)
+        if items.elements is not None and len(items.elements) <= UNROLLED_ITEMS:
+            self._unroll(node, items.elements)
+        elif not self._summarize(node, items):
+            self.repeat(node, lambda: self._iteration(node, self.any_item(items)))
+        return self._run.unknown(gap=Gap("the value of a loop", node.span))
+
+    def any_item(self, items: Value) -> Value:
+        position = self._run.fresh("String")
+        self._run.assume(items.member(position))
+        return v.item_of(items, position)
+
+    def _items(self, value: Value, node: n.Node) -> Value:
+        once = (v.UNIT, v.BOOL, *v.NUMBERS, v.VARIANT)
+        others = self._run.unknown((LIST,), Gap("a loop over a Map or a String", node.span))
+        return first_of(
+            (value.is_(LIST), value.only(LIST)),
+            (value.is_(*once), v.of_elements([value.only(*once)])),
+            (value.is_(v.MAP, v.STRING, v.OTHER), others),
+        )
+
+    def _iteration(self, node: n.For | n.While, item: Value | None) -> Term:
+        """Run the body once, up to the next iteration. Return the condition of a `break`."""
+        frame = self._code.frame
+        outer = frame.breaks, frame.continues
+        breaks: list[Term] = []
+        frame.breaks, frame.continues = breaks, []
+        if item is not None:
+            self._code.bind(node, item)
+        self._code.value(node.body)
+        self._run.now.path = t.or_(self._run.now.path, *frame.continues)
+        frame.breaks, frame.continues = outer
+        return t.or_(*breaks)
+
+    def _while_iteration(self, node: n.While) -> Term:
+        holds = self._code.ops.truthy(self._code.value(node.condition))
+        path = self._run.now.path
+        self._run.now.path = t.and_(path, holds)
+        return t.or_(self._iteration(node, None), t.and_(path, t.not_(holds)))
+
+    def _unroll(self, node: n.For, elements: tuple[Value, ...]) -> None:
+        entry, returns = self._run.now.path, len(self._code.frame.returns)
+        breaks = [self._iteration(node, element) for element in elements]
+        has_returned = len(self._code.frame.returns) > returns
+        self._run.now.path = t.or_(self._run.now.path, *breaks) if has_returned else entry
+
+    def _assigned(self, node: n.Node) -> dict[Var, Value]:
+        """Return the variables from outside a loop that it assigns, with their values."""
+        frame = self._code.frame
+        found = (frame.scopes.var(one) for one in walk(node) if isinstance(one, n.Assign))
+        return {
+            var: frame.variables.get(var) or self._run.unknown()
+            for var in found
+            if var is not None and (var in frame.variables or var.origin == "assigned")
+        }
+
+    # --- Independent iterations -------------------------------------------------------------------
+
+    def _summarize(self, node: n.For, items: Value) -> bool:
+        """Apply the effect of all iterations at once. Return False if they depend on each other."""
+        run, frame = self._run, self._code.frame
+        variables, returns = frame.variables, frame.returns
+
+        def body(item: Value, heads: dict[Var, Value]) -> tuple[dict[Var, Value], _Jumps]:
+            frame.variables, frame.returns = {**variables, **heads}, []
+            breaks = self._iteration(node, item)
+            returned = t.or_(*(path for path, _ in frame.returns))
+            return frame.variables, _Jumps(breaks, returned, first_of(*frame.returns))
+
+        gap = Gap("a variable that a loop assigns", node.span)
+        one = iterate(run, items, self._assigned(node), body, gap)
+        frame.variables, frame.returns = variables, returns
+        leaves = t.or_(one.result.breaks, one.result.returns)
+        if one.progress.writes and (leaves is not FALSE or not _is_independent(one)):
+            return False
+        self._apply_writes(one)
+        for var, final in one.finals.items():
+            value = final if leaves is FALSE else run.unknown(v.union(final.cases), gap)
+            variables[var] = v.choice(run.now.path, value, variables.get(var) or run.unknown())
+        # The order is unknown, so an iteration that leaves may come before one that fails.
+        is_reached = t.implies(one.somewhere(leaves), run.fresh("Bool"))
+        run.fail(t.and_(one.somewhere(one.progress.failed), is_reached))
+        if one.result.returns is not FALSE:
+            self._return_from(one)
+        return True
+
+    def _apply_writes(self, one: Iteration[Var, _Jumps]) -> None:
+        now, after = self._run.now, one.progress.state
+        applies = t.and_(now.path, one.member)
+        for name in after.changes(now.state):
+            layer = _for_all(one.position, applies, after.layer(name), now.state.layer(name))
+            now.state = now.state.with_layer(name, layer)
+        now.writes += tuple(replace(w, key=None, guard=now.path) for w in one.progress.writes)
+
+    def _return_from(self, one: Iteration[Var, _Jumps]) -> None:
+        run, jumps = self._run, one.result
+        is_reached = t.implies(one.somewhere(jumps.breaks), run.fresh("Bool"))
+
+        def leave() -> Value:
+            position = run.fresh("String")
+            run.assume(t.substitute(t.and_(one.member, jumps.returns), one.position, position))
+            return self._code.leave(v.substituted(jumps.result, one.position, position))
+
+        self._code.branch(t.and_(one.somewhere(jumps.returns), is_reached), leave, lambda: NULL)
+
+    # --- Induction over the iterations ------------------------------------------------------------
+
+    def repeat(self, node: n.Node, iteration: Callable[[], Term]) -> None:
+        """Run any number of iterations. `iteration` returns the condition that it ends the loop."""
+        run, frame = self._run, self._code.frame
+        before, variables, returns = run.now, frame.variables, frame.returns
+        types = {var: v.union(value.cases) for var, value in self._assigned(node).items()}
+        gap = Gap("a variable that a loop assigns", node.span)
+        tables: dict[Table, None] = {}
+        while True:  # Find the tables that the loop writes, and the types of its variables.
+            run.now, frame.variables, frame.returns = replace(before), dict(variables), [*returns]
+            for var, some in types.items():
+                old = variables.get(var) or run.unknown()
+                frame.variables[var] = v.choice(before.path, run.unknown(some, gap), old)
+            self._cut(tuple(tables), iteration, isinstance(node, n.While))
+            more = tables | {write.table: None for write in run.now.writes[len(before.writes) :]}
+            wider = {var: v.union(some, frame.variables[var].cases) for var, some in types.items()}
+            if (more, wider) == (tables, types):
+                break
+            tables, types = more, wider
+        if len(frame.returns) == len(returns):
+            run.now.path = before.path
+
+    def _cut(self, tables: tuple[Table, ...], iteration: Callable[[], Term], must: bool) -> None:
+        """Skip to the last iteration, and check that any other one preserves the invariant."""
+        run, names = self._run, tuple(table.name for table in tables)
+        if tables:
+            run.require_invariant(names)
+            run.skip_ahead(tables, partial=True)
+        entry, again = run.now.path, TRUE if must else run.fresh("Bool")
+        run.now.path = t.and_(entry, again)
+        ends = iteration()
+        if tables:
+            run.require_invariant(names)
+        run.assume(FALSE)  # The next iteration starts in one of the states that were skipped to.
+        run.now.path = t.or_(t.and_(entry, t.not_(again)), ends)
+
+    def _each(self, node: n.Each, items: Value) -> Value:
+        """Run an `each`. The invariant must hold before it, and after each item."""
+        code, run = self._code, self._run
+        step, tables = code.value(node.step).call, code.context.tables
+        rest = code.value(node.rest).call if node.rest is not None else None
+        if run.bound or step is None:
+            raise Unmodelled("`each` inside a loop", node)
+        run.require_invariant()
+        source = EachSources(code.context.graph, code.frame.body).source(node)
+        if source is not None and not source.keys:  # Each batch reads its rows again.
+            run.skip_ahead(tables, partial=False)
+            items = v.choice(run.fresh("Bool"), code.memory.values(source.slot[1]), items)
+        run.skip_ahead(tables, partial=False)
+        with run.when(run.fresh("Bool")):
+            step(v.of_elements([self.any_item(items)]))
+            run.require_invariant()
+            run.assume(FALSE)
+        return code.leave(run.unknown() if rest is None else rest(NULL))
+
+
+def _is_independent(one: Iteration[Var, _Jumps]) -> bool:
+    """Return whether an iteration uses only its own row of each table that the loop writes."""
+    writes = one.progress.writes
+    written = {write.table for write in writes}
+    read = (key for table, key in one.progress.reads if table in written)
+    return all(key is one.position for key in (*(write.key for write in writes), *read))
+
+
+def _for_all(position: Term, applies: Term, after: Layer, before: Layer) -> Layer:
+    """Return a table in which each row is as its own iteration leaves it."""
+
+    def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
+        own = (position, *at[1:])
+        row = t.ite(applies, after(path, part, sort, own), before(path, part, sort, own))
+        return t.substitute(row, position, at[0])
+
+    return read

@@ -1,0 +1,350 @@
+"""Operations on slots, state machines and jobs. They follow `somart/txn`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ..frontend import nodes as n
+from ..frontend.printer import type_text
+from ..frontend.program import sections
+from ..frontend.slot_operations import OPERATIONS
+from ..resolve.bodies import Body
+from ..resolve.name_resolution import FoundSlot
+from ..resolve.stored_names import stored_names
+from . import assumptions
+from . import terms as t
+from . import values as v
+from .declared_types import as_read, scalar_types
+from .execution import Execution, Unmodelled, stored_row
+from .operators import is_json, parsed
+from .tables import Table, states_of
+from .terms import FALSE, TRUE, Term
+from .values import BOOL, NOTHING, NULL, STRING, UNIT, Value, choice
+
+if TYPE_CHECKING:
+    from .interpreter import Interpreter
+
+
+def status(run: Execution, table: Table, key: Term) -> Term:
+    """Return the state of an entity."""
+    return t.ite(run.has(table, key), run.row(table, key).atom, t.string(table.states[0]))
+
+
+def counter(run: Execution, table: Table, key: Term) -> Term:
+    """Return the number in a row of a table that counts."""
+    return t.ite(run.has(table, key), run.row(table, key).number, t.ZERO)
+
+
+class Memory:
+    """The slots, state machines and jobs that one interpreter sees."""
+
+    def __init__(self, code: Interpreter) -> None:
+        self._code = code
+        self._run = code.run
+        self._context = code.context
+        self._tables = code.context.tables
+
+    # --- Slots ------------------------------------------------------------------------------------
+
+    def operation(self, found: FoundSlot, node: n.Method | n.Field) -> Value:
+        """Evaluate `slot.name(args)`."""
+        slot, operation = found[1], OPERATIONS.get(node.name)
+        written = node.args if isinstance(node, n.Method) else ()
+        if operation is None or len(written) != operation.arguments:
+            raise Unmodelled(f"this use of `{slot.name}.{node.name}`", node)
+        args = [self._code.value(arg) for arg in written]
+        table, log = self._tables.of("slot", slot), self._tables.of("log", slot)
+        self._expire(table, log)
+        match operation.name:
+            case "get":
+                return self._get(slot, table, self._key(slot, args[0]))
+            case "has":
+                return v.of_bool(self._run.has(table, self._key(slot, args[0])))
+            case "len":
+                return v.of_int(self._length(slot))
+            case "keys" if _has_tuple_keys(slot):
+                return replace(self._run.unknown((v.LIST,)), size=self._rows(table).size)
+            case "keys":
+                return replace(self._rows(table), item=v.of_string)
+            case "values":
+                return self._rows(table)
+            case "list":
+                records = self._rows(log)
+                if not self._context.types.at(table, ()):
+                    return records
+                return choice(t.lt(t.ZERO, records.size), records, self._rows(table))
+            case "set":
+                if not isinstance(written[0], n.Unit):
+                    self._run.fail(args[0].is_(UNIT))
+                self._store(found, table, self._key(slot, args[0]), args[1], node)
+            case "append":
+                self._store(found, log, self.free_key(log), args[0], node)
+            case "delete":
+                return self._delete(found, table, self._key(slot, args[0]), node)
+            case _:
+                return self._run.unknown((STRING,))
+        return NULL
+
+    def values(self, slot: n.Slot) -> Value:
+        return self._rows(self._tables.of("slot", slot))
+
+    def free_key(self, table: Table) -> Term:
+        key = self._run.fresh("String")
+        self._run.assume(t.not_(self._run.has(table, key)))
+        return key
+
+    def _expire(self, *tables: Table) -> None:
+        for table in tables:
+            can_expire = "ttl" in table.properties and self._context.types.at(table, ())
+            self._run.tables_read[table.name] = None
+            if can_expire and not self._run.instant:
+                self._run.lose_rows(table)
+
+    def _key(self, slot: n.Slot, key: Value) -> Term:
+        if not _has_tuple_keys(slot):
+            return self._code.ops.text(key)
+        self._run.may_fail()  # The components may have other types than declared.
+        if key.elements is None or any(len(part.cases) != 1 for part in key.elements):
+            return self._run.fresh("String")
+        types = " ".join(name for part in key.elements for name in part.cases)
+        return t.pure(f"tuple {types}", "String", *map(self._code.ops.text, key.elements))
+
+    def _get(self, slot: n.Slot, table: Table, key: Term) -> Value:
+        row = self._run.row(table, key)
+        declared = "".join(type_text(slot.type).split()).rpartition(",")[2].rstrip(">?")
+        if row.may_be(STRING) and declared != STRING:
+            row = choice(t.and_(row.is_(STRING), is_json(row.atom)), self._parsed(slot, row), row)
+        return choice(self._run.has(table, key), row, NULL)
+
+    def _parsed(self, slot: n.Slot, row: Value) -> Value:
+        return as_read(self._run, self._context.program, _row_type(slot), parsed(row.atom))
+
+    def _rows(self, table: Table) -> Value:
+        """Return the rows of a table as a List, whose positions are their keys."""
+        state, types = self._run.now.state, self._context.types
+        with self._run.for_each() as key:
+            size = t.count(key, self._run.has(table, key))
+        if size is t.ZERO:
+            return v.of_list(size, NOTHING.member, NOTHING.item)
+        if table.kind == "slot":
+            self._run.assumptions[assumptions.RESERVED_KEYS] = None
+        return v.of_list(
+            size,
+            lambda at: state.has(table.name, at),
+            lambda at: stored_row(types, state, table, at),
+        )
+
+    def _length(self, slot: n.Slot) -> Term:
+        return t.add(*(self._rows(self._tables.of(kind, slot)).size for kind in ("slot", "log")))
+
+    def _store(self, found: FoundSlot, table: Table, key: Term, value: Value, node: n.Node) -> None:
+        run, slot, program = self._run, found[1], self._context.program
+        declared = _row_type(slot)
+        checked = scalar_types(program, declared) if program.edition and declared else None
+        if checked is not None:
+            run.fail(t.not_(value.is_(*checked)))
+            value = value.only(*checked)
+        value = as_read(run, program, declared, value)
+        if "immutable" in table.properties:
+            run.fail(run.has(table, key))
+        if "evict" in table.properties:
+            run.lose_rows(self._tables.of("slot", slot))
+            run.lose_rows(self._tables.of("log", slot))
+        for prop in slot.properties:
+            if prop.name == "capacity" and prop.args and isinstance(prop.args[0], n.Int):
+                is_full = t.le(t.number(prop.args[0].value), self._length(slot))
+                if table.consistency is None:  # Otherwise it counts only this node's rows.
+                    run.fail(t.and_(t.not_(run.has(table, key)), is_full))
+            elif prop.name == "unique" and table.kind == "slot" and not table.is_weak:
+                run.fail(self._is_duplicate(table, key, value, prop))
+        run.write(table, key, value, node)
+        self._check_invariants(found, v.of_string(key if table.kind == "slot" else ""))
+
+    def _is_duplicate(self, table: Table, key: Term, value: Value, unique: n.Property) -> Term:
+        """Return a condition under which `unique` certainly rejects a write."""
+        run, names = self._run, [arg.value for arg in unique.args if isinstance(arg, n.Str)]
+
+        def collides(at: Term) -> Term:
+            row = run.row(table, at)
+            pairs = ((v.field_of(value, name), v.field_of(row, name)) for name in names)
+            same = (
+                t.and_(t.not_(a.is_(UNIT)), self._code.ops.same(a, b, unique)) for a, b in pairs
+            )
+            return t.and_(run.has(table, at), row.is_(v.MAP), *same)
+
+        if not names or not set(self._context.types.at(table, ())) <= {v.MAP}:
+            return FALSE
+        run.assumptions[assumptions.RESERVED_KEYS] = None
+        with run.for_each() as other:
+            is_taken = t.exists(other, collides(other))
+        return t.and_(value.is_(v.MAP), is_taken, t.not_(collides(key)))
+
+    def _delete(self, found: FoundSlot, table: Table, key: Term, node: n.Node) -> Value:
+        existed = self._run.has(table, key)
+        with self._run.when(existed):
+            self._run.write(table, key, None, node)
+            self._check_invariants(found, v.of_string(key))
+        return v.of_bool(existed)
+
+    def _check_invariants(self, found: FoundSlot, key: Value) -> None:
+        run, (cell, slot) = self._run, found
+        block = next(m for m in sections(cell, n.Memory) if any(s is slot for s in m.slots))
+        if _has_tuple_keys(slot):
+            key = run.unknown()
+        for invariant in block.invariants:
+            uses_length = any(
+                node == n.Name("_slot_len") for node in self._context.resolution.written(invariant)
+            )
+            length = v.of_int(self._length(slot) if uses_length else 0)
+            before = run.begin_attempt()
+            holds = self._read_only(invariant, [length, v.of_string(slot.name), key])
+            failed = run.end_attempt(before)
+            is_false = t.and_(holds.is_(BOOL), t.not_(holds.truth))
+            run.fail(t.ite(failed, t.boolean(self._context.program.edition is not None), is_false))
+
+    def _read_only(self, root: n.Node, args: list[Value]) -> Value:
+        """Evaluate an invariant or a guard."""
+        before = len(self._run.now.writes)
+        result = self._code.call(self._body(root), args, root)
+        if any(write.key or write.value for write in self._run.now.writes[before:]):
+            raise Unmodelled("a guard or an invariant that writes", root)
+        return result
+
+    def _body(self, root: n.Node) -> Body:
+        return next(body for body in self._context.graph.bodies if body.root is root)
+
+    # --- State machines ---------------------------------------------------------------------------
+
+    def _machines(self) -> tuple[n.Machine, ...]:
+        owner = self._context.resolution.machine_cell(self._code.frame.body.cell)
+        machines = () if owner is None else sections(owner, n.Machine)
+        if not machines:
+            raise Unmodelled("a state machine of another cell", self._code.frame.body.root)
+        return machines
+
+    def get_status(self, entity: Value) -> Value:
+        table = self._tables.of("machine", self._machines()[0])
+        return v.of_string(status(self._run, table, self._code.ops.text(entity)))
+
+    def forget(self, entity: Value, node: n.Node) -> Value:
+        key, existed = self._code.ops.text(entity), []
+        for machine in self._machines():
+            table = self._tables.of("machine", machine)
+            existed.append(self._run.has(table, key))
+            self._run.write(table, key, None, node)
+        return v.of_bool(t.or_(*existed))
+
+    def transition(self, entity: Value, to: Value, node: n.Node) -> Value:
+        run, key, target = self._run, self._code.ops.text(entity), self._code.ops.text(to)
+        choices, unclaimed, source = [], TRUE, t.EMPTY
+        for machine in self._machines():  # The first machine that has the target is used.
+            knows = t.or_(*(t.eq(target, t.string(state)) for state in states_of(machine)))
+            applies, unclaimed = t.and_(unclaimed, knows), t.and_(unclaimed, t.not_(knows))
+            if applies is not FALSE:
+                current = status(run, self._tables.of("machine", machine), key)
+                choices.append((machine, applies, current))
+                source = t.ite(applies, current, source)
+        run.fail(unclaimed)
+        for machine, applies, current in choices:
+            with run.when(applies):
+                self._move(machine, key, current, target, node)
+        fields = {"id": key, "from": source, "to": target}
+        return v.of_map({name: v.of_string(atom) for name, atom in fields.items()}, t.number(3))
+
+    def _move(
+        self, machine: n.Machine, key: Term, source: Term, target: Term, node: n.Node
+    ) -> None:
+        run, arrows = self._run, list(_arrows(machine, source, target))
+        names = [v.of_string(atom) for atom in (source, target, key)]
+        run.fail(t.not_(t.or_(*(applies for _, applies in arrows))))
+        for arrow, applies in arrows:
+            if arrow.guard is not None:
+                with run.when(applies):
+                    allowed = self._read_only(arrow.guard, names)
+                    run.fail(t.not_(t.and_(allowed.is_(BOOL), allowed.truth)))
+        run.write(self._tables.of("machine", machine), key, v.of_string(target), node)
+        for (start, end), taken in self._tables.counted(machine).items():
+            starts = TRUE if start == "*" else t.eq(source, t.string(start))
+            with run.when(t.and_(starts, t.eq(target, t.string(end)))):
+                run.write(taken, key, v.of_int(t.add(counter(run, taken, key), t.ONE)), node)
+        for arrow, applies in arrows:
+            if arrow.effect is not None:
+                with run.when(applies):
+                    self._code.call(self._body(arrow.effect), names, node)
+
+    # --- Ids and jobs -----------------------------------------------------------------------------
+
+    def next_id(self) -> Value:
+        """Return an id that is new. Ids are not consecutive on all backends."""
+        run, body, names = self._run, self._code.frame.body, stored_names(self._context.program)
+        found = run.fresh("Int")
+        run.assume(t.le(t.ONE, found))
+        if names.counter(body) == names.path(body.cell):
+            table = self._tables.of("ids", body.cell)
+            run.assume(t.not_(run.has(table, t.text(found))))
+            run.write(table, t.text(found), NULL, None)
+        return v.of_int(found)
+
+    def later(self, node: n.Later) -> None:
+        """Enqueue a job. Ignoring `cancel` and `unique` only adds behaviours."""
+        code, run = self._code, self._run
+        args = [code.value(arg) for arg in node.args]
+        for option in node.options:
+            if not isinstance(option.value, n.Forever):
+                code.value(option.value)
+        callee = self._context.resolution.handler(code.frame.body.cell, node.name)
+        if callee is None or callee.handler is None or isinstance(node, n.Cancel):
+            return
+        stored = [
+            (
+                as_read(run, self._context.program, param.type, args[at])
+                if args[at:]
+                else run.unknown()
+            )
+            for at, param in enumerate(callee.handler.params)
+        ]
+        jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
+            "pending", callee.root
+        )
+        row = v.of_map(dict(zip(callee.params, stored, strict=True)), t.ZERO)
+        run.write(jobs, self.free_key(jobs), row, node)
+        key = code.ops.text(stored[0]) if stored else t.EMPTY
+        run.write(pending, key, v.of_int(t.add(counter(run, pending, key), t.ONE)), node)
+
+    def finish_job(self, callee: Body) -> list[Value]:
+        """Remove any unfinished job of a handler, and return its arguments."""
+        run, position = self._run, self._run.fresh("String")
+        jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
+            "pending", callee.root
+        )
+        run.assume(run.has(jobs, position))
+        args = [v.field_of(run.row(jobs, position), name) for name in callee.params]
+        key = self._code.ops.text(args[0]) if args else t.EMPTY
+        left = t.sub(counter(run, pending, key), t.ONE)
+        run.assume(t.le(t.ZERO, left))
+        run.write(jobs, position, None, None)
+        run.write(pending, key, v.of_int(left), None)
+        with run.when(t.eq(left, t.ZERO)):
+            run.write(pending, key, None, None)
+        return args
+
+
+def _arrows(machine: n.Machine, source: Term, target: Term) -> Iterator[tuple[n.Transition, Term]]:
+    """Yield the transitions that may be taken, with the condition that each is the first to fit."""
+    earlier = FALSE
+    for arrow in machine.transitions:
+        starts = TRUE if arrow.source == "*" else t.eq(source, t.string(arrow.source))
+        fits = t.and_(starts, t.eq(target, t.string(arrow.target)))
+        if fits is not FALSE:
+            yield arrow, t.and_(fits, t.not_(earlier))
+        earlier = t.or_(earlier, fits)
+
+
+def _has_tuple_keys(slot: n.Slot) -> bool:
+    return bool(slot.type.args) and slot.type.args[0].name == n.TUPLE and len(slot.type.args) > 1
+
+
+def _row_type(slot: n.Slot) -> n.TypeRef | None:
+    return slot.type.args[-1] if slot.type.args and slot.type.name in ("Map", "List") else None

@@ -1,0 +1,148 @@
+"""The connection to z3, which receives quantifier-free linear formulas as SMT-LIB text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from fractions import Fraction
+from typing import Literal
+
+from .limits import QUERY_RESOURCES
+from .terms import Sort, Term
+
+Outcome = Literal["sat", "unsat", "unknown"]
+
+_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,3999}")
+_TOKEN = re.compile(r"[()]|[^\s()]+")
+_OPTIONS = f"""
+(set-option :produce-unsat-cores true)
+(set-option :model.completion true)
+(set-option :smt.core.minimize true)
+(set-option :smt.arith.solver 2)
+(set-option :combined_solver.solver2_unknown 0)
+(set-option :rlimit {QUERY_RESOURCES})
+"""
+
+
+class Script:
+    """Declarations and assertions in SMT-LIB, with a name for each term.
+
+    A String is an Int: the text of the number n is 2n, and any other literal is an odd number.
+    """
+
+    def __init__(self) -> None:
+        self.lines: list[str] = []
+        self.literals: dict[int, str] = {}
+        self._names: dict[Term, str] = {}
+        self._functions: dict[object, str] = {}
+
+    def name(self, term: Term) -> str:
+        """Return the name of a closed term without sums, and define it if it is new."""
+        found = self._names.get(term)
+        if found is None:
+            found = self._expression(term)
+            if term.args:
+                name = f"t{len(self._names)}"
+                self.lines.append(f"(define-const {name} {_sort(term.sort)} {found})")
+                found = name
+            self._names[term] = found
+        return found
+
+    def require(self, term: Term) -> None:
+        self.lines.append(f"(assert {self.name(term)})")
+
+    def __contains__(self, term: Term) -> bool:
+        return term in self._names
+
+    def _expression(self, term: Term) -> str:
+        if term.op == "constant":
+            return self._constant(term)
+        args = " ".join([self.name(arg) for arg in term.args])
+        if term.op == "text":
+            return f"(* 2 {args})"
+        if term.op != "apply":
+            return f"({term.op} {args})"
+        sorts = [arg.sort for arg in term.args]
+        key = (term.data, term.sort, *sorts)
+        if key not in self._functions:
+            self._functions[key] = f"f{len(self._functions)}"
+            signature = f"({' '.join(map(_sort, sorts))}) {_sort(term.sort)}"
+            self.lines.append(f"(declare-fun {self._functions[key]} {signature})")
+        return f"({self._functions[key]} {args})" if args else self._functions[key]
+
+    def _constant(self, term: Term) -> str:
+        value = term.data
+        if term.sort == "Bool":
+            return "true" if value else "false"
+        if term.sort == "String":
+            code = 2 * int(value) if _INTEGER.fullmatch(value) else 2 * len(self.literals) + 1
+            while self.literals.setdefault(code, value) != value:
+                code += 2
+            value = code
+        digits = str(abs(value.numerator))
+        if term.sort == "Real":
+            digits = f"(/ {digits}.0 {value.denominator}.0)"
+        return f"(- {digits})" if value < 0 else digits
+
+
+def _sort(sort: Sort) -> str:
+    return "Int" if sort == "String" else sort
+
+
+class Solver:
+    """One instance of z3. `spent` counts the resources that it has used."""
+
+    def __init__(self) -> None:
+        import z3  # type: ignore[import-untyped]
+
+        self._context = z3.Context()
+        self._evaluate = z3.Z3_eval_smtlib2_string
+        self._send(f"{_OPTIONS}(push)(push)")
+        self.spent = 0
+
+    def _send(self, commands: str) -> str:
+        response: str = self._evaluate(self._context.ref(), commands)
+        return response
+
+    def load(self, script: Script, more: Iterable[str] = ()) -> None:
+        """Replace all declarations and assertions."""
+        self._send("\n".join(("(pop 2)(push)", *script.lines, *more, "(push)")))
+
+    def check(self, formula: str, assuming: Sequence[str] = ()) -> Outcome:
+        """Decide whether a formula can hold along with what is loaded."""
+        query = f"(pop)(push)(assert {formula})(check-sat-assuming ({' '.join(assuming)}))"
+        outcome, *_, spent = self._send(f"{query}(get-info :rlimit)").strip(")\n").split()
+        self.spent = int(spent)
+        return "sat" if outcome == "sat" else "unsat" if outcome == "unsat" else "unknown"
+
+    def core(self) -> list[str]:
+        """Return assumptions that suffice for the last outcome, which was "unsat"."""
+        return self._send("(get-unsat-core)").strip("()\n").split()
+
+    def values(self, names: Sequence[str]) -> list[Fraction]:
+        """Return the values of terms after the outcome "sat". Booleans are 0 and 1."""
+        tokens = _TOKEN.findall(self._send(f"(get-value ({' '.join(names)}))")) if names else []
+        tokens.reverse()
+        found = []
+        for _ in names:
+            del tokens[-1 if found else -2 :]
+            _skip(tokens)
+            found.append(_read(tokens))
+            tokens.pop()
+        return found
+
+
+def _skip(tokens: list[str]) -> None:
+    if tokens.pop() == "(":
+        while tokens[-1] != ")":
+            _skip(tokens)
+        tokens.pop()
+
+
+def _read(tokens: list[str]) -> Fraction:
+    token = tokens.pop()
+    if token != "(":
+        return Fraction({"true": 1, "false": 0}.get(token, token))
+    found = -_read(tokens) if tokens.pop() == "-" else _read(tokens) / _read(tokens)
+    tokens.pop()
+    return found

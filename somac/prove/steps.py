@@ -1,0 +1,203 @@
+"""The steps of a program: everything that can change its state, as formulas."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+
+from ..check.start_hooks import served_cell
+from ..frontend import nodes as n
+from ..frontend.program import handlers_of, sections
+from ..resolve.access_control import access_of
+from ..resolve.bodies import Body, statement_bodies
+from ..resolve.jobs import JobCall, internal_handlers, is_outside
+from ..resolve.routes import ERROR_HANDLER
+from . import assumptions
+from . import terms as t
+from . import values as v
+from .context import Context
+from .declared_types import argument
+from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled
+from .interpreter import Interpreter
+from .memory import status
+from .state import BEFORE
+from .tables import states_of
+from .values import Value
+
+_UNTYPED = frozenset({"request", "ws"})
+"""The handlers whose arguments the runtime does not validate."""
+_HOOKS = ("init", "start")
+
+
+@dataclass(eq=False)
+class Step:
+    """A transaction or an event of the environment. `body` is None for the latter.
+
+    `action` runs it, and returns its arguments. `is_call` tells whether clients can make it.
+    """
+
+    name: str
+    action: Callable[[Interpreter], list[Value]]
+    body: Body | None = None
+    is_call: bool = False
+    run: Execution = field(init=False)
+    args: list[Value] = field(init=False)
+
+    @property
+    def result(self) -> Checkpoint:
+        """The state after the step, if it commits."""
+        return Checkpoint(self.run.alive, self.run.now.state)
+
+    @property
+    def obligations(self) -> tuple[Obligation, ...]:
+        return (*self.run.now.obligations, Obligation(self.run.now.assumed, self.result))
+
+    def translate(self, context: Context, name: str) -> None:
+        self.run, self.args = Execution(name, context.types), []
+        try:
+            self.args = self.action(Interpreter(context, self.run))
+        except Unmodelled as error:
+            self.run = Execution(name, context.types)
+            bodies = None if self.body is None else [self.body]
+            self.run.write_anything(context.may_write(bodies), error.gap)
+
+
+def translate_steps(context: Context, validates: bool) -> list[Step]:
+    """Return the steps of a program, and infer the types of its tables on the way."""
+    steps = [*_environment(context), *_transactions(context, validates), *_jobs(context)]
+    stale = set(steps)
+    while stale:
+        for at, step in enumerate(steps):
+            if step in stale:
+                step.translate(context, f"step {at}")
+        writes = [(w.table, w.value) for step in steps for w in step.run.now.writes if w.value]
+        changed = set(context.types.widen(writes))
+        stale = {step for step in steps if not changed.isdisjoint(step.run.tables_read)}
+    context.types.freeze(writes)
+    return steps
+
+
+# --- Transactions ---------------------------------------------------------------------------------
+
+
+def _transactions(context: Context, validates: bool) -> Iterator[Step]:
+    internal = internal_handlers(context.program)
+    for cell in (cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")):
+        for body in statement_bodies(cell):
+            handler = body.handler
+            if body.kind in ("every", "after"):
+                yield Step(body.name, partial(_timer, body), body)
+            elif handler is not None and ERROR_HANDLER in handler.annotations:
+                yield Step(body.name, partial(_call, body, False), body)
+            elif handler is not None and id(body.root) not in internal and _is_public(handler):
+                is_typed = validates and body.name not in _UNTYPED
+                yield Step(body.name, partial(_call, body, is_typed), body, is_call=True)
+        for section in sections(cell, n.Runtime):
+            yield Step("runtime", partial(_anything, section))
+
+
+def _is_public(handler: n.Handler) -> bool:
+    return not handler.name.startswith("_") or bool(handler.routes or access_of(handler))
+
+
+def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
+    assert body.handler is not None
+    program, run, args = code.context.program, code.run, []
+    for param in body.handler.params:
+        name = f"{run.name} {param.name}"
+        if param.name in program.requests(body.handler):
+            user = argument(program, f"{name} user", n.TypeRef("String", optional=True))
+            request = argument(program, name, n.TypeRef("Map"))
+            args.append(v.of_map({"user": user}, request.size, request))
+            continue
+        value = argument(program, name, param.type if is_typed else None)
+        if param.default is not None:
+            value = v.choice(run.fresh("Bool"), code.default(param), value)
+        args.append(value)
+    code.call(body, args, body.root)
+    return args
+
+
+def _timer(body: Body, code: Interpreter) -> list[Value]:
+    args = []
+    for timer in sections(body.cell, n.After):
+        if timer.body is body.root and timer.state:
+            args = [argument(code.context.program, f"{code.run.name} _id", n.TypeRef("String"))]
+            machines = (m for m in sections(body.cell, n.Machine) if timer.state in states_of(m))
+            tables = (code.context.tables.of("machine", machine) for machine in machines)
+            states = (status(code.run, table, args[0].atom) for table in tables)
+            code.run.assume(t.or_(*(t.eq(state, t.string(timer.state)) for state in states)))
+    code.call(body, args, body.root)
+    return args
+
+
+def _anything(section: n.Node, code: Interpreter) -> list[Value]:
+    code.run.write_anything(code.context.tables, Gap("a `runtime` section", section.span))
+    return []
+
+
+def _jobs(context: Context) -> Iterator[Step]:
+    """Yield the ways in which a job can end. Until then, its attempts change nothing."""
+    for call in {id(call.callee): call for call in context.jobs}.values():
+        assert call.callee is not None
+        for body in (call.done if is_outside(call.callee) else call.callee, call.failed):
+            if body is not None:
+                yield Step(body.name, partial(_finish, call, body), body)
+
+
+def _finish(call: JobCall, body: Body, code: Interpreter) -> list[Value]:
+    assert call.callee is not None
+    code.run.is_job = True
+    args = code.memory.finish_job(call.callee)
+    if body is not call.callee:
+        args.append(argument(code.context.program, f"{code.run.name} result", None))
+    if len(args) != len(body.params):
+        args = [code.run.unknown() for _ in body.params]
+    code.call(body, args, body.root)
+    return args
+
+
+# --- The environment ------------------------------------------------------------------------------
+
+
+def _environment(context: Context) -> Iterator[Step]:
+    cell = served_cell(context.program)
+    handlers = {} if cell is None else handlers_of(cell)
+    name = next((name for name in _HOOKS if name in handlers and not handlers[name].params), "")
+    hook = None if cell is None else context.resolution.own_handler(cell, name)
+    yield Step("the first start", partial(_start, hook, True))
+    yield Step("a restart", partial(_start, hook, False))
+    yield Step("the passage of time", _expire)
+
+
+def _start(hook: Body | None, is_first: bool, code: Interpreter) -> list[Value]:
+    run, tables = code.run, code.context.tables
+    if is_first:
+        run.now = Progress(BEFORE.emptied(tables.by_name), assumed=())
+    else:
+        volatile = [table for table in tables if not table.persistent]
+        state = BEFORE.emptied(table.name for table in volatile if table.consistency is None)
+        # Whether replicated tables survive depends on the backend and on the other nodes.
+        for level in ("strong", "causal", "eventual"):
+            lost = state.emptied(table.name for table in volatile if table.consistency == level)
+            state = lost.unless(run.fresh("Bool"), state)
+        run.now.state = state
+        _expire(code)
+    if hook is not None:
+        before = run.begin_attempt()
+        try:
+            code.call(hook, [], hook.root)
+        except Unmodelled as error:
+            run.now = Progress(before.state, assumed=before.assumed)
+            run.write_anything(code.context.may_write([hook]), error.gap)
+        run.end_attempt(before)
+        run.assumptions[assumptions.START_HOOK.format(hook=hook.name)] = None
+    return []
+
+
+def _expire(code: Interpreter) -> list[Value]:
+    for table in code.context.tables:
+        if "ttl" in table.properties:
+            code.run.lose_rows(table)
+    return []

@@ -1,0 +1,165 @@
+"""Eliminates sums over all keys, so that queries need no quantifiers.
+
+A sum is split into the summands of the keys that a step touches, and a rest. A write does not
+change the rest, so the sums before and after a step share it. Where rests must be compared, a
+witness stands for a key at which their summands differ.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import NamedTuple
+
+from . import terms as t
+from .limits import KEYS_PER_SUM, WITNESSES
+from .terms import FALSE, ZERO, Symbol, Term
+
+_POSITION = t.variable("rest")
+
+
+class _Rest(NamedTuple):
+    """The sum of `body` over the keys of `domain` that are not explicit."""
+
+    term: Term
+    body: Term
+    domain: str
+
+    def at(self, key: Term) -> Term:
+        return t.substitute(self.body, _POSITION, key)
+
+
+class Sums:
+    """The sums of one query. Their explicit keys come from `touched` and from the sums in `rest`."""
+
+    def __init__(self, touched: list[Term], rest: list[Term]) -> None:
+        self.witnesses: list[Term] = []
+        self._keys: dict[str, dict[Term, None]] = {}
+        self._rests: dict[Term, _Rest] = {}
+        self._shapes: dict[object, int] = {}
+        self._ground: dict[Term, Term] = {}
+        self._probes: dict[str, list[Term]] = {}
+        with_sums = (term for term in (*touched, *rest) if term.height)
+        for term in t.subterms(with_sums):
+            if term.op == "sum":
+                self._keys.setdefault(_domain(term), {}).update(dict.fromkeys(_compared(term)))
+        for term in t.subterms(touched if self._keys else ()):
+            for at, key in enumerate(term.args if term.op == "apply" else ()):
+                known = self._keys.get(_domain_at(term, at))
+                if known is not None and key.sort == "String" and not (key.free or key.height):
+                    known[key] = None
+        for domain, keys in self._keys.items():
+            self._keys[domain] = dict.fromkeys(islice(keys, KEYS_PER_SUM))
+            self._probes[domain] = list(keys)[KEYS_PER_SUM:]
+
+    def ground(self, term: Term) -> Term:
+        """Return a closed term without its sums."""
+        if not term.height:
+            return term
+        found = self._ground.get(term)
+        if found is None:
+            if term.op == "sum":
+                found = self._split(term)
+            else:
+                found = t.rebuild(term, tuple(map(self.ground, term.args)))
+            self._ground[term] = found
+        return found
+
+    def _split(self, term: Term) -> Term:
+        domain = _domain(term)
+        keys, parts = list(self._keys.get(domain, ())), []
+        for at, key in enumerate(keys):
+            parts.append(t.ite(_is_outside(key, keys[:at]), t.summand(term, key), ZERO))
+        never = {
+            test: FALSE for key in keys for test in (t.eq(_POSITION, key), t.eq(key, _POSITION))
+        }
+        body = t.replace(t.summand(term, _POSITION), never)
+        if body.free:  # Otherwise it is zero, like almost all summands.
+            parameters: dict[Term, int] = {}
+            shape = Symbol("pure", f"rest {domain} {self._shape(body, parameters, {})}")
+            rest = t.apply(shape, term.sort, *map(self.ground, parameters))
+            self._rests.setdefault(rest, _Rest(rest, body, domain))
+            parts.append(rest)
+        return t.add(*map(self.ground, parts), t.number(0))
+
+    def _shape(self, term: Term, parameters: dict[Term, int], known: dict[Term, int]) -> int:
+        """Return a number that identifies a term up to its closed subterms, the `parameters`."""
+        if term not in known:
+            key: object
+            if term.free:
+                key = (term.op, term.data, *(self._shape(a, parameters, known) for a in term.args))
+            else:
+                key = (term.sort, parameters.setdefault(term, len(parameters)))
+            known[term] = self._shapes.setdefault(key, len(self._shapes))
+        return known[term]
+
+    @property
+    def count(self) -> int:
+        """The number of rests so far, in the order in which `ground` has met them."""
+        return len(self._rests)
+
+    def comparisons(self, first: int) -> list[Term]:
+        """Return facts that compare the rests so far with zero, and the `first` with the others."""
+        rests = list(self._rests.values())
+        pairs: list[tuple[_Rest | None, _Rest | None]] = [(rest, None) for rest in rests]
+        pairs += ((None, rest) for rest in rests if not _is_count(rest.body))
+        for at, a in enumerate(rests[:first]):
+            for b in rests[at + 1 :]:
+                if a.domain == b.domain and a.term.data != b.term.data:
+                    pairs += ((a, b), (b, a))
+        return [self._exceeds(a, b) for a, b in pairs[:WITNESSES]]
+
+    def _exceeds(self, a: _Rest | None, b: _Rest | None) -> Term:
+        """State that if `a` is greater than `b`, then so is one of its summands."""
+        domain = next(rest.domain for rest in (a, b) if rest is not None)
+        witness = t.apply(Symbol("unknown", f"witness {len(self.witnesses)}"), "String")
+        self.witnesses.append(witness)
+        self._probes.setdefault(domain, []).append(witness)
+        totals = (ZERO if rest is None else rest.term for rest in (b, a))
+        summands = (ZERO if rest is None else self.ground(rest.at(witness)) for rest in (b, a))
+        is_outside = _is_outside(witness, self._keys.get(domain, ()))
+        return t.implies(t.lt(*totals), t.and_(is_outside, t.lt(*summands)))
+
+    def bounds(self) -> Iterator[Term]:
+        """Yield the facts that a count is not negative, and includes each key that is not explicit."""
+        done = 0
+        while done < len(self._rests):  # The summands of a nested sum have further rests.
+            pending, done = list(self._rests.values())[done:], len(self._rests)
+            for rest in (rest for rest in pending if _is_count(rest.body)):
+                yield t.le(ZERO, rest.term)
+                for key in self._probes.get(rest.domain, ()):
+                    is_outside = _is_outside(key, self._keys.get(rest.domain, ()))
+                    yield t.implies(is_outside, t.le(self.ground(rest.at(key)), rest.term))
+
+
+def _is_outside(key: Term, keys: Iterable[Term]) -> Term:
+    return t.and_(*(t.not_(t.eq(key, other)) for other in keys))
+
+
+def _is_count(body: Term) -> bool:
+    if body.op == "ite":
+        return _is_count(body.args[1]) and _is_count(body.args[2])
+    return body.op == "constant" and body.data >= 0
+
+
+def _domain(term: Term) -> str:
+    """Return the table or List that a sum ranges over. A wrong guess only loses precision."""
+    for inner in t.subterms([term.args[1]]):
+        if (
+            inner.op == "apply"
+            and inner.data.part in ("has", "member")
+            and term.args[0] in inner.args
+        ):
+            return _domain_at(inner, inner.args.index(term.args[0]))
+    return ""
+
+
+def _domain_at(term: Term, at: int) -> str:
+    return f"{term.data.name} {at}"
+
+
+def _compared(term: Term) -> Iterator[Term]:
+    """Yield the keys that the variable of a sum is compared with, such as those of writes."""
+    for inner in t.subterms([term.args[1]]):
+        if inner.op == "=" and term.args[0] in inner.args:
+            yield from (arg for arg in inner.args if not (arg.free or arg.height))

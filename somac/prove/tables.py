@@ -1,0 +1,166 @@
+"""The tables that make up a program's state, and the types that their rows can have."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from ..codegen.routines import Routines
+from ..frontend import nodes as n
+from ..frontend.program import Program, sections, slots_of
+from ..resolve.bodies import Body
+from ..resolve.scale_settings import consistency_of
+from . import terms as t
+from .limits import PATH_DEPTH
+from .terms import ITEM, Path
+from .values import ANY, Types, Value, descend, union
+
+Kind = Literal["slot", "log", "machine", "jobs", "pending", "ids", "taken"]
+
+
+@dataclass(frozen=True, eq=False)
+class Table:
+    """A map from keys to values.
+
+    Slots, their logs and state machines are real data. The other kinds exist only in proofs:
+    "jobs" has the arguments of a handler's unfinished jobs, "pending" counts them by their first
+    argument, "ids" has the results of `next_id`, and "taken" counts a transition for `once`.
+
+    `consistency` is None unless the table is replicated. `properties` include the implied ones.
+    """
+
+    name: str
+    kind: Kind
+    cell: n.Cell
+    persistent: bool
+    consistency: str | None
+    properties: frozenset[str] = frozenset()
+    states: tuple[str, ...] = ()
+
+    @property
+    def is_weak(self) -> bool:
+        return self.consistency in ("eventual", "causal")
+
+
+def states_of(machine: n.Machine) -> tuple[str, ...]:
+    """Return the states of a machine, starting with the initial one."""
+    named = (state for arrow in machine.transitions for state in (arrow.source, arrow.target))
+    return tuple(dict.fromkeys((machine.initial, *(state for state in named if state != "*"))))
+
+
+class Tables:
+    """The tables of one program, by name and by the declaration that they belong to."""
+
+    def __init__(self, program: Program, jobs: Iterable[Body]) -> None:
+        self.by_name: dict[str, Table] = {}
+        self._by_owner: dict[tuple[Kind, int], Table] = {}
+        self._counted: dict[int, dict[tuple[str, str], Table]] = {}
+        self.routines = Routines(program)
+        self.is_clustered = any(consistency_of(cell) for cell in program.all_cells)
+        cells = [cell for cell in program.all_cells if cell.kind != "test"]
+        self._persistent = any(
+            self.routines.is_persistent(slot) for cell in cells for slot in slots_of(cell).values()
+        )
+        for cell in cells:
+            self._add_cell(cell)
+        for job in jobs:
+            if ("jobs", id(job.root)) not in self._by_owner:
+                self._add_jobs(job)
+
+    def of(self, kind: Kind, owner: n.Node) -> Table:
+        """Return the table of a slot, a machine, a cell's ids or the body of a job handler."""
+        return self._by_owner[kind, id(owner)]
+
+    def __iter__(self) -> Iterator[Table]:
+        return iter(self.by_name.values())
+
+    def count_transition(self, machine: n.Machine, source: str, target: str) -> Table:
+        """Return a table that counts how often each entity takes a transition."""
+        counted = self._counted.setdefault(id(machine), {})
+        if (source, target) not in counted:
+            name = f"{source} -> {target}"
+            table = replace(self.of("machine", machine), name=name, kind="taken", states=())
+            counted[source, target] = self._add(replace(table, persistent=True), machine)
+        return counted[source, target]
+
+    def counted(self, machine: n.Machine) -> dict[tuple[str, str], Table]:
+        """Return the tables of `count_transition` by source and target."""
+        return self._counted.get(id(machine), {})
+
+    def _add(self, table: Table, owner: n.Node) -> Table:
+        while table.name in self.by_name:
+            table = replace(table, name=f"{table.cell.name}.{table.name}")
+        self.by_name[table.name] = self._by_owner[table.kind, id(owner)] = table
+        return table
+
+    def _add_cell(self, cell: n.Cell) -> None:
+        level, slots = consistency_of(cell), slots_of(cell).values()
+        for slot in slots:
+            names = frozenset((*(p.name for p in slot.properties), *self.routines.implied(slot)))
+            shared = level if self.routines.shares(cell, slot) else None
+            table = Table(slot.name, "slot", cell, "persistent" in names, shared, names)
+            self._add(table, slot)
+            self._add(replace(table, name=f"{slot.name}.list", kind="log"), slot)
+        for machine in sections(cell, n.Machine):
+            table = Table(f"state {machine.name}", "machine", cell, self._persistent, level)
+            self._add(replace(table, states=states_of(machine)), machine)
+        stored = any(map(self.routines.is_persistent, slots)) if slots else self._persistent
+        self._add(Table("next_id", "ids", cell, stored, level), cell)
+
+    def _add_jobs(self, job: Body) -> None:
+        # Keeping a job that a restart has lost only adds behaviours.
+        kept = self._persistent or self.is_clustered
+        table = Table(f"jobs of {job.name}", "jobs", job.cell, kept, consistency_of(job.cell))
+        self._add(table, job.root)
+        self._add(replace(table, name=f"pending {job.name}", kind="pending"), job.root)
+
+
+class RowTypes:
+    """The types that occur at each path in each table, inferred from what the program writes.
+
+    Declared types are no guarantee, since an `Any` can break them. The inferred ones start empty,
+    and `widen` adds the types of all writes. Once it adds none, they are an inductive invariant.
+    """
+
+    def __init__(self) -> None:
+        self._types: dict[str, dict[Path, Types]] = {}
+        self._writes: Sequence[tuple[Table, Value]] | None = None
+
+    def at(self, table: Table, path: Path) -> Types:
+        if len(path) > PATH_DEPTH:
+            return ANY
+        known = self._types.setdefault(table.name, {})
+        if path not in known:
+            # After the fixed point, a path that no step reads cannot depend on itself.
+            known[path] = () if self._writes is None else ANY
+            written = (_types_at(value, path) for one, value in self._writes or () if one is table)
+            known[path] = union(*written)
+        return known[path]
+
+    def paths(self, table: Table) -> list[Path]:
+        """Return the paths inside the rows of a table that the program reads."""
+        return [path for path, types in self._types.get(table.name, {}).items() if types]
+
+    def widen(self, writes: Sequence[tuple[Table, Value]]) -> list[str]:
+        """Add the types of `writes`, and return the tables whose types have changed."""
+        changed: dict[str, None] = {}
+        size = -1
+        while size != (size := sum(map(len, self._types.values()))):  # Values read paths lazily.
+            for table, value in writes:
+                known = self._types.setdefault(table.name, {})
+                for path in dict.fromkeys(((), *known)):
+                    wider = union(known.get(path, ()), _types_at(value, path))
+                    if wider != known.get(path, ()):
+                        changed[table.name] = None
+                    known[path] = wider
+        return list(changed)
+
+    def freeze(self, writes: Sequence[tuple[Table, Value]]) -> None:
+        """End the inference. Further paths get the types that `writes` have there."""
+        self._writes = writes
+
+
+def _types_at(value: Value, path: Path) -> Types:
+    positions = (t.variable(f"position {at}") for at, step in enumerate(path) if step == ITEM)
+    return tuple(descend(value, path, positions).cases)

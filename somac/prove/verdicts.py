@@ -1,0 +1,131 @@
+"""Decides which kind of proof each property needs, and assembles the results."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from functools import cached_property
+
+from ..frontend import nodes as n
+from ..frontend.program import Program, sections
+from ..manifest import Manifest
+from ..resolve.scale_settings import consistency_of, shards_of
+from . import assumptions
+from . import terms as t
+from .confluence import Merges
+from .context import Context
+from .induction import Duty
+from .properties import Property, properties_of
+from .prover import Outcome, Prover
+from .results import Obstacle, Proof
+from .solver import Solver
+from .steps import translate_steps
+from .tables import Table
+
+
+class ProgramModel:
+    """A program and its properties as formulas."""
+
+    def __init__(self, program: Program, manifest: Manifest) -> None:
+        self.context = Context(program)
+        self.properties = properties_of(self.context, manifest)
+        validates = manifest.serve.types != "loose"
+        self.steps = translate_steps(self.context, validates) if self.properties else []
+        for at, one in enumerate(self.properties):
+            one.translate(self.context, f"property {at}")
+
+
+class Verdicts:
+    """The proofs of one program."""
+
+    def __init__(self, model: ProgramModel) -> None:
+        self._model = model
+        self._tables = model.context.tables
+        self._solver = Solver()
+
+    @cached_property
+    def _merges(self) -> Merges:
+        return Merges(self._model.context, self._model.steps)
+
+    def proofs(self) -> Iterator[Proof]:
+        properties = [one for one in self._model.properties if one.gap is None]
+        duties = [(step, one) for step in self._model.steps for one in step.obligations]
+        has_weak = any(table.is_weak for table in self._tables)
+        # A job of a weak cell may end on both sides of a partition.
+        tables = [
+            one for one in self._tables if not has_weak or one.kind not in ("jobs", "pending")
+        ]
+        serial: dict[Property, Outcome] = {}
+        for level in (None, "strong", "causal", "eventual"):
+            usable = {one.name for one in tables if _level(one, self._tables.is_clustered) == level}
+            serial = self._prove(properties, duties, usable) | serial
+        replicated = [
+            one
+            for one, outcome in serial.items()
+            if outcome.obstacle is None and any(table.consistency for table in self._read_by(one))
+        ]
+        merged: dict[Property, Outcome] = {}
+        for cell in dict.fromkeys(id(self._read_by(one)[0].cell) for one in replicated):
+            usable = {name for name, one in self._merges.tables.items() if id(one.cell) == cell}
+            merged |= self._prove(replicated, list(self._merges.duties()), usable)
+        for one in self._model.properties:
+            yield self._proof(one, serial.get(one), merged.get(one))
+
+    def _read_by(self, one: Property) -> list[Table]:
+        return [self._tables.by_name[name] for name in t.tables_of(one.holds)]
+
+    def _prove(
+        self, properties: list[Property], duties: list[Duty], usable: Collection[str]
+    ) -> dict[Property, Outcome]:
+        """Attempt the properties that read only `usable` tables."""
+        chosen = [one for one in properties if all(t.name in usable for t in self._read_by(one))]
+        return Prover(self._model.context, self._solver, duties, usable).prove(chosen)
+
+    def _proof(self, one: Property, serial: Outcome | None, merged: Outcome | None) -> Proof:
+        if one.gap is not None:
+            message = f"the prover does not model {one.gap.what}"
+            return Proof(one.kind, one.name, Obstacle("unmodelled", message, one.gap.span))
+        if serial is None:
+            message = "it reads memory that is local to a node, or has different consistency levels"
+            return Proof(one.kind, one.name, Obstacle("consistency", message, one.span))
+        if serial.obstacle is not None:
+            return Proof(one.kind, one.name, serial.obstacle)
+        tables = self._read_by(one)
+        is_sharded = any(shards_of(table.cell) for table in tables)
+        survives = merged is not None and merged.obstacle is None and not is_sharded
+        confluent = survives if any(table.consistency for table in tables) else None
+        weak = next((table.consistency for table in tables if table.is_weak), None)
+        if weak is not None and not survives:
+            message = f"it holds on one node, but may not survive concurrent writes under `{weak}`"
+            return Proof(
+                one.kind, one.name, Obstacle("consistency", message, one.span), confluent=False
+            )
+        used = merged if weak is not None and merged is not None else serial
+        return Proof(
+            one.kind,
+            one.name,
+            lemmas=tuple(used.lemmas),
+            rules=tuple(rule.name for rule in used.rules),
+            assumptions=tuple(dict.fromkeys(self._assumptions(one, used, weak is not None))),
+            confluent=confluent,
+        )
+
+    def _assumptions(self, one: Property, outcome: Outcome, is_weak: bool) -> Iterator[str]:
+        yield assumptions.OWN_WRITES
+        if any(sections(cell, n.Migration) for cell in self._model.context.program.all_cells):
+            yield assumptions.MIGRATED
+        for rule in (one, *outcome.rules):
+            yield from rule.run.assumptions
+        for step in self._model.steps:
+            if any(write.table.name in outcome.tables for write in step.run.now.writes):
+                yield from step.run.assumptions
+        if is_weak:
+            yield assumptions.WHOLE_TRANSACTIONS
+        if is_weak and self._merges.counters.intersection(outcome.tables):
+            yield assumptions.COUNTERS
+
+
+def _level(table: Table, is_clustered: bool) -> str | None:
+    """Return the group of tables that all transactions see in one order, or "local" for none."""
+    if table.consistency is None and is_clustered and consistency_of(table.cell) is not None:
+        return "local"
+    return table.consistency
