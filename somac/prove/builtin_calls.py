@@ -39,6 +39,8 @@ class Builtins:
         if name == "decimal" and len(written) == 1 and isinstance(written[0], n.Float):
             return v.of_fraction(DECIMAL, Fraction(written[0].digits or repr(written[0].value)))
         args = [code.value(arg) for arg in written]
+        if not all(arg.cases for arg in args):
+            return v.NOTHING
         if builtin.effect == "context":
             return self._of_cell(builtin, args, written, node)
         if name == "map" and not (args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)):

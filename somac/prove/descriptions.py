@@ -137,7 +137,9 @@ class Model:
 
     def __init__(self, solver: Solver, script: Script) -> None:
         self._solver, self._script = solver, script
-        self._invented: dict[int, str] = {}
+        codes = solver.values([script.name(term) for term in script.literals])
+        self._strings = {code: term.data for code, term in zip(codes, script.literals, strict=True)}
+        self._invented = 0
 
     def value(self, term: Term) -> object:
         """Return the value of a term that occurs in the script, or of a constant."""
@@ -148,10 +150,10 @@ class Model:
             return (
                 bool(found) if term.sort == "Bool" else int(found) if term.sort == "Int" else found
             )
-        code = int(found)
-        if code not in self._script.literals and code not in self._invented:
-            self._invented[code] = f"id{len(self._invented) + 1}"
-        return self._script.literals.get(code, self._invented.get(code))
+        if found not in self._strings:
+            self._invented += 1
+            self._strings[found] = f"id{self._invented}"
+        return self._strings[found]
 
     def knows(self, term: Term) -> bool:
         return term.op == "constant" or term in self._script

@@ -73,6 +73,10 @@ class FactFinder:
         users: dict[Term, dict[str, None]] = {}
         for table, key in (*now.reads, *((w.table, w.key) for w in now.writes if w.key)):
             users.setdefault(key, {})[table.name] = None
+        compared: dict[Term, list[Term]] = {}
+        for test in t.subterms([step.result.condition]):
+            if test.op == "=" and test.args[1].op == "constant":
+                compared.setdefault(test.args[0], []).append(test.args[1])
         for key, names in users.items():
             self._siblings.update(product(names, names))
             for name in names if key.op == "constant" else ():
@@ -85,8 +89,9 @@ class FactFinder:
                 self._has_other_keys.add(write.table.name)
             for path in self._paths(write.table):
                 value, place = v.descend(write.value or v.NULL, path, ()), (write.table.name, path)
-                for term in (value.atom, value.number):
-                    self._written.setdefault(place, {}).update(dict.fromkeys(_leaves(term)))
+                written = self._written.setdefault(place, {})
+                for leaf in (*_leaves(value.atom), *_leaves(value.number)):
+                    written.update(dict.fromkeys((leaf, *compared.get(leaf, ()))))
                 if value.may_be(STRING, v.INT):
                     key = value.atom if value.may_be(STRING) else t.text(t.floor(value.number))
                     self._targets.setdefault(place, {}).update(users.get(key, {}))

@@ -300,7 +300,7 @@ class Interpreter:
     def _binary(self, node: n.Binary) -> Value:
         op, ops, left = node.op, self.ops, self.value(node.left)
         if op == "??":
-            present = left.only(*(name for name in v.ANY if name != UNIT))
+            present = left.only(*v.PRESENT)
             return self.branch(left.is_(UNIT), lambda: self.value(node.right), lambda: present)
         if op in ("&&", "||"):
             join = self._both if op == "&&" else self._either
@@ -323,6 +323,10 @@ class Interpreter:
         if isinstance(node, n.Field):
             return self.ops.field(target, node.name, node)
         args = [self.value(arg) for arg in node.args]
+        self.run.fail(target.is_(UNIT))
+        target = target.only(*v.PRESENT)
+        if not all(one.cases for one in (target, *args)):
+            return NOTHING
         if node.name == n.ARGUMENT and len(target.elements or ()) == args[1].number.data:
             return (target.elements or ())[int(args[0].number.data)]
         if node.name in ("len", "length") and tuple(target.cases) in ((LIST,), (STRING,)):

@@ -14,10 +14,12 @@ WITNESSES = 24
 """The keys that one query introduces to relate sums to each other."""
 FACTS = 90
 """The facts from which the lemmas for one property are built."""
-QUERY_RESOURCES = 3_000_000
+QUERY_RESOURCES = 1_000_000
 """The `rlimit` of z3 for one query."""
-PROPERTY_RESOURCES = 12_000_000
-"""The resources that the search for lemmas may use for one property, in the same unit."""
+ATTEMPT_RESOURCES = 4_000_000
+"""The resources of one search for lemmas, in the same unit. Three characters of input count one."""
+FEW_FACTS = 24
+"""Up to this number, all facts are assumed at each key, even about tables that are not read."""
 CONSTANT_KEYS = 4
 """The literal keys of one table about which facts are guessed."""
 SINGLE_FACTS = 240

@@ -12,12 +12,13 @@ from .descriptions import LemmaPrinter, Model, describe_failure
 from .execution import Gap
 from .facts import FactFinder
 from .induction import Duty, Induction, Lemma, OutOfResources
-from .limits import FACTS, SINGLE_FACTS
+from .limits import FACTS, FEW_FACTS, SINGLE_FACTS
 from .properties import Property
-from .queries import Fact, Query, mask_of
+from .queries import Fact, GroundQuery, Query, bits, mask_of
 from .results import Obstacle
 from .solver import Solver
 from .steps import Step
+from .terms import Term
 
 
 @dataclass
@@ -47,36 +48,40 @@ class Prover:
         return FactFinder(self._context, list(dict.fromkeys(step for step, _ in self._duties)))
 
     def prove(self, properties: Sequence[Property]) -> dict[Property, Outcome]:
-        self._rules = {Fact(t.not_(one.holds)): one for one in properties}
+        """Try ever larger sets of facts on the properties that are still open."""
+        self._rules = {Fact(t.not_(one.holds), is_property=True): one for one in properties}
         for rule in self._rules:
             self._attempt([rule], [rule])
+        for rule in self._unproved():
+            guessed = self._guess([rule], self._cone([rule], 0))
+            self._with_pairs(rule, [], [fact for fact in guessed if fact.pairable][:FEW_FACTS])
+        known: list[Fact] = []
         if open_rules := self._unproved():
-            cone = self._cone(open_rules, len(self._tables))
-            guessed = (Fact(fact.term) for fact in self._guess(open_rules, cone)[:SINGLE_FACTS])
-            known = self._attempt(open_rules, [*self._rules, *guessed], exhaustive=True)
-            for rule in self._unproved():
-                self._with_pairs(rule, [fact for fact in known if fact not in self._rules])
+            guessed = self._guess(open_rules, self._cone(open_rules, len(self._tables)))
+            singles = [Fact(fact.term) for fact in guessed[:SINGLE_FACTS]]
+            known = self._attempt(open_rules, [*self._rules, *singles])
+        for rule in self._unproved():
+            for cone in dict.fromkeys(tuple(self._cone([rule], depth)) for depth in (1, 2)):
+                if rule in self._unproved():
+                    self._with_pairs(rule, known, self._guess([rule], list(cone)))
         return self._outcomes
 
     def _unproved(self) -> list[Fact]:
         return [fact for fact, one in self._rules.items() if self._outcomes[one].obstacle]
 
-    def _with_pairs(self, rule: Fact, known: list[Fact]) -> None:
-        """Try lemmas of two facts, about more and more tables."""
-        never, tried = {fact.term for fact in known}, 0
-        for depth in (1, 2):
-            cone = self._cone([rule], depth)
-            guessed = [f for f in self._guess([rule], cone) if f.pairable and f.term not in never]
-            if len(cone) > tried and self._outcomes[self._rules[rule]].obstacle:
-                self._attempt([rule], [*self._rules, *known, *guessed[:FACTS]])
-            tried = len(cone)
+    def _with_pairs(self, rule: Fact, singles: list[Fact], guessed: list[Fact]) -> None:
+        pairable = [fact for fact in guessed if fact.pairable][:FACTS]
+        terms = {fact.term for fact in pairable}
+        tables = {name for fact in (rule, *pairable) for name in fact.tables}
+        rules = [fact for fact in self._rules if fact is rule or singles or fact.tables <= tables]
+        self._attempt([rule], [*rules, *(f for f in singles if f.term not in terms), *pairable])
 
     def _guess(self, rules: list[Fact], tables: list[str]) -> list[Fact]:
         return self._finder.facts(tables, [rule.term for rule in rules])
 
     def _cone(self, rules: list[Fact], depth: int) -> list[str]:
         """Return the tables of the rules, and those that their writers use, and so on."""
-        found = dict.fromkeys(name for rule in rules for name in rule.tables)
+        found = dict.fromkeys(name for rule in rules for name in t.tables_of(rule.term))
         for _ in range(depth):
             writers = [
                 step.run
@@ -84,23 +89,20 @@ class Prover:
                 if step.body and any(write.table.name in found for write in step.run.now.writes)
             ]
             found |= {name: None for run in writers for name in run.tables_read}
-            found |= {write.table.name: None for run in writers for write in run.now.writes}
         return [name for name in found if name in self._usable]
 
-    def _attempt(
-        self, rules: list[Fact], facts: list[Fact], exhaustive: bool = False
-    ) -> list[Fact]:
-        """Record an outcome for each rule, and return the facts that never hold."""
+    def _attempt(self, rules: list[Fact], facts: list[Fact]) -> list[Fact]:
+        """Record an outcome for each rule, and return the guessed facts that are not refuted."""
         induction = Induction(self._solver, self._duties, facts, self._tables)
         open_rules = {facts.index(rule): self._rules[rule] for rule in rules}
 
         def refuted(at: int, step: Step, query: Query) -> None:
-            if at in open_rules:
-                one = open_rules.pop(at)
-                self._outcomes[one] = Outcome(self._explain(one, step, query, at))
+            one, ground = open_rules.pop(at), induction.last_checked(query)
+            obstacle = _gap(one, step, query.after[at]) or self._hint(one, step, ground, at)
+            self._outcomes[one] = Outcome(obstacle)
 
         try:
-            lemmas = induction.strongest(mask_of(open_rules), refuted, exhaustive)
+            lemmas = induction.weaken(mask_of(open_rules), refuted)
             for at, one in list(open_rules.items()):
                 self._outcomes[one] = self._success(facts, induction.support((at,), lemmas))
                 del open_rules[at]
@@ -108,8 +110,7 @@ class Prover:
             message = f"the solver reached its resource limit at `{error.step.name}`"
             for one in open_rules.values():  # The hint of an earlier attempt is more useful.
                 self._outcomes.setdefault(one, Outcome(Obstacle("limit", message, one.span)))
-            return []
-        return [facts[lemma[0]] for lemma in lemmas if len(lemma) == 1]
+        return [facts[at] for at in bits(induction.candidates.never) if not facts[at].is_property]
 
     def _success(self, facts: list[Fact], lemmas: list[Lemma]) -> Outcome:
         found, printer = Outcome(), LemmaPrinter(self._tables)
@@ -121,16 +122,21 @@ class Prover:
         found.tables = list(t.tables_of(*(facts[at].term for lemma in lemmas for at in lemma)))
         return found
 
-    def _explain(self, rule: Property, step: Step, query: Query, at: int) -> Obstacle:
-        gaps: dict[str, Gap] = rule.run.gaps | step.run.gaps
-        for term in t.subterms([query.after[at]]):
-            gap = term.op == "apply" and (gaps.get(term.data.name) or gaps.get(term.data.version))
-            if gap:
-                return Obstacle("unmodelled", f"the prover does not model {gap.what}", gap.span)
-        model, touched = Model(self._solver, query.script), [query.touched[at], query.touched[-1]]
+    def _hint(self, rule: Property, step: Step, ground: GroundQuery, at: int) -> Obstacle:
+        model, touched = Model(self._solver, ground.script), [ground.terms[at], ground.condition]
         call, state = describe_failure(step, touched, model, self._tables)
         if step.body is None:
             return Obstacle("induction", f"{step.name} may break it", rule.span, call, state)
         span = (step.body.handler or step.body.root).span
         message = f"`{step.name}` breaks it from a state that may be unreachable"
         return Obstacle("induction", message, span, call, state)
+
+
+def _gap(rule: Property, step: Step, goal: Term) -> Obstacle | None:
+    """Return the construct that is not modelled, if the goal of a failed induction has one."""
+    gaps: dict[str, Gap] = rule.run.gaps | step.run.gaps
+    for symbol in (term.data for term in t.subterms([goal]) if term.op == "apply"):
+        gap = gaps.get(symbol.version if symbol.role == "column" else symbol.name)
+        if gap is not None:
+            return Obstacle("unmodelled", f"the prover does not model {gap.what}", gap.span)
+    return None

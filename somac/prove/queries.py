@@ -1,11 +1,12 @@
 """Turns an obligation and a list of facts into a quantifier-free query.
 
-The invariant is assumed at the keys that the step touches, and checked at one arbitrary key.
+The invariant is assumed at the keys that the step touches, and checked at one arbitrary key. Sets
+of facts are bit masks over their indexes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice
@@ -13,7 +14,7 @@ from itertools import islice
 from . import terms as t
 from .axioms import axioms
 from .execution import Checkpoint, Obligation
-from .limits import INSTANCES
+from .limits import FEW_FACTS, INSTANCES
 from .properties import KEY
 from .solver import Script
 from .state import State
@@ -34,14 +35,17 @@ class Fact:
 
     term: Term
     pairable: bool = False
+    is_property: bool = False
 
     @cached_property
-    def tables(self) -> tuple[str, ...]:
-        return t.tables_of(self.term)
+    def tables(self) -> frozenset[str]:
+        return frozenset(t.tables_of(self.term))
 
     @cached_property
-    def has_unknowns(self) -> bool:
-        return any(t.has_role(term, "unknown") for term in t.subterms([self.term]))
+    def keyed(self) -> frozenset[str]:
+        """The tables that the fact reads at `KEY`."""
+        columns = (term for term in t.subterms([self.term]) if t.has_role(term, "column"))
+        return frozenset(term.data.name for term in columns if term.args[0] is KEY)
 
     def in_state(self, state: State, version: str) -> Term:
         """Return the fact in a state. Its unknowns, such as the time, differ in each `version`."""
@@ -51,110 +55,155 @@ class Fact:
                 return None
             return t.apply(term.data._replace(version=version), term.sort, *args)
 
-        term = t.rewriter(renamed)(self.term) if self.has_unknowns else self.term
-        return state.resolve(term) if any(name in state.layers for name in self.tables) else term
+        term = t.rewriter(renamed)(self.term) if self.is_property else self.term
+        return term if self.tables.isdisjoint(state.layers) else state.resolve(term)
 
 
 def mask_of(indexes: Iterable[int]) -> int:
     return sum(1 << index for index in indexes)
 
 
-def concerned(facts: Sequence[Fact], point: Checkpoint) -> int:
-    """Return the facts of which a lemma must have one to apply at a checkpoint, as a bit mask."""
-    tables = point.tables
-    return mask_of(
-        at for at, fact in enumerate(facts) if tables is None or set(tables) & set(fact.tables)
-    )
+def bits(mask: int) -> Iterator[int]:
+    while mask:
+        lowest = mask & -mask
+        yield lowest.bit_length() - 1
+        mask ^= lowest
 
 
 @dataclass(frozen=True)
 class Instance:
-    """The names of all facts at one key and checkpoint, which is reached if `condition` holds."""
+    """The names of some facts at one key and checkpoint, which is reached if `condition` holds.
+
+    A lemma applies if all its facts have a name, and one of them is `concerned`.
+    """
 
     condition: str
     concerned: int
-    facts: list[str]
+    names: dict[int, str]
+
+
+@dataclass(frozen=True)
+class GroundQuery:
+    """A query about the `live` facts. `terms` are those of the goal, and `condition` its own."""
+
+    live: int
+    script: Script
+    assumed: list[Instance]
+    goal: Instance
+    terms: dict[int, Term]
+    condition: Term
 
 
 class Query:
-    """An obligation for some facts. `changed` masks those that its goal must check."""
+    """An obligation for some facts. `changed` are those that the step may change."""
 
     def __init__(
         self, obligation: Obligation, facts: Sequence[Fact], tables: Mapping[str, Table]
     ) -> None:
-        self._obligation, self._facts, self._tables = obligation, facts, tables
-        self._assumed = [
-            [fact.in_state(point.state, str(at)) for fact in facts]
-            for at, point in enumerate(obligation.assumed)
-        ]
-        self.after = [fact.in_state(obligation.goal.state, "goal") for fact in facts]
-        certain = [
-            terms
-            for point, terms in zip(obligation.assumed, self._assumed, strict=True)
-            if point.condition is TRUE and point.tables is None
-        ]
-        self.concerned = concerned(facts, obligation.goal)
-        self.changed = 0 if obligation.goal.condition is t.FALSE else self._all_facts()
-        if certain:
-            self.changed &= mask_of(
-                at for at, term in enumerate(self.after) if term is not certain[-1][at]
-            )
-        self.script = Script()
-        self.instances: list[Instance] = []
-        self.goal: list[str] = []
-        self.touched: list[Term] = []
-
-    def _all_facts(self) -> int:
-        return (1 << len(self._facts)) - 1
-
-    def prepare(self) -> None:
-        """Fill `script`, `instances`, `goal` and `touched`, which has the ground condition and goal."""
-        if self.goal:
-            return
-        goal = _at(self.after, GOAL)
-        points = self._obligation.assumed
-        touched = [*goal, self._obligation.goal.condition]
-        keys = self._keys([*touched, *(point.condition for point in points)])
-        rows = [(at, _at(terms, key)) for key in keys for at, terms in enumerate(self._assumed)]
-        sums = Sums(touched, [term for _, terms in rows for term in terms])
-        self.touched = [sums.ground(term) for term in touched]
-        in_goal = sums.count
-        for _, terms in rows[: len(points)]:  # Witnesses are needed only at the first key.
-            for term in terms:
-                sums.ground(term)
-        facts = sums.comparisons(in_goal)
-        rows += (
-            (at, _at(one, key)) for key in sums.witnesses for at, one in enumerate(self._assumed)
+        self._points, self._goal = obligation.assumed, obligation.goal
+        self._facts, self._tables = facts, tables
+        self._pairable = mask_of(at for at, fact in enumerate(facts) if fact.pairable)
+        self._ground: GroundQuery | None = None
+        self.after = [fact.in_state(self._goal.state, "goal") for fact in facts]
+        self.concerned = self._concerned(self._goal)
+        certain = [p for p in self._points if p.condition is TRUE and p.tables is None]
+        self.changed = mask_of(
+            at
+            for at, fact in enumerate(facts if self._goal.condition is not t.FALSE else ())
+            if not certain or self.after[at] is not fact.in_state(certain[-1].state, "before")
         )
-        rows = [(at, [sums.ground(term) for term in terms]) for at, terms in rows]
-        conditions = [sums.ground(point.condition) for point in points]
-        facts += (self.touched[-1], *sums.bounds())
-        everything = [*facts, *self.touched, *conditions, *(one for _, row in rows for one in row)]
-        for fact in (*facts, *axioms(everything, self._tables)):
-            self.script.require(fact)
-        name = self.script.name
-        self.goal = [name(term) for term in self.touched[:-1]]
-        masks = [concerned(self._facts, point) for point in points]
-        self.instances = [
-            Instance(name(conditions[at]), masks[at], [name(term) for term in terms])
-            for at, terms in rows
+
+    def _concerned(self, point: Checkpoint) -> int:
+        tables = point.tables
+        return mask_of(
+            at
+            for at, fact in enumerate(self._facts)
+            if tables is None or not fact.tables.isdisjoint(tables)
+        )
+
+    def ground(self, live: int) -> GroundQuery:
+        """Return the query for at least these facts. It is rebuilt if it has many more."""
+        if self._ground is None or 3 * live.bit_count() < 2 * self._ground.live.bit_count():
+            self._ground = self._build(live)
+        return self._ground
+
+    def _build(self, live: int) -> GroundQuery:
+        goal = _at({at: self.after[at] for at in bits(self._with_pairs(self.changed & live))}, GOAL)
+        conditions = [point.condition for point in self._points]
+        touched = [*goal.values(), self._goal.condition]
+        of_properties = [term for at, term in goal.items() if self._facts[at].is_property]
+        uses = _uses([self._goal.condition, *conditions, *goal.values()])
+        wanted = _uses(of_properties)
+        keys = [key for key in uses if key in wanted or not _follows_goal(key)]
+        rows = self._rows(live, {key: uses[key] for key in islice(keys, INSTANCES)})
+        sums = Sums(touched, [term for _, terms in rows for term in terms.values()])
+        goal = {at: sums.ground(term) for at, term in goal.items()}
+        required = [sums.ground(self._goal.condition)]
+        in_goal = sums.count
+        for _, terms in rows[: len(self._points)]:  # Only the sums at `GOAL` get witnesses.
+            for term in terms.values():
+                sums.ground(term)
+        required += sums.comparisons(in_goal)
+        uses = _uses(required)
+        rows += self._rows(live, {key: uses[key] for key in sums.witnesses if key in uses})
+        rows = [(point, {at: sums.ground(one) for at, one in row.items()}) for point, row in rows]
+        conditions = [sums.ground(condition) for condition in conditions]
+        required += sums.bounds()
+        assumed = [term for _, terms in rows for term in terms.values()]
+        required += axioms([*required, *goal.values(), *conditions, *assumed], self._tables)
+        script = Script()
+        for term in required:
+            script.require(term)
+
+        def instance(condition: Term, point: Checkpoint, terms: dict[int, Term]) -> Instance:
+            names = {at: script.name(term) for at, term in terms.items()}
+            return Instance(script.name(condition), self._concerned(point), names)
+
+        instances = [instance(conditions[at], self._points[at], terms) for at, terms in rows]
+        return GroundQuery(live, script, instances, instance(TRUE, self._goal, goal), goal, required[0])
+
+    def _with_pairs(self, mask: int) -> int:
+        return mask | self._pairable if mask & self._pairable else mask
+
+    def _rows(self, live: int, uses: dict[Term, set[str]]) -> list[tuple[int, dict[int, Term]]]:
+        """Return the facts to assume at each checkpoint and key, given the tables read there."""
+        states = [
+            {at: self._facts[at].in_state(point.state, str(number)) for at in bits(live)}
+            for number, point in enumerate(self._points)
         ]
-
-    def _keys(self, touched: list[Term]) -> list[Term]:
-        """Return the keys at which to assume the invariant."""
-        keyed = [fact for fact in self._facts if fact.term.free]
-        tables = {name for fact in keyed for name in fact.tables}
-        compares_values = any(fact.term.height for fact in keyed)
-        keys: dict[Term, None] = {GOAL: None}
-        others: dict[Term, None] = {}
-        for term in t.subterms(touched[::-1]):
-            if t.has_role(term, "column") and not term.args[0].free:
-                (keys if term.data.name in tables else others)[term.args[0]] = None
-            if term.op == "=" and term.free and term.args[0].sort == "String":
-                others.update({arg: None for arg in term.args if not arg.free})
-        return list(islice(keys | others if compares_values else keys, INSTANCES))
+        rows = []
+        for key, tables in uses.items():
+            wanted = mask_of(at for at in bits(live) if _matters(self._facts[at], key, tables))
+            wanted = live if wanted and live.bit_count() <= FEW_FACTS else self._with_pairs(wanted)
+            for number, terms in enumerate(states):
+                rows.append((number, _at({at: terms[at] for at in bits(wanted)}, key)))
+        return rows
 
 
-def _at(terms: list[Term], key: Term) -> list[Term]:
+def _matters(fact: Fact, key: Term, tables: set[str]) -> bool:
+    """Return whether to assume a fact at a key, at which the query reads these tables."""
+    if not fact.term.free:
+        return key is GOAL
+    if key is GOAL and fact.is_property:
+        return True
+    return fact.term.height > 0 or not fact.keyed or not fact.keyed.isdisjoint(tables)
+
+
+def _uses(terms: list[Term]) -> dict[Term, set[str]]:
+    """Return the tables that are read at each key. Values that a sum looks for are keys, too."""
+    uses: dict[Term, set[str]] = {GOAL: set()}
+    for term in t.subterms(terms):
+        if t.has_role(term, "column") and not term.args[0].free:
+            uses.setdefault(term.args[0], set()).add(term.data.name)
+        elif term.op == "=" and term.free and term.args[0].sort == "String":
+            uses.update({arg: set() for arg in term.args if not arg.free and arg not in uses})
+    return uses
+
+
+def _follows_goal(key: Term) -> bool:
+    return key is not GOAL and any(term is GOAL for term in t.subterms([key]))
+
+
+def _at(terms: dict[int, Term], key: Term) -> dict[int, Term]:
     done: dict[Term, Term] = {}
-    return [t.substitute(term, KEY, key, done) for term in terms]
+    return {at: t.substitute(term, KEY, key, done) for at, term in terms.items()}

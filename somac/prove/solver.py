@@ -8,7 +8,7 @@ from fractions import Fraction
 from typing import Literal
 
 from .limits import QUERY_RESOURCES
-from .terms import Sort, Term
+from .terms import Sort, Term, number
 
 Outcome = Literal["sat", "unsat", "unknown"]
 
@@ -18,21 +18,26 @@ _OPTIONS = f"""
 (set-option :produce-unsat-cores true)
 (set-option :model.completion true)
 (set-option :smt.core.minimize true)
-(set-option :smt.arith.solver 2)
 (set-option :combined_solver.solver2_unknown 0)
 (set-option :rlimit {QUERY_RESOURCES})
 """
 
 
-class Script:
-    """Declarations and assertions in SMT-LIB, with a name for each term.
+_PRELUDE = """
+(declare-sort Atom 0)
+(declare-fun text (Int) Atom)
+(declare-fun is_number (Atom) Bool)
+(declare-fun index (Atom) Int)
+"""
+"""Strings are atoms. `is_number` and `index` tell the texts of Ints and other literals apart."""
 
-    A String is an Int: the text of the number n is 2n, and any other literal is an odd number.
-    """
+
+class Script:
+    """Declarations and assertions in SMT-LIB, with a name for each term."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
-        self.literals: dict[int, str] = {}
+        self.literals: list[Term] = []
         self._names: dict[Term, str] = {}
         self._functions: dict[object, str] = {}
 
@@ -59,7 +64,7 @@ class Script:
             return self._constant(term)
         args = " ".join([self.name(arg) for arg in term.args])
         if term.op == "text":
-            return f"(* 2 {args})"
+            return self._text(args)
         if term.op != "apply":
             return f"({term.op} {args})"
         sorts = [arg.sort for arg in term.args]
@@ -70,15 +75,23 @@ class Script:
             self.lines.append(f"(declare-fun {self._functions[key]} {signature})")
         return f"({self._functions[key]} {args})" if args else self._functions[key]
 
+    def _text(self, amount: str) -> str:
+        text = f"(text {amount})"
+        self.lines.append(f"(assert (and (is_number {text}) (= (index {text}) {amount})))")
+        return text
+
     def _constant(self, term: Term) -> str:
         value = term.data
         if term.sort == "Bool":
             return "true" if value else "false"
         if term.sort == "String":
-            code = 2 * int(value) if _INTEGER.fullmatch(value) else 2 * len(self.literals) + 1
-            while self.literals.setdefault(code, value) != value:
-                code += 2
-            value = code
+            self.literals.append(term)
+            if _INTEGER.fullmatch(value):
+                return self._text(self._constant(number(int(value))))
+            name, index = f"a{len(self.literals)}", len(self.literals)
+            self.lines.append(f"(declare-const {name} Atom)")
+            self.lines.append(f"(assert (and (not (is_number {name})) (= (index {name}) {index})))")
+            return name
         digits = str(abs(value.numerator))
         if term.sort == "Real":
             digits = f"(/ {digits}.0 {value.denominator}.0)"
@@ -86,33 +99,42 @@ class Script:
 
 
 def _sort(sort: Sort) -> str:
-    return "Int" if sort == "String" else sort
+    return "Atom" if sort == "String" else sort
 
 
 class Solver:
-    """One instance of z3. `spent` counts the resources that it has used."""
+    """One instance of z3."""
 
     def __init__(self) -> None:
         import z3  # type: ignore[import-untyped]
 
         self._context = z3.Context()
         self._evaluate = z3.Z3_eval_smtlib2_string
-        self._send(f"{_OPTIONS}(push)(push)")
-        self.spent = 0
+        self._send(f"{_OPTIONS}{_PRELUDE}(push)(push)")
+        self._resources = self._characters = 0
+
+    @property
+    def spent(self) -> int:
+        """The resources that have been used so far."""
+        return self._resources + self._characters // 3
 
     def _send(self, commands: str) -> str:
         response: str = self._evaluate(self._context.ref(), commands)
         return response
 
-    def load(self, script: Script, more: Iterable[str] = ()) -> None:
-        """Replace all declarations and assertions."""
-        self._send("\n".join(("(pop 2)(push)", *script.lines, *more, "(push)")))
+    def load(self, script: Script, formulas: Iterable[str], flags: Iterable[str] = ()) -> None:
+        """Replace all declarations and assertions. The formulas may use further Boolean `flags`."""
+        declared = (f"(declare-const {flag} Bool)" for flag in flags)
+        asserted = (f"(assert {formula})" for formula in formulas)
+        text = "\n".join(("(pop 2)(push)", *script.lines, *declared, *asserted, "(push)"))
+        self._characters += len(text)
+        self._send(text)
 
     def check(self, formula: str, assuming: Sequence[str] = ()) -> Outcome:
         """Decide whether a formula can hold along with what is loaded."""
         query = f"(pop)(push)(assert {formula})(check-sat-assuming ({' '.join(assuming)}))"
         outcome, *_, spent = self._send(f"{query}(get-info :rlimit)").strip(")\n").split()
-        self.spent = int(spent)
+        self._resources = int(spent)
         return "sat" if outcome == "sat" else "unsat" if outcome == "unsat" else "unknown"
 
     def core(self) -> list[str]:
@@ -120,7 +142,7 @@ class Solver:
         return self._send("(get-unsat-core)").strip("()\n").split()
 
     def values(self, names: Sequence[str]) -> list[Fraction]:
-        """Return the values of terms after the outcome "sat". Booleans are 0 and 1."""
+        """Return the values of terms after the outcome "sat". Booleans and atoms are numbered."""
         tokens = _TOKEN.findall(self._send(f"(get-value ({' '.join(names)}))")) if names else []
         tokens.reverse()
         found = []
@@ -142,6 +164,7 @@ def _skip(tokens: list[str]) -> None:
 def _read(tokens: list[str]) -> Fraction:
     token = tokens.pop()
     if token != "(":
+        token = token.removeprefix("Atom!val!")
         return Fraction({"true": 1, "false": 0}.get(token, token))
     found = -_read(tokens) if tokens.pop() == "-" else _read(tokens) / _read(tokens)
     tokens.pop()
