@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import combinations
 
 from . import terms as t
@@ -70,7 +70,7 @@ def _length(term: Term, atom: Term) -> Iterator[Term]:
     yield t.eq(t.eq(term, ZERO), t.eq(atom, t.EMPTY))
 
 
-_OF_FUNCTIONS = {
+_OF_FUNCTIONS: dict[str, Callable[..., Iterator[Term]]] = {
     "product": _product,
     "quotient": _quotient,
     "remainder": _remainder,

@@ -5,21 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from fractions import Fraction
-from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, Builtin
 from . import assumptions
 from . import terms as t
 from . import values as v
+from .evaluator import Evaluator
 from .execution import Gap, Unmodelled
 from .list_queries import ListQueries
+from .memory import Memory
 from .operators import both, first_of, length
 from .terms import TRUE, Path, Sort, Symbol, Term
 from .values import DECIMAL, EXACT, INT, LIST, MAP, NULL, STRING, UNIT, Value, choice
-
-if TYPE_CHECKING:
-    from .interpreter import Interpreter
 
 Case = tuple[Term, Value]
 """The condition under which a builtin is modelled, and its result then."""
@@ -28,11 +26,12 @@ Case = tuple[Term, Value]
 class Builtins:
     """The builtins of one interpreter."""
 
-    def __init__(self, code: Interpreter) -> None:
+    def __init__(self, code: Evaluator, memory: Memory, queries: ListQueries) -> None:
         self._code = code
+        self._memory = memory
         self._run = code.run
         self._ops = code.ops
-        self._queries = ListQueries(code)
+        self._queries = queries
 
     def call(self, builtin: Builtin, written: Sequence[n.Expr], node: n.Node) -> Value:
         name, code = builtin.name, self._code
@@ -107,7 +106,7 @@ class Builtins:
     def _of_cell(
         self, builtin: Builtin, args: list[Value], written: Sequence[n.Expr], node: n.Node
     ) -> Value:
-        code, memory = self._code, self._code.memory
+        code, memory = self._code, self._memory
         match builtin.name, args:
             case "transition", [entity, target]:
                 return memory.transition(entity, target, node)
@@ -200,8 +199,8 @@ class Builtins:
                 kept = t.sub(size, taken) if name == "drop" else taken
                 return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, kept))
             case "distinct", []:
-                kept = self._between(v.of_int(0), v.of_int(t.add(size, t.ONE)))
-                return self._part_of(items, kept.number)
+                fewer = self._between(v.of_int(0), v.of_int(t.add(size, t.ONE)))
+                return self._part_of(items, fewer.number)
             case "contains", [wanted]:
                 return queries.select("any", items, lambda one: ops.same(one, wanted, node), node)
             case "sum_by", [field] if field.literal is not None:

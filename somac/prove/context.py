@@ -55,9 +55,9 @@ class Context:
         for node in nodes:
             if isinstance(node, n.Later):
                 yield from internal
-            elif isinstance(node, n.Method | n.Field) and node.name in WRITES:
-                if (slot := resolution.slot(body, node.target)) is not None:
-                    yield from (self.tables.of("slot", slot[1]), self.tables.of("log", slot[1]))
+            is_write = isinstance(node, n.Method | n.Field) and node.name in WRITES
+            if is_write and (slot := resolution.slot(body, getattr(node, "target", node))):
+                yield from (self.tables.of("slot", slot[1]), self.tables.of("log", slot[1]))
         for name, args, node in calls(nodes):
             is_handler = isinstance(resolution.call(body, node, name, args), HandlerCall)
             if name in _CHANGE_STATES:

@@ -164,7 +164,9 @@ class Induction:
         if not self._is_satisfiable(step, broken):
             return []
         others = {f"s{at}": lemma for at, lemma in enumerate(usable) if lemma not in known}
-        assumed += (f"(=> {name} {_assumption(ground.assumed, [one])})" for name, one in others.items())
+        assumed += (
+            f"(=> {name} {_assumption(ground.assumed, [one])})" for name, one in others.items()
+        )
         self._solver.load(ground.script, assumed, others)
         if self._is_satisfiable(step, broken, list(others)):
             raise AssertionError(f"the lemmas are not inductive for {step.name}")

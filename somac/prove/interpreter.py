@@ -4,38 +4,26 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
 from fractions import Fraction
 
 from ..frontend import nodes as n
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from ..resolve.scopes import Scopes, Var
 from . import terms as t
 from . import values as v
 from .builtin_calls import Builtins
 from .context import Context
+from .evaluator import Frame
 from .execution import Execution, Gap, Unmodelled
 from .limits import NODES_PER_STEP
+from .list_queries import ListQueries
 from .loops import Loops
 from .memory import Memory
 from .operators import Operators, first_of
 from .patterns import matches
 from .terms import FALSE, TRUE, Term
 from .values import BOOL, INT, LIST, MAP, NOTHING, NULL, OTHER, STRING, UNIT, Value, choice
-
-
-@dataclass
-class Frame:
-    """A running handler or lambda. The lists have the path conditions of the jumps so far."""
-
-    body: Body
-    scopes: Scopes
-    variables: dict[Var, Value]
-    returns: list[tuple[Term, Value]] = field(default_factory=list)
-    breaks: list[Term] | None = None
-    continues: list[Term] = field(default_factory=list)
 
 
 class Interpreter:
@@ -47,8 +35,8 @@ class Interpreter:
         self.context, self.run = context, run
         self.ops = Operators(run, context.unit_variants)
         self.memory = Memory(self)
-        self.loops = Loops(self)
-        self._builtins = Builtins(self)
+        self._loops = Loops(self, self.memory)
+        self._builtins = Builtins(self, self.memory, ListQueries(self, self._loops))
         self._resolution = context.resolution
         self._stack: list[Body] = []
         self._nodes = 0
@@ -359,7 +347,7 @@ class Interpreter:
                 jumps.append(self.run.now.path)
                 self.run.now.path = FALSE
             case n.For() | n.While() | n.Each():
-                return self.loops.run(node)
+                return self._loops.run(node)
             case n.Emit(name, args):
                 values = [self.value(arg) for arg in args]
                 for receiver in self._resolution.receivers(self.frame.body.cell, name):

@@ -18,6 +18,8 @@ QUERY_RESOURCES = 1_000_000
 """The `rlimit` of z3 for one query."""
 ATTEMPT_RESOURCES = 4_000_000
 """The resources of one search for lemmas, in the same unit. Three characters of input count one."""
+SEARCH_RESOURCES = 4_000_000
+"""The resources after which no further large search for lemmas begins."""
 FEW_FACTS = 24
 """Up to this number, all facts are assumed at each key, even about tables that are not read."""
 CONSTANT_KEYS = 4

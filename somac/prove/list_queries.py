@@ -4,19 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from . import terms as t
 from . import values as v
+from .evaluator import Evaluator
 from .execution import Gap
-from .loops import Iteration, iterate
+from .loops import Iteration, Loops, iterate
 from .operators import first_of
 from .terms import FALSE, TRUE, Term
 from .values import EXACT, LIST, MAP, NULL, UNIT, Value
-
-if TYPE_CHECKING:
-    from .interpreter import Interpreter
 
 Function = Callable[[Value], Value]
 
@@ -24,8 +21,9 @@ Function = Callable[[Value], Value]
 class ListQueries:
     """The queries of one interpreter."""
 
-    def __init__(self, code: Interpreter) -> None:
+    def __init__(self, code: Evaluator, loops: Loops) -> None:
         self._code = code
+        self._loops = loops
         self._run = code.run
 
     def higher_order(self, name: str, args: list[Value], node: n.Node) -> Value:
@@ -97,8 +95,8 @@ class ListQueries:
     def _visit(
         self, items: Value, start: Value | None, step: Callable[[Value, Value], Value], node: n.Node
     ) -> Iteration[None, Value] | None:
-        """Run `step` on each item and an accumulator. Return None if it writes, and so is a loop."""
-        run, loops = self._run, self._code.loops
+        """Run `step` on each item and an accumulator. Return None if it writes."""
+        run, loops = self._run, self._loops
 
         def body(item: Value, heads: dict[None, Value]) -> tuple[dict[None, Value], Value]:
             result = step(item, heads.get(None, NULL))

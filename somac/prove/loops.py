@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -16,16 +16,15 @@ from ..resolve.each_sources import EachSources
 from ..resolve.scopes import Var
 from . import terms as t
 from . import values as v
+from .evaluator import Evaluator
 from .execution import Execution, Gap, Progress, Unmodelled
 from .limits import UNROLLED_ITEMS
+from .memory import Memory
 from .operators import first_of
 from .state import Layer
 from .tables import Table
 from .terms import FALSE, TRUE, Path, Sort, Term
 from .values import EXACT, LIST, NULL, Value
-
-if TYPE_CHECKING:
-    from .interpreter import Interpreter
 
 K = TypeVar("K")
 R = TypeVar("R")
@@ -107,8 +106,9 @@ class _Jumps:
 class Loops:
     """The loops of one interpreter."""
 
-    def __init__(self, code: Interpreter) -> None:
+    def __init__(self, code: Evaluator, memory: Memory) -> None:
         self._code = code
+        self._memory = memory
         self._run = code.run
 
     def run(self, node: n.For | n.While | n.Each) -> Value:
@@ -271,7 +271,7 @@ class Loops:
         source = EachSources(code.context.graph, code.frame.body).source(node)
         if source is not None and not source.keys:  # Each batch reads its rows again.
             run.skip_ahead(tables, partial=False)
-            items = v.choice(run.fresh("Bool"), code.memory.values(source.slot[1]), items)
+            items = v.choice(run.fresh("Bool"), self._memory.values(source.slot[1]), items)
         run.skip_ahead(tables, partial=False)
         with run.when(run.fresh("Bool")):
             step(v.of_elements([self.any_item(items)]))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.printer import type_text
@@ -17,14 +16,12 @@ from . import assumptions
 from . import terms as t
 from . import values as v
 from .declared_types import as_read, scalar_types
+from .evaluator import Evaluator
 from .execution import Execution, Unmodelled, stored_row
 from .operators import is_json, parsed
 from .tables import Table, states_of
 from .terms import FALSE, TRUE, Term
 from .values import BOOL, NOTHING, NULL, STRING, UNIT, Value, choice
-
-if TYPE_CHECKING:
-    from .interpreter import Interpreter
 
 
 def status(run: Execution, table: Table, key: Term) -> Term:
@@ -40,7 +37,7 @@ def counter(run: Execution, table: Table, key: Term) -> Term:
 class Memory:
     """The slots, state machines and jobs that one interpreter sees."""
 
-    def __init__(self, code: Interpreter) -> None:
+    def __init__(self, code: Evaluator) -> None:
         self._code = code
         self._run = code.run
         self._context = code.context

@@ -6,6 +6,8 @@ operation may fail.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ..frontend import nodes as n
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from . import terms as t
@@ -30,6 +32,7 @@ from .values import (
     choice,
 )
 
+_EXACT: dict[str, Callable[[Term, Term], Term]] = {"+": t.add, "-": t.sub, "*": t.mul}
 _LARGEST_INT64 = t.number(2**63 - 1)
 
 
@@ -183,8 +186,8 @@ class Operators:
 
     def _exact(self, op: str, a: Value, b: Value, applies: Term, node: n.Node) -> Value:
         ints = both(a, b, INT)
-        if op in ("+", "-", "*"):
-            amount = {"+": t.add, "-": t.sub, "*": t.mul}[op](a.number, b.number)
+        if op in _EXACT:
+            amount = _EXACT[op](a.number, b.number)
             return Value(v.possible({INT: ints, DECIMAL: t.not_(ints)}), amount)
         self._run.fail(t.and_(applies, t.eq(b.number, t.ZERO)))
         x, y = a.only(INT).number, b.only(INT).number

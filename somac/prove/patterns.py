@@ -3,22 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..resolve.scopes import Var
 from . import terms as t
 from . import values as v
+from .evaluator import Evaluator
 from .execution import Gap
 from .terms import FALSE, TRUE, Term
 from .values import Value
 
-if TYPE_CHECKING:
-    from .interpreter import Interpreter
 
-
-def matches(code: Interpreter, patterns: Sequence[n.Pattern], subject: Value) -> Term:
+def matches(code: Evaluator, patterns: Sequence[n.Pattern], subject: Value) -> Term:
     """Return whether any of the patterns matches, and bind the variables of the first that does."""
     found = FALSE
     bound: dict[Var, Value] = {}
@@ -37,7 +34,7 @@ def matches(code: Interpreter, patterns: Sequence[n.Pattern], subject: Value) ->
 class _Matcher:
     """Tests one pattern and collects its bindings."""
 
-    def __init__(self, code: Interpreter) -> None:
+    def __init__(self, code: Evaluator) -> None:
         self._code = code
         self.bound: dict[Var, Value] = {}
 

@@ -12,7 +12,7 @@ from .descriptions import LemmaPrinter, Model, describe_failure
 from .execution import Gap
 from .facts import FactFinder
 from .induction import Duty, Induction, Lemma, OutOfResources
-from .limits import FACTS, FEW_FACTS, SINGLE_FACTS
+from .limits import FACTS, FEW_FACTS, SEARCH_RESOURCES, SINGLE_FACTS
 from .properties import Property
 from .queries import Fact, GroundQuery, Query, bits, mask_of
 from .results import Obstacle
@@ -47,14 +47,17 @@ class Prover:
     def _finder(self) -> FactFinder:
         return FactFinder(self._context, list(dict.fromkeys(step for step, _ in self._duties)))
 
-    def prove(self, properties: Sequence[Property]) -> dict[Property, Outcome]:
-        """Try ever larger sets of facts on the properties that are still open."""
+    def prove(self, properties: Sequence[Property], thorough: bool) -> dict[Property, Outcome]:
+        """Try ever larger sets of facts on the open properties, if the search is `thorough`."""
         self._rules = {Fact(t.not_(one.holds), is_property=True): one for one in properties}
         for rule in self._rules:
             self._attempt([rule], [rule])
+        start = self._solver.spent
         for rule in self._unproved():
             guessed = self._guess([rule], self._cone([rule], 0))
             self._with_pairs(rule, [], [fact for fact in guessed if fact.pairable][:FEW_FACTS])
+        if not thorough:
+            return self._outcomes
         known: list[Fact] = []
         if open_rules := self._unproved():
             guessed = self._guess(open_rules, self._cone(open_rules, len(self._tables)))
@@ -62,7 +65,7 @@ class Prover:
             known = self._attempt(open_rules, [*self._rules, *singles])
         for rule in self._unproved():
             for cone in dict.fromkeys(tuple(self._cone([rule], depth)) for depth in (1, 2)):
-                if rule in self._unproved():
+                if rule in self._unproved() and self._solver.spent - start < SEARCH_RESOURCES:
                     self._with_pairs(rule, known, self._guess([rule], list(cone)))
         return self._outcomes
 

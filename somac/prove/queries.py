@@ -160,7 +160,9 @@ class Query:
             return Instance(script.name(condition), self._concerned(point), names)
 
         instances = [instance(conditions[at], self._points[at], terms) for at, terms in rows]
-        return GroundQuery(live, script, instances, instance(TRUE, self._goal, goal), goal, required[0])
+        return GroundQuery(
+            live, script, instances, instance(TRUE, self._goal, goal), goal, required[0]
+        )
 
     def _with_pairs(self, mask: int) -> int:
         return mask | self._pairable if mask & self._pairable else mask

@@ -12,7 +12,7 @@ class Obstacle(Frozen):
     """The reason why a property is not proved. It never means that the property is violated.
 
     `kind` is "unmodelled" for a construct that the prover does not translate, "limit" for a
-    resource limit, "consistency" if the property may not survive concurrent writers, and
+    resource limit, "consistency" if it is proved for one node but not for concurrent writers, and
     "induction" if a step breaks the property from some state, which may be unreachable. `message`
     is a complete clause. For "induction", `step` is the step, such as `ship("a")`, and `state`
     has one fact about the state before it per item, such as `stock["a"] = 0`.

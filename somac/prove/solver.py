@@ -145,7 +145,7 @@ class Solver:
         """Return the values of terms after the outcome "sat". Booleans and atoms are numbered."""
         tokens = _TOKEN.findall(self._send(f"(get-value ({' '.join(names)}))")) if names else []
         tokens.reverse()
-        found = []
+        found: list[Fraction] = []
         for _ in names:
             del tokens[-1 if found else -2 :]
             _skip(tokens)

@@ -30,7 +30,7 @@ class _Rest(NamedTuple):
 
 
 class Sums:
-    """The sums of one query. Their explicit keys come from `touched` and from the sums in `rest`."""
+    """The sums of one query. The explicit keys come from `touched`, and from sums in `rest`."""
 
     def __init__(self, touched: list[Term], rest: list[Term]) -> None:
         self.witnesses: list[Term] = []
@@ -121,7 +121,7 @@ class Sums:
         return t.implies(t.lt(*totals), t.and_(is_outside, t.lt(*summands)))
 
     def bounds(self) -> Iterator[Term]:
-        """Yield the facts that a count is not negative, and includes each key that is not explicit."""
+        """Yield the facts that a count is not negative, and includes each further key."""
         done = 0
         while done < len(self._rests):  # The summands of a nested sum have further rests.
             pending, done = list(self._rests.values())[done:], len(self._rests)

@@ -66,7 +66,9 @@ class Verdicts:
         merged: dict[Property, Outcome] = {}
         for cell in dict.fromkeys(id(self._read_by(one)[0].cell) for one in replicated):
             usable = {name for name, one in self._merges.tables.items() if id(one.cell) == cell}
-            merged |= self._prove(replicated, list(self._merges.duties()), usable)
+            # For a strong cell this only yields advice, which is not worth a long search.
+            is_weak = any(self._tables.by_name[name].is_weak for name in usable)
+            merged |= self._prove(replicated, list(self._merges.duties()), usable, is_weak)
         for one in self._model.properties:
             yield self._proof(one, serial.get(one), merged.get(one))
 
@@ -74,11 +76,15 @@ class Verdicts:
         return [self._tables.by_name[name] for name in t.tables_of(one.holds)]
 
     def _prove(
-        self, properties: list[Property], duties: list[Duty], usable: Collection[str]
+        self,
+        properties: list[Property],
+        duties: list[Duty],
+        usable: Collection[str],
+        thorough: bool = True,
     ) -> dict[Property, Outcome]:
         """Attempt the properties that read only `usable` tables."""
         chosen = [one for one in properties if all(t.name in usable for t in self._read_by(one))]
-        return Prover(self._model.context, self._solver, duties, usable).prove(chosen)
+        return Prover(self._model.context, self._solver, duties, usable).prove(chosen, thorough)
 
     def _proof(self, one: Property, serial: Outcome | None, merged: Outcome | None) -> Proof:
         if one.gap is not None:
@@ -86,7 +92,7 @@ class Verdicts:
             return Proof(one.kind, one.name, Obstacle("unmodelled", message, one.gap.span))
         if serial is None:
             message = "it reads memory that is local to a node, or has different consistency levels"
-            return Proof(one.kind, one.name, Obstacle("consistency", message, one.span))
+            return Proof(one.kind, one.name, Obstacle("unmodelled", message, one.span))
         if serial.obstacle is not None:
             return Proof(one.kind, one.name, serial.obstacle)
         tables = self._read_by(one)

@@ -1,0 +1,53 @@
+"""What the parts of the interpreter need from it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from ..frontend import nodes as n
+from ..resolve.bodies import Body
+from ..resolve.scopes import Scopes, Var
+from .context import Context
+from .execution import Execution
+from .operators import Operators
+from .terms import Term
+from .values import Value
+
+
+@dataclass
+class Frame:
+    """A running handler or lambda. The lists have the path conditions of the jumps so far."""
+
+    body: Body
+    scopes: Scopes
+    variables: dict[Var, Value]
+    returns: list[tuple[Term, Value]] = field(default_factory=list)
+    breaks: list[Term] | None = None
+    continues: list[Term] = field(default_factory=list)
+
+
+class Evaluator(Protocol):
+    """See `Interpreter`."""
+
+    context: Context
+    run: Execution
+    ops: Operators
+    frame: Frame
+
+    def value(self, node: n.Node) -> Value: ...
+
+    def call(self, body: Body, args: Sequence[Value], node: n.Node) -> Value: ...
+
+    def unknown_call(
+        self, what: str, node: n.Node, bodies: Sequence[Body] | None = None
+    ) -> Value: ...
+
+    def branch(
+        self, condition: Term, then: Callable[[], Value], otherwise: Callable[[], Value]
+    ) -> Value: ...
+
+    def leave(self, result: Value) -> Value: ...
+
+    def bind(self, node: n.Node, value: Value) -> None: ...
