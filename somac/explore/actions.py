@@ -8,17 +8,19 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
+from somart.http.routing import start_hook
 from somart.model.program_spec import HandlerInfo
-from somart.validation.declared_types import StringType, records_of, type_of
+from somart.txn.program import served_cell
+from somart.validation.declared_types import StringType, Type, TypeMismatch, records_of, type_of
 from somart.validation.request_type import request_value
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, slots_of
 from ..resolve import resolve
-from .input_values import TEXTS, ValueGenerator
+from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
 from .program_state import Action, ActionResult, Look, Memory, ModelWorld, State
 from .timer_actions import TimeActions
-from .trace_step import TraceEvent, parse_call
+from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
     from somart.txn.cell import Cell
@@ -26,13 +28,15 @@ if TYPE_CHECKING:
 VIA = "http"
 IDS_MAX = 3
 """Maximum number of program-generated ids that clients pass as arguments."""
+CALLS_MAX = 120
+"""Maximum number of argument combinations per handler."""
 _WORDS = re.compile(r"\w+")
 
 
 class EntryPoint:
     """A handler that clients call, with the candidate values of each parameter (None for an id).
 
-    Only the `most` simplest combinations are tried.
+    `kinds` are the types of the parameters. Only the `CALLS_MAX` simplest combinations are tried.
     """
 
     def __init__(
@@ -41,11 +45,11 @@ class EntryPoint:
         info: HandlerInfo,
         body: Callable[..., Any],
         values: list[list[object] | None],
-        most: int,
+        kinds: list[Type],
     ) -> None:
         self.cell, self.info, self.body = cell, info, body
         self.values = values
-        self._most = most
+        self.kinds = kinds
         self._known: dict[tuple[str, ...], list[Action]] = {}
         self.cut = False
         """Whether some argument combinations were skipped because of the limit."""
@@ -56,23 +60,43 @@ class EntryPoint:
         if found is None:
             domains = [ids if values is None else values for values in self.values]
             calls: Iterable[tuple[object, ...]] = itertools.product(*domains)
-            if math.prod(map(len, domains)) > self._most:
+            if math.prod(map(len, domains)) > CALLS_MAX:
                 self.cut = True
-                calls = itertools.islice(_combinations_simplest_first(domains), self._most)
-            found = self._known[ids] = [self._make_action(world, args) for args in calls]
+                calls = itertools.islice(combinations_simplest_first(domains), CALLS_MAX)
+            found = self._known[ids] = [self.make_action(world, args) for args in calls]
         return found
 
     def called(self, world: ModelWorld, given: Sequence[object], user: str) -> Action:
-        """Return the call with the client's arguments `given`, made as `user`."""
-        info, others = self.info, iter(given)
-        args = [_request(info, user) if p in info.requests else next(others) for p in info.params]
-        return self._make_action(world, tuple(args))
+        """Return the call with the client's arguments `given`, made as `user`.
 
-    def _make_action(self, world: ModelWorld, args: tuple[object, ...]) -> Action:
+        Raises TypeMismatch if validation would reject them.
+        """
+        info, others = self.info, iter(given)
+        args = [
+            _request(info, user) if name in info.requests else kind.accept(next(others))
+            for name, kind in zip(info.params, self.kinds, strict=True)
+        ]
+        return self.make_action(world, tuple(args))
+
+    def ids_among(self, given: Sequence[object]) -> list[object]:
+        """Return those of a client's arguments that are passed as ids."""
+        domains = dict(zip(self.info.params, self.values, strict=True))
+        pairs = zip(self.info.given.params, given, strict=True)
+        return [arg for name, arg in pairs if domains[name] is None]
+
+    def accepts(self, at: int, value: object) -> bool:
+        """Return whether the parameter at `at` takes `value` as it is."""
+        try:
+            return bool(self.kinds[at].accept(value) == value)
+        except TypeMismatch:
+            return False
+
+    def make_action(self, world: ModelWorld, args: tuple[object, ...]) -> Action:
+        """Return the call with `args`, which include the requests."""
         memory: Memory | None = None if self.cell.soma_stores else {}
 
-        def do(bad: bool, look: Look) -> ActionResult:
-            return world.run(self.body, args, bad, look, memory)
+        def do(look: Look | None) -> ActionResult:
+            return world.run(self.body, args, look, memory)
 
         info = self.info
         given = tuple(
@@ -81,21 +105,6 @@ class EntryPoint:
         users = [a["user"] for a in args if isinstance(a, dict) and a.get("via") == VIA]
         user = str(users[0]) if users else ""
         return Action(TraceEvent("", self.cell.soma_path, info.name, given, user=user), do, memory)
-
-
-def _combinations_simplest_first(
-    domains: Sequence[Sequence[object]],
-) -> Iterator[tuple[object, ...]]:
-    """Yield all combinations, ordered by how many positions differ from the first values.
-
-    Every value of every parameter therefore appears early.
-    """
-    places = range(len(domains))
-    for count in range(len(domains) + 1):
-        for others in itertools.combinations(places, count):
-            yield from itertools.product(
-                *(domains[at][1:] if at in others else domains[at][:1] for at in places)
-            )
 
 
 def _request(info: HandlerInfo, user: str) -> object:
@@ -107,8 +116,14 @@ def _request(info: HandlerInfo, user: str) -> object:
 class ActionGenerator:
     """Generator of the actions that are enabled in a state."""
 
-    def __init__(self, world: ModelWorld, program: Program, values: ValueGenerator) -> None:
+    def __init__(
+        self, world: ModelWorld, program: Program, values: ValueGenerator, sampling: bool = False
+    ) -> None:
+        """`sampling` adds the waits that would make an exhaustive search too wide."""
         self.world = world
+        self.values = values
+        self.hook = _start_hook(world)
+        """The handler that runs when a node starts. Clients cannot call it."""
         self.usual = values.ids
         self.left_out: list[str] = []
         """Handlers that are skipped because a parameter has no candidate values."""
@@ -117,8 +132,7 @@ class ActionGenerator:
         entry_points = list(self._find_entry_points(program, values))
         self.entry_points = [one for one in entry_points if one.info.changes]
         self._asked = [one for one in entry_points if not one.info.changes]
-        self._named: dict[str, Action] = {}
-        self.times = TimeActions(world, program)
+        self.times = TimeActions(world, program, sampling)
 
     def _find_entry_points(self, program: Program, values: ValueGenerator) -> Iterator[EntryPoint]:
         app = self.world.app
@@ -129,20 +143,33 @@ class ActionGenerator:
             for info in cell.soma_handlers.values():
                 if info.private or not (info.changes or (cell.soma_name, info.name) in readers):
                     continue
-                found, domains = cell.soma_find(info.name), list(self._domains(info, values))
+                found = cell.soma_find(info.name)
+                if found is not None and found[1] == self.hook:
+                    continue
+                kinds = [
+                    type_of(one, self._records) for one in info.types or [""] * len(info.params)
+                ]
+                domains = list(self._domains(info, kinds))
                 if found is not None and all(domain != [] for domain in domains):
-                    yield EntryPoint(cell, info, found[1], domains, values.calls_max)
+                    yield EntryPoint(cell, info, found[1], domains, kinds)
                 elif info.changes:
                     self.left_out.append(info.name)
 
-    def _domains(self, info: HandlerInfo, values: ValueGenerator) -> Iterator[list[object] | None]:
-        types = info.types or ("",) * len(info.params)
-        for name, declared in zip(info.params, types, strict=True):
+    def _domains(self, info: HandlerInfo, kinds: list[Type]) -> Iterator[list[object] | None]:
+        for name, kind in zip(info.params, kinds, strict=True):
             if name in info.requests:
                 yield [_request(info, user) for user in self.usual[:2]]
             else:
-                kind = type_of(declared, self._records)
-                yield None if values.is_id(name, kind) else values.of(name, kind)
+                yield None if self.values.is_id(name, kind) else self.values.of(name, kind)
+
+    def start(self, state: State = frozenset()) -> State:
+        """Load and return the state of a node that has started from `state`."""
+        world = self.world
+        world.load_state(state)
+        world.luck.begin()
+        if self.hook is not None:
+            world.load_state(world.run(self.hook).state)
+        return world.state
 
     def ids(self, state: State) -> tuple[str, ...]:
         """Return the ids that properties range over: the default ids, then all other keys."""
@@ -150,13 +177,14 @@ class ActionGenerator:
 
     def _client_ids(self, state: State) -> tuple[str, ...]:
         """Return the ids that clients send. Composite keys such as `a/b` are not ids."""
-        own = [one for one in self.ids(state)[len(self.usual) :] if not self._is_composite_key(one)]
+        own = [one for one in self.ids(state)[len(self.usual) :] if not self.is_composite_key(one)]
         self._more_ids |= len(own) > IDS_MAX
         return (*self.usual, *own[:IDS_MAX])
 
-    def _is_composite_key(self, key: str) -> bool:
+    def is_composite_key(self, key: str) -> bool:
+        """Return whether `key` is a tuple or is built from an id and other parts."""
         words = _WORDS.findall(key)
-        return len(words) > 1 and not set(self.usual).isdisjoint(words)
+        return key.startswith("(") or (len(words) > 1 and not set(self.usual).isdisjoint(words))
 
     @property
     def complete(self) -> bool:
@@ -175,7 +203,6 @@ class ActionGenerator:
         ids = self._client_ids(state)
         for entrance in self.entry_points:
             yield from entrance.actions(self.world, ids)
-        yield from self._named.values()
 
     def read_actions(self, state: State) -> Iterator[Action]:
         """Yield the read-only calls. They lead to no new state, but may fail."""
@@ -186,28 +213,37 @@ class ActionGenerator:
     def all(self, state: State) -> Iterator[Action]:
         """Yield all enabled actions, client calls first."""
         yield from self.calls(state)
-        yield from self.times.all()
+        yield from self.events(state)
+
+    def events(self, state: State) -> Iterator[Action]:
+        """Yield the enabled actions other than complete client calls. `state` must be loaded."""
+        return self.times.all()
 
     # --- Calls with arguments outside the generated values ----------------------------------------
 
-    def _entry_point_of(self, call: TraceEvent) -> EntryPoint | None:
+    def entry_point_of(self, call: TraceEvent) -> EntryPoint | None:
+        """Return the handler that `call` names, if clients can change the state with it."""
         for entrance in self.entry_points:
             fits = len(entrance.info.given.params) == len(call.args)
             if fits and (entrance.cell.soma_path, entrance.info.name) == (call.cell, call.handler):
                 return entrance
         return None
 
-    def allow(self, titles: Iterable[str]) -> None:
-        """Enable the calls among the trace steps `titles`, whatever their arguments."""
-        for call in filter(None, map(parse_call, titles)):
-            if (entrance := self._entry_point_of(call)) is not None:
-                self._named[call.title] = entrance.called(self.world, call.args, call.user)
+    def call_of(self, call: TraceEvent) -> Action | None:
+        """Return the action for a call, with any arguments, or None if clients cannot make it."""
+        entrance = self.entry_point_of(call)
+        if entrance is None:
+            return None
+        try:
+            return entrance.called(self.world, call.args, call.user)
+        except TypeMismatch:
+            return None
 
     def series(self, action: Action) -> Iterator[Iterator[Action]]:
         """Yield infinite repetitions of a call: unchanged, then with one string argument varied."""
         yield itertools.repeat(action)
         call = action.happening
-        entrance = self._entry_point_of(call)
+        entrance = self.entry_point_of(call)
         if entrance is None:
             return
         for at, declared in enumerate(entrance.info.given.types):
@@ -221,6 +257,13 @@ class ActionGenerator:
         for number in itertools.count(1):
             args = (*call.args[:at], f"{call.args[at]}{number}", *call.args[at + 1 :])
             yield entrance.called(self.world, args, call.user)
+
+
+def _start_hook(world: ModelWorld) -> Callable[..., Any] | None:
+    served = served_cell(world.app.spec)
+    cell = next((cell for cell in world.app.top_level if type(cell) is served), None)
+    name = None if cell is None else start_hook(cell.soma_handlers)
+    return None if cell is None or name is None else getattr(cell, cell.soma_handlers[name].method)
 
 
 def _readers(program: Program) -> Iterator[tuple[str, str]]:

@@ -14,9 +14,10 @@ from somart.model.program_spec import SourceMap
 from ..frontend.program import Program, handlers_of
 from ..verify.finding_messages import join_names
 from ..verify.findings import Finding
+from .lost_updates import LostUpdate
 from .program_state import NEW
 from .properties import StateProperty
-from .results import CombinedResults, LostUpdate, SearchBounds
+from .results import CombinedResults, SearchBounds
 from .search import FailedCall, Violation
 from .trace_step import TraceEvent
 
@@ -127,7 +128,7 @@ class FindingFormatter:
             sentence += ": an `each` lets others see, and change, what is half done"
         elif broken.needs_fault:
             sentence += ": a restart forgets what is not [persistent]"
-        if assumed := getattr(broken, "assumes", ()):
+        if assumed := broken.assumes:
             sentence += f", with invented results of {_python(assumed)}"
         status = "warning" if broken.needs_fault or assumed else "fail"
         return TracedFinding(status, sentence, demand.name, demand.place, calls=calls, way=steps)

@@ -1,55 +1,92 @@
 """Deterministic stubs for everything outside the explored program.
 
-Exploration sends and writes nothing. Time, random numbers and server responses are chosen here, so
-that repeating a call gives the same result.
+Exploration sends and writes nothing. Each request, random number and Python call is a *draw* among
+a few outcomes. A *script* selects the outcomes, so that repeating a call gives the same result.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Awaitable, Callable, Iterator
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, TextIO, cast
+from typing import Any, TextIO, TypeVar, cast
 
 from somart import std
 from somart.executor.python import handler_call
 from somart.executor.python.function_loader import call_function
 from somart.http.auth import passwords
+from somart.std import randomness
 from somart.std.clock import ClockOverride
 from somart.std.http_streaming import STREAM_OPTIONS
 from somart.values import Value, text
 
+from .trace_step import CLOCK, FAILURE, HTTP, PYTHON, RANDOM, Draw, Script
+
 LOST = "no answer (the explorer lets it fail)"
 PASSED = "\0passed"
 """The marker that instrumented handlers print before a block number (see `write_coverage`)."""
+SCRIPTS_MAX = 64
+"""Maximum number of combinations of outcomes that an exhaustive search tries for one step."""
+EXHAUSTED = {HTTP: 8, RANDOM: 2, PYTHON: 4}
+"""How many outcomes of a draw an exhaustive search tries. The others are only sampled."""
+STATUSES = (500, 404)
+T = TypeVar("T")
 
 
 class StubEnvironment(ClockOverride):
-    """The source of the time, random numbers and UUIDs during exploration.
+    """The source of the time, random numbers, UUIDs and responses during exploration.
 
-    `bad` selects the second outcome of a nondeterministic operation: requests fail and random
-    numbers take their maximum. `asked` records whether the last call used such an operation, and so
-    has another outcome to try. `passed` lists the coverage blocks that the call ran.
+    `draws` lists the draws of the current step, and `passed` the coverage blocks that it ran.
+    `simulated` collects the kinds of draw of all steps, and `CLOCK` if one has read the time.
     """
 
     def __init__(self, wall: Callable[[], int], new_name: Callable[[], str]) -> None:
         super().__init__(wall)
-        self.bad = False
-        self.asked = False
-        self.timed = False
+        self.draws: list[Draw] = []
         self.passed: list[int] = []
-        self.answer: dict[str, Value] = {}
-        """The fields that stubbed servers return in addition to echoing the request body."""
+        self.simulated: set[str] = set()
+        self.numbers: Sequence[int] = ()
+        """The numbers that the program compares with, for random numbers and statuses."""
+        self.bodies: Callable[[object], Sequence[object]] = lambda sent: [sent]
+        """Returns the bodies of the responses to a request body."""
+        self.results: Mapping[str, Sequence[object]] = {}
+        """The invented results of each Python function."""
+        self._script: Script = ()
         self._new_name = new_name
+        self._responses: dict[tuple[bool, str, str], list[object]] = {}
 
-    def begin(self, bad: bool) -> None:
-        """Reset the environment before a call."""
-        self.bad, self.asked = bad, False
-        self.passed.clear()
+    def begin(self, script: Script = ()) -> None:
+        """Start a step. Draws beyond the end of `script` get their first outcome."""
+        self._script, self.draws = script, []
+
+    def draw(self, kind: str, subject: str, outcomes: Sequence[Any]) -> Any:
+        """Return the outcome that the script selects. The one at `FAILURE` is a failure, if any."""
+        at = len(self.draws)
+        index = self._script[at] % len(outcomes) if at < len(self._script) else 0
+        self.draws.append(Draw(kind, subject, outcomes[index], index, len(outcomes)))
+        self.simulated.add(kind)
+        return outcomes[index]
+
+    def each_script(self, run: Callable[[Script], T], every: bool = False) -> Iterator[T]:
+        """Yield the result of `run` for each combination of outcomes, the most ordinary first.
+
+        `run` must start a step. With `every`, outcomes that are usually sampled are included.
+        """
+        todo: deque[Script] = deque([()])
+        for _ in range(SCRIPTS_MAX * (SCRIPTS_MAX if every else 1)):
+            script = todo.popleft()
+            result = run(script)
+            for at, draw in enumerate(self.draws[len(script) :]):
+                count = draw.outcomes if every else min(draw.outcomes, EXHAUSTED.get(draw.kind, 2))
+                todo.extend((*script, *(0,) * at, index) for index in range(1, count))
+            yield result
+            if not todo:
+                return
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
         if name in ("now", "now_ms", "today"):
-            self.timed = True
+            self.simulated.add(CLOCK)
             return super().take(name, draw)
         if name == "uuid":
             return self._new_name()
@@ -57,34 +94,64 @@ class StubEnvironment(ClockOverride):
             return "salt"  # A fixed salt; otherwise no state would ever be seen twice.
         if name != "random":
             return draw()
-        self.asked = True
-        return _ExtremeRandom(self.bad).through(draw)
+        before, randomness.generator = randomness.generator, cast("Any", self)
+        try:
+            value = draw()
+        finally:
+            randomness.generator = before
+        self.draws[-1] = self.draws[-1]._replace(value=value)
+        return value
 
     async def take_async(self, name: str, draw: Callable[[], Awaitable[Any]]) -> Any:
         return await draw()
 
-
-class _ExtremeRandom:
-    """A replacement random number generator that returns the minimum or the maximum."""
-
-    def __init__(self, high: bool) -> None:
-        self._high = high
-
     def randrange(self, low: int, high: int | None = None) -> int:
-        """Return the first or the last number of the range."""
-        first, last = (0, low) if high is None else (low, high)
-        return last - 1 if self._high else first
+        """Draw a number of the range, in place of the random number generator."""
+        numbers = range(low) if high is None else range(low, high)
+        near = (one + step for one in self.numbers for step in (0, 1, -1))
+        others = (one for one in (*near, (numbers[0] + numbers[-1]) // 2) if one in numbers)
+        return int(self.draw(RANDOM, "", [*dict.fromkeys((numbers[0], numbers[-1], *others))]))
 
-    def through(self, draw: Callable[[], Any]) -> Any:
-        """Call `draw` with this generator installed."""
-        from somart.std import randomness
+    # --- Requests and Python calls ----------------------------------------------------------------
 
-        before = randomness.generator
-        randomness.generator = cast("Any", self)
-        try:
-            return draw()
-        finally:
-            randomness.generator = before
+    async def request(self, url: Value = "", body: Value = None, *_: Value) -> Value:
+        """Stand in for `http_get` and `http_post`."""
+        return self._respond(text(url), body, whole=False)
+
+    async def any_request(self, _method: Value, url: Value = "", options: Value = None) -> Value:
+        """Stand in for `http_request`."""
+        given = options if type(options) is dict else {}
+        body = next((given[name] for name in ("json", "form", "body") if name in given), None)
+        streamed = not given.keys().isdisjoint(STREAM_OPTIONS)
+        response = self._respond(text(url), body, whole=True)
+        if "error" in response:
+            return response
+        return {**response, "headers": {}, "url": text(url), **({"body": []} if streamed else {})}
+
+    def _respond(self, url: str, sent: Value, whole: bool) -> Any:
+        outcomes = self._responses.get((whole, url, repr(sent)))
+        if outcomes is None:
+            outcomes, failure = list(self.bodies(sent)), {"error": f"{url}: {LOST}"}
+            if whole:
+                statuses = dict.fromkeys((*STATUSES, *(s for s in self.numbers if 200 < s < 600)))
+                others = [{"status": status, "body": outcomes[0]} for status in statuses]
+                first, *rest = ({"status": 200, "body": body} for body in outcomes)
+                outcomes = [first, *others[: len(STATUSES)], *rest, *others[len(STATUSES) :]]
+            outcomes.insert(FAILURE, {"status": 0, **failure} if whole else failure)
+            self._responses[whole, url, repr(sent)] = outcomes
+        return self.draw(HTTP, url, outcomes)
+
+    async def call_python(
+        self, border: handler_call.PythonBridge, target: str, args: list[Value], pure: bool, *_: Any
+    ) -> handler_call.Outcome:
+        """Call a `pure` Python function. Others may have side effects, so invent their result."""
+        if pure:
+            return handler_call.encode_outcome(target, call_function(border.folder, target, args))
+        results = self.results.get(target) or [None]
+        result = self.draw(PYTHON, target, [results[0], None, *results[1:]])
+        if self.draws[-1].index == FAILURE:
+            return {"failed": f"{target} has failed (the explorer lets it fail)"}
+        return handler_call.encode_outcome(target, result)
 
 
 class _NullOutput:
@@ -101,24 +168,6 @@ class _NullOutput:
 def sandboxed(luck: StubEnvironment) -> Iterator[None]:
     """Isolate handlers from the network, the clock and the terminal inside the block."""
 
-    async def request(url: Value = "", body: Value = None, *_: Value) -> Value:
-        luck.asked = True
-        if luck.bad:
-            return {"error": f"{text(url)}: {LOST}"}
-        return {**luck.answer, **(body if type(body) is dict else {"body": body})}
-
-    async def any_request(_method: Value, url: Value = "", options: Value = None) -> Value:
-        luck.asked = True
-        if luck.bad:
-            return {"status": 0, "error": f"{text(url)}: {LOST}"}
-        given = options if type(options) is dict else {}
-        body = next((given[name] for name in ("json", "form", "body") if name in given), None)
-        if luck.answer and (body is None or type(body) is dict):
-            body = {**luck.answer, **(body or {})}
-        if not given.keys().isdisjoint(STREAM_OPTIONS):
-            body = []
-        return {"status": 200, "headers": {}, "url": text(url), "body": body}
-
     async def sleep(*_: Value) -> None:
         return
 
@@ -126,29 +175,26 @@ def sandboxed(luck: StubEnvironment) -> Iterator[None]:
         if len(values) == 2 and values[0] == PASSED:
             luck.passed.append(values[1])
 
-    others = {"http_get": request, "http_post": request, "http_request": any_request}
-    instead: dict[str, object] = {**others, "sleep": sleep, "print": print_}
-    before = {name: getattr(std, name) for name in instead}
-    asking, out, errors = handler_call.asking, sys.stdout, sys.stderr
-    for name, other in instead.items():
-        setattr(std, name, other)
-    handler_call.asking = _call_inline
+    instead: dict[tuple[object, str], object] = {
+        (std, "http_get"): luck.request,
+        (std, "http_post"): luck.request,
+        (std, "http_request"): luck.any_request,
+        (std, "sleep"): sleep,
+        (std, "print"): print_,
+        (handler_call, "asking"): luck.call_python,
+        (handler_call, "check_final"): lambda _: None,
+        (handler_call.PythonBridge, "share"): lambda *_: None,
+        (sys, "stdout"): cast("TextIO", _NullOutput()),
+        (sys, "stderr"): cast("TextIO", _NullOutput()),
+    }
+    before = {place: getattr(*place) for place in instead}
+    for (module, name), other in instead.items():
+        setattr(module, name, other)
     quick = passwords.QUICK.set(True)
-    sys.stdout = sys.stderr = cast("TextIO", _NullOutput())
     try:
         with luck.running():
             yield
     finally:
         passwords.QUICK.reset(quick)
-        sys.stdout, sys.stderr, handler_call.asking = out, errors, asking
-        for name, own in before.items():
-            setattr(std, name, own)
-
-
-async def _call_inline(
-    border: handler_call.PythonBridge, target: str, args: list[Value], pure: bool, *_: object
-) -> handler_call.Outcome:
-    """Call a `pure` Python function in this process. Others fail, as they may have side effects."""
-    if not pure:
-        return {"failed": f"{target} is not called while exploring: it is not `pure`"}
-    return handler_call.encode_outcome(target, call_function(border.folder, target, args))
+        for (module, name), own in before.items():
+            setattr(module, name, own)

@@ -1,6 +1,7 @@
 """Fault injection: restarts, and interruptions between the steps of an `each`.
 
-A property that only a fault violates is reported as inconclusive, as for state machines.
+A property that only a loss of memory or an interruption violates is reported as inconclusive, as
+for state machines. A restart that loses nothing is an ordinary step.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from dataclasses import replace
 
 from somart.backends.exploration import StateTable
 from somart.model.slot_properties import rules_of
-from somart.txn.transaction import CURRENT
+from somart.storage.rows import TableEntry
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -18,6 +19,7 @@ from ..frontend.program import Program
 from .actions import ActionGenerator
 from .input_values import ValueGenerator
 from .program_state import Action, ActionResult, Look, ModelWorld, State
+from .timer_actions import STARTED, format_duration
 from .trace_step import RESTART, TraceEvent
 
 STOPS = (1, 2)
@@ -59,42 +61,76 @@ def has_each_loop(program: Program) -> bool:
 
 
 class FaultInjector(ActionGenerator):
-    """An action generator that also injects faults."""
+    """An action generator that also restarts the node and, if `faulty`, injects faults."""
 
-    def __init__(self, world: ModelWorld, program: Program, values: ValueGenerator) -> None:
-        super().__init__(world, program, values)
+    def __init__(
+        self,
+        world: ModelWorld,
+        program: Program,
+        values: ValueGenerator,
+        sampling: bool = False,
+        faulty: bool = True,
+    ) -> None:
+        super().__init__(world, program, values, sampling)
+        self._faulty = faulty
         self._forgotten = volatile_tables(world)
         self._stepping = {one.info.name for one in self.entry_points if one.info.steps}
         self._stepping |= {""} if has_each_loop(program) else set()  # Timers have no name.
+        times = self.times
+        self.restarts_matter = world.app.persistent and bool(
+            self.hook or times.once_per_start or times.pauses()
+        )
+        """Whether a restart that loses nothing can have an effect."""
 
-    def all(self, state: State) -> Iterator[Action]:
-        """Yield all enabled actions, faults last."""
-        usual = list(super().all(state))
+    def events(self, state: State) -> Iterator[Action]:
+        """Yield the timers, jobs and waits, then the interruptions and restarts."""
+        usual = list(super().events(state))
         yield from usual
-        for action in usual:
+        for action in (*self.calls(state), *usual) if self._faulty and self._stepping else ():
             if action.happening.handler in self._stepping and not action.happening.wait:
                 yield from (self._interrupted_action(action, after) for after in STOPS)
-        if self._forgotten:
-            yield self.restart()
+        facts = (self.world.facts[number] for number in state if self._forgotten)
+        forgets = any(fact.table in self._forgotten for fact in facts)
+        if self._faulty if forgets else self.restarts_matter:
+            yield from (self.restart(pause, forgets) for pause in (0, *self.times.pauses()))
+
+    def call_of(self, call: TraceEvent) -> Action | None:
+        action = super().call_of(call)
+        return self._interrupted_action(action, call.stopped) if action and call.stopped else action
 
     def _interrupted_action(self, action: Action, after: int) -> Action:
-        def do(bad: bool, look: Look) -> ActionResult:
+        def do(look: Look | None) -> ActionResult:
             self.world.stop_after = after
             try:
-                return action.do(bad, look)
+                return action.do(look)
             finally:
                 self.world.stop_after = 0
 
         return Action(replace(action.happening, stopped=after), do)
 
-    def restart(self) -> Action:
-        """Return the action that restarts the process, which empties the volatile tables."""
-        world = self.world
+    def restart(self, pause: int = 0, forgets: bool = True) -> Action:
+        """Return the action that stops the node for `pause` milliseconds and starts it again."""
+        world, once = self.world, self.times.once_per_start
+        lost = (*once, STARTED)
 
-        def forget() -> None:
-            for number in world.state:
-                table, key, _ = world.facts[number]
-                if table in self._forgotten:
-                    CURRENT.get().write(table, key, None)
+        def survives(number: int) -> bool:
+            table, key, _ = world.facts[number]
+            return table not in self._forgotten and not (table is world.clock and key in lost)
 
-        return Action(TraceEvent(RESTART), lambda bad, look: world.run(forget, (), bad, look))
+        def do(look: Look | None) -> ActionResult:
+            before = world.state
+            try:
+                if pause:
+                    world.load_state(world.at(world.now + pause))
+                kept = frozenset(filter(survives, world.state))
+                if once and self.times.counts:
+                    kept |= {world.number(world.clock, STARTED, TableEntry(world.now))}
+                world.load_state(kept)
+                if self.hook is not None:
+                    world.load_state(world.run(self.hook).state)
+                return world.run(lambda: None, (), look)
+            finally:
+                world.load_state(before)
+
+        told = f"{RESTART} after a pause of {format_duration(pause)}" if pause else RESTART
+        return Action(TraceEvent(told, forgets=forgets), do)

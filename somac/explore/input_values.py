@@ -26,22 +26,27 @@ IDS = ("a", "b", "c", "d")
 TEXTS = ("x", "y")
 NUMBERS = (1, 2, 0, -1)
 FRACTIONS = (1.0, 0.5, 0.0, -1.0)
+ROUNDING = (0.1, 0.3, 0.03, 0.7, 0.01)
+"""Fractions whose sums and products round."""
+LENGTH_MAX = 5_000
+"""The largest length that a string or list is given because the program compares with it."""
 VALUES_MAX = 7
 """Maximum number of values per parameter. Every combination of values is a call."""
 MAPS_MAX = 24
 """Maximum number of values for a map parameter, often the only parameter of an HTTP handler."""
 
-CALLS_MAX = 120
-"""Maximum number of argument combinations per handler."""
 WIDER = 6
-"""The factor by which a wide search raises the limits on values and calls."""
+"""The factor by which a wide search raises the limits on values."""
 LIMIT_MAX = 100
 """The largest limit in a program that repeating a call tries to reach."""
+MANY_IDS = (*"abcdefghijklmnopqrstuvw", *(f"a{number}" for number in range(LIMIT_MAX)))
+"""Enough ids to exceed any such limit."""
 ROUND = (10, 100, 1_000, 1_000_000)
 
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
 _INSTANCES = frozenset({"transition", "get_status", "valid_transitions", "forget"})
 _AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
+_NORMALIZING = frozenset({"lowercase", "uppercase", "trim"})
 _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})
 
@@ -63,13 +68,20 @@ class ValueHints:
     """Integer literals used as factors or divisors."""
     parsed: dict[str, str] = field(default_factory=dict)
     """Maps each string that is parsed as JSON to the variable that holds the result."""
+    lengths: dict[str, list[int]] = field(default_factory=dict)
+    """The numbers that the length of each string or list is compared with."""
+    literals: set[str] = field(default_factory=set)
+    """All string literals in the program."""
+    normalizes: bool = False
+    """Whether the program treats different spellings of a string alike in some place."""
+    thorough: bool = False
+    """Whether the program has properties, so that each string needs at least two values."""
 
     @property
-    def answer(self) -> dict[str, object]:
-        """A plausible server response, with the fields that the program compares with literals."""
-        fields = {name for names in self.read.values() for name in names} - {"error", "body"}
-        known: dict[str, Sequence[object]] = {**self.numbers, **self.texts}
-        return {name: known[name][0] for name in sorted(fields) if known.get(name)}
+    def compared(self) -> list[int]:
+        """The integers that the program compares with, then its other ones."""
+        numbers = (*(one for values in self.numbers.values() for one in values), *self.common)
+        return [one for one in dict.fromkeys(numbers) if isinstance(one, int)]
 
     @property
     def limit(self) -> int:
@@ -79,7 +91,7 @@ class ValueHints:
 
 def hints_of(program: Program, inside: bool = False) -> ValueHints:
     """Collect value hints. `inside` adds hints about string contents, such as paths and JSON."""
-    found = ValueHints()
+    found = ValueHints(thorough=inside)
     for cell in program.all_cells:
         if cell.kind == "test":
             continue
@@ -132,6 +144,14 @@ def _collect_hints(node: n.Node, found: ValueHints, states: list[str]) -> None:
 
 def _collect_string_hints(node: n.Node, found: ValueHints) -> None:
     match node:
+        case n.Str(value):
+            found.literals.add(value)
+        case n.Call(name) | n.Method(_, name) if name in _NORMALIZING:
+            found.normalizes = True
+        case n.Binary(op, n.Int(size), other) | n.Binary(op, other, n.Int(size)):
+            if op in COMPARISONS and size <= LENGTH_MAX and (measured := _measured(other)):
+                sizes = (size, size + 1, max(size - 1, 0))
+                found.lengths.setdefault(measured, []).extend(sizes)
         case n.Call(name, (text, n.Str(part))) | n.Method(text, name, (n.Str(part),)):
             if name in _AFFIXES and (subject := _subject(text)) is not None:
                 around = [part + one if name == "starts_with" else one + part for one in IDS[:2]]
@@ -175,6 +195,31 @@ def _subject(node: n.Node) -> str | None:
     return None
 
 
+def _measured(node: n.Node) -> str | None:
+    """Return the name of the value whose length `node` is, if any."""
+    match node:
+        case n.Call("len", (n.Call(_, (inner, *_)),)) | n.Call("len", (inner,)):
+            return _subject(inner)
+        case n.Field(inner, "len" | "length") | n.Method(inner, "len" | "length"):
+            return _subject(inner)
+    return None
+
+
+def combinations_simplest_first(
+    domains: Sequence[Sequence[object]],
+) -> Iterator[tuple[object, ...]]:
+    """Yield all combinations, ordered by how many positions differ from the first values.
+
+    Every value of every position therefore appears early.
+    """
+    places = range(len(domains))
+    for count in range(len(domains) + 1):
+        for others in itertools.combinations(places, count):
+            yield from itertools.product(
+                *(domains[at][1:] if at in others else domains[at][:1] for at in places)
+            )
+
+
 class ValueGenerator:
     """Generator of parameter values, based on the parameter's name and declared type.
 
@@ -185,12 +230,11 @@ class ValueGenerator:
     def __init__(
         self, hints: ValueHints, edges: bool = True, count: int = 2, wide: bool = False
     ) -> None:
-        self._hints = hints
+        self.hints = hints
         self.ids = IDS[:count]
         self._edges = edges
         self._wide = wide
         self._room = WIDER if wide else 1
-        self.calls_max = CALLS_MAX * self._room
 
     def is_id(self, name: str, kind: Type) -> bool:
         """Return whether a parameter takes entity ids."""
@@ -198,7 +242,7 @@ class ValueGenerator:
 
         named = name == "id" or name.endswith("_id")
         return isinstance(kind, StringType) and (
-            named or (name in self._hints.ids and name not in self._hints.texts)
+            named or (name in self.hints.ids and name not in self.hints.texts)
         )
 
     def of(self, name: str, kind: Type) -> list[object]:
@@ -214,7 +258,7 @@ class ValueGenerator:
             except TypeMismatch:
                 continue
             found.setdefault(repr(accepted), accepted)
-        many = isinstance(kind, MapType) or name in self._hints.parsed
+        many = isinstance(kind, MapType) or name in self.hints.parsed
         return list(found.values())[: (MAPS_MAX if many else VALUES_MAX) * self._room]
 
     def _raw(self, name: str, kind: Type, depth: int) -> Iterable[object]:
@@ -228,32 +272,41 @@ class ValueGenerator:
             case t.IntType():
                 return self._whole(name)
             case t.FloatType():
-                wider = self._boundary_numbers() if self._wide else ()
+                wider = (*ROUNDING, *self._boundary_numbers()) if self._wide else ()
                 return [*FRACTIONS, *map(float, (*self._nearby_numbers(name), *wider))]
             case t.DecimalType():
-                return [Decimal(repr(x)) for x in (*FRACTIONS, *self._nearby_numbers(name))]
+                numbers = (*FRACTIONS, *self._nearby_numbers(name), *ROUNDING * self._wide)
+                return [Decimal(repr(x)) for x in numbers]
             case t.BoolType():
                 return (True, False)
             case t.ListType():
                 inner = list(self._raw(_singular(name), kind.item, depth + 1))[:2]
-                return [[one] for one in inner] + [[], [*inner], inner[:1] * 2]
+                sized = [inner[:1] * size for size in self.hints.lengths.get(name, ())]
+                return [*([one] for one in inner), [], [*inner], *sized * self._wide, inner[:1] * 2]
             case t.RecordType():
                 return self._records(kind, depth)
             case t.MapType():
-                return self._maps(sorted(self._hints.read.get(name, ())))
+                return self._maps(sorted(self.hints.read.get(name, ())))
         return [self._small(name)]
 
     def _string_values(self, name: str) -> list[str]:
         """Return the strings that `name` is compared with, and at least one other string."""
-        hints = self._hints
+        hints = self.hints
         if name in hints.parsed:
             return list(map(json.dumps, self._maps(sorted(hints.read.get(hints.parsed[name], ())))))
         own = list(dict.fromkeys(hints.texts.get(name, ())))
-        others = TEXTS if name in hints.told_apart else TEXTS[:1]
+        sized = self.sized_strings(name)
         if not self._wide:
-            return [*own[: VALUES_MAX - 1], *others]
+            both = name in hints.told_apart or (self._edges and hints.thorough)
+            return [*own[: VALUES_MAX - 1], *TEXTS[: 1 + both], *sized[:1]]
         elsewhere = (text for texts in hints.texts.values() for text in texts)
-        return [*dict.fromkeys((*own, *TEXTS, self.ids[0], "", *(() if own else elsewhere)))]
+        return [
+            *dict.fromkeys((*own, *TEXTS, *sized, self.ids[0], "", *(() if own else elsewhere)))
+        ]
+
+    def sized_strings(self, name: str) -> list[str]:
+        """Return strings with the lengths that the program compares that of `name` with."""
+        return [TEXTS[0] * size for size in dict.fromkeys(self.hints.lengths.get(name, ())) if size]
 
     def _maps(self, fields: list[str]) -> list[object]:
         """Return a simplest map per choice of ids, its one-field variations, and the empty map."""
@@ -274,7 +327,7 @@ class ValueGenerator:
 
     def _alternatives(self, name: str) -> list[object]:
         """Return the values to try for an untyped field, other than its simplest one."""
-        hints = self._hints
+        hints = self.hints
         found: list[object] = [*hints.texts.get(name, ())[1:]]
         unsure = name in hints.told_apart or self._wide
         if name in hints.numbers or (unsure and name not in hints.texts):
@@ -286,13 +339,13 @@ class ValueGenerator:
         million, which stands for an amount that a balance does not cover.
         """
         near = [int(value) for value in self._nearby_numbers(name)]
-        common = [v for v in self._hints.common if isinstance(v, int) and 2 < v < 1_000_000]
+        common = [v for v in self.hints.common if isinstance(v, int) and 2 < v < 1_000_000]
         found = [*NUMBERS, *near[:2], *([max(common)] if common else []), *near[2:]]
         return list(dict.fromkeys([*found, *self._boundary_numbers()])) if self._wide else found
 
     def _boundary_numbers(self) -> Iterator[int]:
         """Yield the program's numbers and their neighbors, also divided by its factors."""
-        hints = self._hints
+        hints = self.hints
         compared = [value for values in hints.numbers.values() for value in values]
         numbers = [int(value) for value in dict.fromkeys([*compared, *hints.common])]
         shares = [one // by for one in map(int, compared) for by in hints.factors if by > 1]
@@ -301,16 +354,16 @@ class ValueGenerator:
         yield from ROUND
 
     def _nearby_numbers(self, name: str) -> list[int | float]:
-        compared = dict.fromkeys(self._hints.numbers.get(name, ()))
+        compared = dict.fromkeys(self.hints.numbers.get(name, ()))
         return [near for value in compared for near in (value, value + 1, value - 1)]
 
     def _is_id_name(self, name: str) -> bool:
-        return name == "id" or name.endswith("_id") or name in self._hints.ids
+        return name == "id" or name.endswith("_id") or name in self.hints.ids
 
     def _small(self, name: str) -> object:
         if self._is_id_name(name):
             return IDS[0]
-        return self._hints.texts[name][0] if name in self._hints.texts else 1
+        return self.hints.texts[name][0] if name in self.hints.texts else 1
 
     def _records(self, kind: Type, depth: int) -> list[object]:
         """Return the record with the simplest values, then its one-field variations."""

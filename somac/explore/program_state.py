@@ -21,6 +21,8 @@ from collections.abc import (
     Sequence,
 )
 from contextlib import asynccontextmanager
+from dataclasses import replace
+from decimal import Decimal
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -35,12 +37,14 @@ from somart.errors import INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
 from somart.storage.rows import Key, TableEntry, is_reserved_key
 from somart.txn.transaction import CURRENT, Transaction, drive
+from somart.values import Variant
 from somart.values.each_steps import Steps, within_async
 
 from ..frontend.lazy_dataclass import Frozen
 from .call_timeout import SECONDS, HandlerTimeout, Watchdog
 from .external_stubs import StubEnvironment
-from .trace_step import TraceEvent
+from .progress import WorkMeter
+from .trace_step import Script, TraceEvent
 
 if TYPE_CHECKING:
     from somart.txn.program import ProgramSpec
@@ -53,6 +57,8 @@ NEW = "new-"
 """The prefix of the ids that `uuid` returns."""
 ENDLESS = f"it does not end within {SECONDS:g} s"
 """The error message for a call that times out."""
+RUN_COST, RECALL_COST, FACT_COST = 45, 4, 1
+"""The nominal microseconds of a call, of a memoized one, and of each fact in the state."""
 
 Body = Callable[..., Any]
 _NO_ID = ("", True)
@@ -90,12 +96,11 @@ Look = Callable[[State], Any]
 class Action(Frozen):
     """A step in the state space.
 
-    `do(bad, look)` runs it from the currently loaded state. `bad` selects the failing outcome of
-    nondeterministic operations.
+    `do(look)` runs it from the currently loaded state; see `ModelWorld.perform`.
     """
 
     happening: TraceEvent
-    do: Callable[[bool, Look], ActionResult]
+    do: Callable[[Look | None], ActionResult]
     memory: Memory | None = None
 
 
@@ -106,7 +111,10 @@ class ModelWorld:
     those of one replica in a cluster.
     """
 
-    def __init__(self, spec: ProgramSpec, merged: Collection[str] = ()) -> None:
+    def __init__(
+        self, spec: ProgramSpec, merged: Collection[str] = (), meter: WorkMeter | None = None
+    ) -> None:
+        self.meter = meter or WorkMeter()
         self.now = BEGINNING
         self.luck = StubEnvironment(lambda: self.now, self._new_name)
         self.patience = Watchdog()
@@ -129,6 +137,7 @@ class ModelWorld:
         """The keys of each evicting table, in eviction order."""
         self.facts: list[TableRow] = []
         self._ids: list[tuple[str, bool]] = []
+        self._scalars: dict[int, tuple[object, ...]] = {}
         self._numbers: dict[tuple[str, Key, str, int, int], int] = {}
         self._held: dict[tuple[StateTable, Key], int] = {}
         self.transaction: Transaction | None = None
@@ -262,6 +271,15 @@ class ModelWorld:
         found = {self._ids[number] for number in state}
         return sorted({key for key, of_machine in found - {_NO_ID} if machines or not of_machine})
 
+    def scalars(self, number: int) -> tuple[object, ...]:
+        """Return the strings and numbers in the value of a fact of a slot."""
+        found = self._scalars.get(number)
+        if found is None:
+            table, key, entry = self.facts[number]
+            hidden = is_bookkeeping(table) or ".#machine." in table.name or is_reserved_key(key)
+            found = self._scalars[number] = () if hidden else tuple(_scalars_in(entry.value))
+        return found
+
     def at(self, time: int) -> State:
         """Return the current state with the clock set to `time` and expired entries removed."""
         over = [
@@ -274,11 +292,22 @@ class ModelWorld:
 
     # --- Calls ------------------------------------------------------------------------------------
 
+    def perform(
+        self, action: Action, script: Script = (), look: Look | None = None
+    ) -> ActionResult:
+        """Run an action from the current state, with the outcomes that `script` selects."""
+        self.luck.begin(script)
+        return action.do(look)
+
+    def event_of(self, action: Action) -> TraceEvent:
+        """Return the trace step for the action that was just performed."""
+        draws = self.luck.draws
+        return replace(action.happening, draws=tuple(draws)) if draws else action.happening
+
     def run(
         self,
         body: Body,
         args: Sequence[Any] = (),
-        bad: bool = False,
         look: Callable[[State], Any] | None = None,
         memory: Memory | None = None,
     ) -> ActionResult:
@@ -286,7 +315,8 @@ class ModelWorld:
 
         `look` is called with the next state while the transaction's writes are still readable.
         """
-        self.luck.begin(bad)
+        self.luck.passed.clear()
+        self.meter.work += RUN_COST + FACT_COST * len(self.state)
         self._drawn = 0
         for table in self._evicting:
             memory = None  # Reads change the eviction order, so do not memoize.
@@ -338,7 +368,7 @@ class ModelWorld:
 
     def _memoize(self, memory: Memory, reader: TrialReader, changes: list[Change]) -> None:
         """Memoize a call, unless it read more than single keys or was nondeterministic."""
-        if (keys := reader.keys_read()) is None or self.luck.asked:
+        if (keys := reader.keys_read()) is None or self.luck.draws:
             return
         places = (*keys, (self.clock, "now"))
         held = self._held
@@ -347,6 +377,7 @@ class ModelWorld:
     def recall(self, memory: Memory) -> State | None:
         """Return the state that a memoized call leads to from the current one, or None."""
         held = self._held
+        self.meter.work += RECALL_COST
         for places, outcomes in memory.items():
             changes = outcomes.get(tuple([held.get(place) for place in places]))
             if changes is not None:
@@ -358,15 +389,27 @@ class ModelWorld:
         self.app.close()
 
 
+def _scalars_in(value: object) -> Iterator[object]:
+    if isinstance(value, dict):
+        yield from _scalars_in([*value.values(), *value])
+    elif isinstance(value, list | tuple):
+        for item in value:
+            yield from _scalars_in(item)
+    elif isinstance(value, Variant):
+        yield from _scalars_in([value.items, value.fields])
+    elif type(value) in (str, int, float, Decimal):
+        yield value
+
+
 def _id_in(table: StateTable, key: Key) -> tuple[str, bool]:
     """Return the key if it may be an entity id, and whether it belongs to a state machine."""
-    if table.log or key.__class__ is not str or is_reserved_key(key) or _is_internal(table.name):
+    if table.log or key.__class__ is not str or is_reserved_key(key) or is_bookkeeping(table):
         return _NO_ID
     return key, ".#machine." in table.name
 
 
-def _is_internal(table: str) -> bool:
+def is_bookkeeping(table: StateTable) -> bool:
     """Return whether a table holds bookkeeping (counters, jobs, timestamps), not entities."""
-    return table.endswith(
+    return table.name.endswith(
         (".#next_id", ".#outbox", ".#job_status", ".#since", "#clock", "#taken", "#names", "#lines")
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import resource
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +14,23 @@ SOME = 256
 SPARE = 1.25
 """The factor by which random walks may exceed the memory limit, which stored states have used up.
 """
+SLACK = 2.0
+"""The factor by which CPU time may exceed nominal time, for slow machines and handlers."""
+
+
+class WorkMeter:
+    """A clock that counts work, so that a search ends at the same point on every machine.
+
+    `work` is in nominal microseconds: each operation adds its typical duration.
+    """
+
+    def __init__(self) -> None:
+        self.work = 0
+        self._begin = time.thread_time()
+
+    def seconds(self) -> float:
+        """Return the nominal time so far."""
+        return max(self.work / 1e6, (time.thread_time() - self._begin) / SLACK)
 
 
 @dataclass(eq=False, repr=False)

@@ -26,15 +26,16 @@ from ..manifest import DATA_KEYS, Manifest
 from ..resolve.call_syntax import literal_string
 from ..verify.data_rules import id_is_only_a_key, manifest_line, uses_id
 from .input_values import TEXTS
+from .slicing import STATES
 
 if TYPE_CHECKING:
     from somart.txn.cell import Cell
     from somart.txn.entity_state_machine import Machine
 
-    from .program_state import ModelWorld
+    from .program_state import ModelWorld, State
 
-STATES = "#states"
-"""A pseudo slot name that stands for all state machines."""
+RULE_COST = 5
+"""The nominal microseconds that it takes to check a property for one id."""
 _OF_STATES = frozenset({"get_status", "valid_transitions"})
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 Test = Callable[[Sequence[str]], str]
@@ -46,7 +47,8 @@ class StateProperty(Frozen):
     `broken` is called inside a transaction with the known ids. It returns why the property does not
     hold, or "" if it does. `wish` marks a reachability property, which must hold in some state.
     `reads` names the slots that it depends on, or is None if they are unknown. `mistake` explains
-    why the property is malformed or vacuous.
+    why the property is malformed or vacuous. `over_values` means that it also needs the stored
+    values as ids.
     """
 
     kind: str
@@ -56,6 +58,30 @@ class StateProperty(Frozen):
     wish: bool = False
     reads: frozenset[str] | None = frozenset({STATES})
     mistake: str = ""
+    rule: n.DataRule | None = None
+    over_values: bool = False
+
+
+Decided = list[tuple[StateProperty, str]]
+"""The properties that a state violates, or reaches if they are wishes, with the reasons."""
+
+
+def decided_by(
+    world: ModelWorld, state: State, ids: Sequence[str], demands: Sequence[StateProperty]
+) -> Decided:
+    """Check `demands` in `state`, which the current transaction must show."""
+    found, values = [], None
+    for demand in demands:
+        if demand.over_values and values is None:
+            scalars = (one for number in sorted(state) for one in world.scalars(number))
+            stored = (str(one) for one in scalars if isinstance(one, str | int))
+            values = list(dict.fromkeys((*ids, *TEXTS, *stored)))
+        every = values if values and demand.over_values else ids
+        world.meter.work += RULE_COST * len(every)
+        why = demand.broken(every)
+        if bool(why) is not demand.wish:
+            found.append((demand, why))
+    return found
 
 
 class StateProperties:
@@ -77,10 +103,15 @@ class StateProperties:
                     found = cell.soma_find(name)
                     assert found is not None
                     rule = rules[name]
-                    test, reads = _test(found[1], _extra_ids(rule)), self._reads(rule)
-                    mistake = self._unknown_status_error(rule, cell)
                     yield StateProperty(
-                        "rule", rule.name, test, rule.span, reads=reads, mistake=mistake
+                        "rule",
+                        rule.name,
+                        _test(found[1], uses_id(rule)),
+                        rule.span,
+                        reads=self._reads(rule),
+                        mistake=self._unknown_status_error(rule, cell),
+                        rule=rule,
+                        over_values=not id_is_only_a_key(rule),
                     )
 
     def _unknown_status_error(self, rule: n.DataRule, cell: Cell) -> str:
@@ -251,15 +282,9 @@ def _statuses(rule: n.DataRule) -> Iterator[str]:
                 yield from filter(None, [literal_string(state)])
 
 
-def _extra_ids(rule: n.DataRule) -> tuple[str, ...] | None:
-    if not uses_id(rule):
-        return None
-    return () if id_is_only_a_key(rule) else TEXTS
-
-
-def _test(rule: Callable[[str], Any], others: tuple[str, ...] | None) -> Test:
+def _test(rule: Callable[[str], Any], per_entity: bool) -> Test:
     def broken(ids: Sequence[str]) -> str:
-        for one in ("",) if others is None else (*ids, *others):
+        for one in ids if per_entity else ("",):
             try:
                 holds = rule(one)
                 if isawaitable(holds):

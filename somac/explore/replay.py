@@ -10,20 +10,19 @@ from ..frontend.load import load
 from ..manifest import load_manifest
 from ..verify.data_rules import with_rules
 from .explorer import ProgramExplorer
-from .external_stubs import sandboxed
-from .fault_injection import FaultInjector
-from .input_values import IDS, ValueGenerator
-from .replicas import NODES
-from .trace_runner import replay_violation
+from .replicas import NODES as NAMES
+from .search_schedule import FAULTS, NODES
+from .trace_step import current_title
 
-_ON_NODES = re.compile(rf" on ({'|'.join(NODES)})(, [^()]*)?$")
+_ON_NODES = re.compile(rf" on ({'|'.join(NAMES)})(, [^()]*)?$")
 
 
 def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
     """Replay `steps` and return why the property `demand` is violated, or "" if it holds.
 
     The program's real handlers run on private memory. A step that the program rejects changes
-    nothing. If the steps name nodes, they run on two nodes.
+    nothing. If the steps name nodes, they run on two nodes. The property is violated if it is for
+    some responses and random numbers.
 
     Raises ValueError if the program cannot be loaded, or the property or a step is unknown.
     """
@@ -35,16 +34,9 @@ def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
     wanted = next((one for one in place.demands.all if one.name == demand), None)
     if wanted is None:
         raise ValueError(f"{source} does not demand: {demand}")
-    if any(map(_ON_NODES.search, steps)):
-        place.world.close()
-        with place.nodes(2, {demand}) as nodes:
-            nodes.actions.allow(steps)
-            return nodes.violation_after(steps)
-    world = place.world
-    actions = FaultInjector(world, program, ValueGenerator(place.hints, count=len(IDS)))
-    actions.allow(steps)
+    environment = NODES if any(map(_ON_NODES.search, steps)) else FAULTS
     try:
-        with sandboxed(world.luck):
-            return replay_violation(wanted, steps, world, actions)
+        with place.model(environment, [wanted]) as model:
+            return model.replay(model.demands[0], map(current_title, steps))
     finally:
-        world.close()
+        place.close()

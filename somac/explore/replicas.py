@@ -7,10 +7,9 @@ identical on both nodes.
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.protocols.conflict_resolution import HlcTimestamp, tick
 from somart.protocols.replica.key_versions import ABSENT, NEVER, Version, increment, merge
@@ -19,18 +18,26 @@ from somart.storage.rows import IncrementEntry, TableEntry
 from somart.txn.entity_state_machine import SINCE
 
 from .actions import ActionGenerator
-from .program_state import Action, ModelWorld, Place, State
-from .properties import StateProperty
+from .program_state import Action, ActionResult, Place, State
+from .properties import Decided, StateProperty
 from .search import SearchBudget, SearchResult, Violation
-from .trace_step import TraceEvent
+from .trace_runner import NodeModel, Step, Trace
+from .trace_step import Script, TraceEvent
 
 if TYPE_CHECKING:
     from somart.txn.cell import Cell
     from somart.txn.program import ProgramSpec
 
 NODES = ("n1", "n2")
+_DELIVERIES = tuple(
+    f"{one} hears of what {other} has written" for one, other in (NODES, NODES[::-1])
+)
 RECORDS_MAX = 1_000_000
 """Maximum log records per call. Records are numbered by timestamp, then by position in the call."""
+ID_BLOCK = 64
+"""The number of ids that a node reserves for `next_id` at once."""
+STEP_COST = 60
+"""The nominal microseconds that it takes to replicate a step."""
 _WEAK = ("eventual", "causal")
 
 
@@ -59,9 +66,6 @@ class ClusterState(NamedTuple):
 
     nodes: tuple[ReplicaState, ReplicaState]
     coming: tuple[tuple[Batch, ...], tuple[Batch, ...]]
-
-
-Way = tuple[ClusterState, TraceEvent]
 
 
 def merged_tables(spec: ProgramSpec) -> frozenset[str]:
@@ -94,164 +98,107 @@ def _replicated_tables(cell: type[Cell]) -> Iterator[str]:
             yield f"{cell.soma_path}.#machine.{machine.name}{SINCE}"
 
 
-class ReplicaSearch:
-    """A search of the state space of two nodes."""
+class ReplicaModel(NodeModel):
+    """Two nodes. They may be partitioned for any time, so each runs the timers of its side."""
 
-    def __init__(
-        self, world: ModelWorld, actions: ActionGenerator, demands: Sequence[StateProperty]
-    ) -> None:
-        self._world = world
-        self.actions = actions
-        self._open = [demand for demand in demands if not demand.wish]
+    nodes = NODES
+    start: ClusterState
+
+    def __init__(self, actions: ActionGenerator, demands: Sequence[StateProperty]) -> None:
+        world = actions.world
         spec = world.app.spec
-        self._merged = merged_tables(spec)
+        self.merged = merged_tables(spec)
         scales = [cell.soma_scale for cell in spec.all_cells if cell.soma_scale is not None]
         self._in_order = all(scale.consistency != "eventual" for scale in scales)
-        strong = (
-            c for c in spec.all_cells if c.soma_scale and c.soma_scale.consistency == "strong"
-        )
+        strong = [cell for cell in spec.all_cells if _is_strong(cell)]
         self._everywhere = {name for cell in strong for name in _replicated_tables(cell)}
-        # Sharing the id counters models the mechanism that keeps ids unique across nodes.
-        self._everywhere |= {f"{c.soma_path}.#next_id" for c in spec.all_cells if c.soma_scale}
+        self._everywhere |= {f"{cell.soma_path}.#next_id" for cell in strong}
         self._everywhere |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
-        self._ways: dict[ClusterState, Way | None] = {}
-        self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
+        super().__init__(actions, demands)
 
-    def run(self, budget: SearchBudget) -> SearchResult:
-        """Search breadth-first until the budget is exhausted or no property is undecided."""
-        found, end = self.found, time.thread_time() + budget.seconds
-        node = ReplicaState(frozenset(), frozenset(), 0)
-        start = ClusterState((node, node), ((), ()))
-        self._ways[start] = None
-        level = [start]
-        while level and self._open and found.depth < budget.depth:
-            after: list[ClusterState] = []
-            for joint in level:
-                for reached, happening, why in self._successors(joint):
-                    if reached in self._ways:
-                        continue
-                    self._ways[reached] = (joint, happening)
-                    after.append(reached)
-                    self._judge(reached, why)
-                goes_on = budget.pace.goes_on(len(self._ways), found.depth)
-                goes_on &= len(self._ways) <= budget.states
-                if time.thread_time() > end or not self._open or not goes_on:
-                    found.late = bool(self._open)
-                    return found
-            found.depth += 1
-            level = after
-            found.states = len(self._ways)
-        found.whole = not level and self.actions.complete
-        return found
+    def _started(self) -> ClusterState:
+        """Start the first node, then let the second one join and start."""
+        world, hook = self.world, self.actions.hook
+        weak = (c for c in world.app.spec.all_cells if c.soma_scale and not _is_strong(c))
+        names = {f"{cell.soma_path}.#next_id" for cell in weak}
+        counters = (table for table in world.tables if table.name in names)
+        later = frozenset(world.number(one, "next_id", TableEntry(ID_BLOCK)) for one in counters)
+        first = ReplicaState(frozenset(), frozenset(), 0)
+        state = ClusterState((first, first._replace(facts=later)), ((), ()))
+        if hook is not None:
+            start = Action(TraceEvent(), lambda look: world.run(hook, (), look))
+            for at in range(len(NODES)):
+                state, _ = self.converge(self.step(state, at, start).state)
+        return state
 
-    def violation_after(self, steps: Sequence[str]) -> str:
-        """Replay the steps with these titles and return why a property is violated, or "".
+    def facts(self, state: ClusterState, node: int) -> State:
+        return state.nodes[node].facts
 
-        A rejected step, or a delivery with nothing in flight, changes nothing. Raises ValueError
-        for a step that no node can take.
-        """
-        node = ReplicaState(frozenset(), frozenset(), 0)
-        # A set of states, because a delivery step does not say which batch arrives.
-        reached = {ClusterState((node, node), ((), ())): ""}
-        for step in steps:
-            if not any(self._is_enabled(step, joint) for joint in reached):
-                raise ValueError(f"this cannot happen here: {step}")
-            after = [found for joint in reached for found in self._successors(joint)]
-            taken = {
-                joint: why[0][1] if why else "" for joint, one, why in after if one.title == step
-            }
-            reached = taken or reached
-        return next(filter(None, reached.values()), "")
+    def located(self, event: TraceEvent, node: int) -> TraceEvent:
+        return event if event.wait else replace(event, node=NODES[node])
 
-    def _is_enabled(self, step: str, joint: ClusterState) -> bool:
-        for at, name in enumerate(NODES):
-            if step == _delivery_event(at).title:
-                return True
-            self._world.load_state(joint.nodes[at].facts)
-            for action in self._actions_of(at, joint.nodes[at]):
-                there = replace(action.happening, node="" if action.happening.wait else name)
-                if step in (there.title, replace(there, bad=True).title):
-                    return True
-        return False
+    def _may_be_skipped(self, title: str) -> bool:
+        return title in _DELIVERIES
 
-    def _judge(self, joint: ClusterState, why: list[tuple[StateProperty, str]]) -> None:
-        for demand, reason in why:
-            if demand in self._open:
-                self._open.remove(demand)
-                self.found.broken.append(Violation(demand, reason, self._steps(joint)))
+    def events(self, state: ClusterState, node: int) -> list[Action]:
+        """Return a node's jobs, timers and deliveries. The first node leads `strong` cells."""
+        self.world.load_state(state.nodes[node].facts)
+        found = list(self.actions.times.all(lambda cell: node == 0 or not _is_strong(cell)))
+        waits = [action for action in found if action.happening.wait]
+        others = [action for action in found if not action.happening.wait]
+        # Only the shortest wait skips no timer.
+        return [*others, *waits[: node == 0], *self.deliveries(state, node)]
 
-    def _steps(self, joint: ClusterState) -> tuple[TraceEvent, ...]:
-        steps = []
-        while (way := self._ways[joint]) is not None:
-            joint, happening = way
-            steps.append(happening)
-        return tuple(reversed(steps))
+    def deliveries(self, state: ClusterState, node: int) -> list[Action]:
+        count = len(state.coming[node])
+        numbers = range(min(1, count) if self._in_order else count)
+        return [Action(TraceEvent(_DELIVERIES[node], args=(at,)), _undefined) for at in numbers]
 
-    # --- Successor states -------------------------------------------------------------------------
+    def converge(self, state: ClusterState) -> tuple[ClusterState, Trace]:
+        """Deliver all writes in order, and return the state and the steps."""
+        events = []
+        for at in range(len(NODES)):
+            while pending := self.deliveries(state, at):
+                state, event, _, _ = self.step(state, at, pending[0])
+                events.append(event)
+        return state, tuple(events)
 
-    def _successors(
-        self, joint: ClusterState
-    ) -> Iterator[tuple[ClusterState, TraceEvent, list[tuple[StateProperty, str]]]]:
-        for at, name in enumerate(NODES):
-            node = joint.nodes[at]
-            self._world.load_state(node.facts)
-            for action in self._actions_of(at, node):
-                if action.happening.wait:
-                    reached = self._advance_time(joint, action.happening.wait)
-                    yield reached, action.happening, self._seen(reached.nodes[at].facts, at)
-                    break  # Only the shortest wait skips no timer.
-                for bad in (False, True):
-                    self.found.calls += 1
-                    called, asked = self._call(joint, at, action, bad), self._world.luck.asked
-                    if called is not None:
-                        yield called[0], replace(action.happening, node=name, bad=bad), called[1]
-                    if not asked:
-                        break
-            coming = joint.coming[at]
-            for number in range(min(1, len(coming)) if self._in_order else len(coming)):
-                reached, why = self._deliver_write(joint, at, number)
-                yield reached, _delivery_event(at), why
+    def decided(self, state: ClusterState, node: int = 0) -> Decided:
+        found: dict[str, tuple[StateProperty, str]] = {}
+        for at in (node, 1 - node):
+            for demand, why in super().decided(state.nodes[at].facts):
+                found.setdefault(demand.name, (demand, f"{why} on {NODES[at]}"))
+        return list(found.values())
 
-    def _actions_of(self, at: int, node: ReplicaState) -> list[Action]:
-        """Return the actions enabled on a node, whose state must be loaded.
+    def step(self, state: ClusterState, node: int, action: Action, script: Script = ()) -> Step:
+        world, event = self.world, action.happening
+        world.meter.work += STEP_COST
+        world.luck.begin()
+        if event.wait:
+            return Step(self._advance_time(state, event.wait), event)
+        if event.told in _DELIVERIES:
+            number: Any = event.args[0]
+            world.luck.passed.clear()
+            return Step(
+                self._deliver_write(state, node, number), self.located(event, node), None, node
+            )
+        world.load_state(state.nodes[node].facts)
+        outcome = world.perform(action, script)
+        if outcome.state != world.state:
+            state = self._replicate(state, node, outcome.state)
+        return Step(state, self.located(world.event_of(action), node), outcome.error, node)
 
-        The first node runs the timers, as a cluster's leader does. Each node runs the jobs that it
-        enqueued.
-        """
-        if at == 0:
-            return list(self.actions.all(node.facts))
-        return [*self.actions.calls(node.facts), *self.actions.times.stored()]
-
-    def _seen(self, facts: State, at: int) -> list[tuple[StateProperty, str]]:
-        """Return the properties that a node's local state violates, with the reasons."""
-        self._world.load_state(facts)
-        return self._world.run(_noop, look=self._property_checker(NODES[at])).found or []
-
-    def _property_checker(self, where: str) -> Callable[[State], list[tuple[StateProperty, str]]]:
-        def look(state: State) -> list[tuple[StateProperty, str]]:
-            ids = self.actions.ids(state)
-            found = [(demand, demand.broken(ids)) for demand in self._open]
-            return [(demand, f"{why} on {where}") for demand, why in found if why]
-
-        return look
-
-    def _call(
-        self, joint: ClusterState, at: int, action: Action, bad: bool
-    ) -> tuple[ClusterState, list[tuple[StateProperty, str]]] | None:
-        """Run an action on a node. Return None if it does not change that node's state."""
-        world, node = self._world, joint.nodes[at]
-        outcome = action.do(bad, self._property_checker(NODES[at]))
-        if outcome.state == node.facts:
-            return None
+    def _replicate(self, joint: ClusterState, at: int, facts: State) -> ClusterState:
+        """Return the state in which the node has `facts`, and its last writes are under way."""
+        world, node = self.world, joint.nodes[at]
         stamp = tick(HlcTimestamp(0, node.clock, ""), 0, NODES[at])
         versions = dict(node.versions)
         batch: list[ReplicaWrite] = []
         everywhere: list[tuple[Place, int | None]] = []
-        facts = outcome.state
         for written, entry in world.written:
             place = written
-            if place[0].name in self._merged:
+            if place[0].name in self.merged:
                 if place[0].log and entry is not None:
                     facts -= {world.number(*place, entry)}
                     place = (place[0], (stamp.logical * 2 + at) * RECORDS_MAX + len(batch))
@@ -269,11 +216,11 @@ class ReplicaSearch:
         coming = list(joint.coming)
         if batch:
             coming[1 - at] = (*coming[1 - at], tuple(batch))
-        return self._cluster_state(at, mine, other, coming), outcome.found or []
+        return self._cluster_state(at, mine, other, coming)
 
     def _advance_time(self, joint: ClusterState, span: int) -> ClusterState:
         """Advance time equally on both nodes, so that new writes are ordered after all others."""
-        world, nodes = self._world, []
+        world, nodes = self.world, []
         clock = max(node.clock for node in joint.nodes)
         for node in joint.nodes:
             world.load_state(node.facts)
@@ -289,7 +236,7 @@ class ReplicaSearch:
         node: str,
     ) -> ReplicaWrite:
         """Return a write with the version that a cluster node would assign to it."""
-        world = self._world
+        world = self.world
         if isinstance(entry, IncrementEntry):
             held = versions.get(place)
             before = world.entry(place)
@@ -302,11 +249,9 @@ class ReplicaSearch:
         fact = None if entry is None else world.number(*place, entry)
         return ReplicaWrite(place, self._version_name(Version(stamp)), fact)
 
-    def _deliver_write(
-        self, joint: ClusterState, at: int, number: int
-    ) -> tuple[ClusterState, list[tuple[StateProperty, str]]]:
+    def _deliver_write(self, joint: ClusterState, at: int, number: int) -> ClusterState:
         """Deliver batch `number` to node `at` and merge it into that node's state."""
-        world, node = self._world, joint.nodes[at]
+        world, node = self.world, joint.nodes[at]
         batch = joint.coming[at][number]
         world.load_state(node.facts)
         versions, clock = dict(node.versions), node.clock
@@ -326,15 +271,14 @@ class ReplicaSearch:
                 (place, None if gone else world.number(*place, TableEntry(merged.value)))
             )
         facts = self._put(node.facts, changes)
-        why = self._seen(facts, at)
         coming = list(joint.coming)
         coming[at] = coming[at][:number] + coming[at][number + 1 :]
         mine_after = ReplicaState(facts, frozenset(versions.items()), clock)
-        return self._cluster_state(at, mine_after, joint.nodes[1 - at], coming), why
+        return self._cluster_state(at, mine_after, joint.nodes[1 - at], coming)
 
     def _put(self, facts: State, changes: Sequence[tuple[Place, int | None]]) -> State:
         places = {place for place, _ in changes}
-        kept = [one for one in facts if self._world.facts[one][:2] not in places]
+        kept = [one for one in facts if self.world.facts[one][:2] not in places]
         return frozenset([*kept, *(fact for _, fact in changes if fact is not None)])
 
     def _version_name(self, version: Version) -> str:
@@ -350,9 +294,48 @@ class ReplicaSearch:
         return ClusterState(nodes, (coming[0], coming[1]))
 
 
-def _delivery_event(at: int) -> TraceEvent:
-    return TraceEvent(f"{NODES[at]} hears of what {NODES[1 - at]} has written", node=NODES[at])
+def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
+    """Search two nodes breadth-first until the budget is exhausted or no property is undecided."""
+    meter, actions = model.world.meter, model.actions
+    found, end = SearchResult(ids=actions.usual, sampled=actions.sampled), meter.seconds()
+    end += budget.seconds
+    traces: dict[ClusterState, Trace] = {model.start: ()}
+    level = [model.start]
+    while level and model.demands and found.depth < budget.depth:
+        after: list[ClusterState] = []
+        for state in level:
+            for step in _successors(model, state):
+                found.calls += 1
+                found.guessed |= bool(step.event.draws)
+                if step.state not in traces:
+                    trace = traces[step.state] = (*traces[state], step.event)
+                    after.append(step.state)
+                    for demand, why in model.decided(step.state, step.node):
+                        model.demands.remove(demand)
+                        found.broken.append(Violation(demand, why, trace))
+            goes_on = budget.pace.goes_on(len(traces), found.depth) and len(traces) <= budget.states
+            if meter.seconds() > end or not model.demands or not goes_on:
+                found.late = bool(model.demands)
+                return found
+        found.depth += 1
+        level = after
+        found.states = len(traces)
+    found.whole = not level and actions.complete
+    return found
 
 
-def _noop() -> None:
-    return
+def _successors(model: ReplicaModel, state: ClusterState) -> Iterator[Step]:
+    world = model.world
+    for at, node in enumerate(state.nodes):
+        for action in [*model.actions.calls(node.facts), *model.events(state, at)]:
+            world.load_state(node.facts)
+            if not (action.memory and world.recall(action.memory) is node.facts):
+                yield from model.outcomes(state, at, action)
+
+
+def _is_strong(cell: Cell | type[Cell]) -> bool:
+    return cell.soma_scale is not None and cell.soma_scale.consistency == "strong"
+
+
+def _undefined(_: object) -> ActionResult:
+    raise AssertionError("a delivery involves both nodes, so only `ReplicaModel.step` can take it")

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 from ..frontend.lazy_dataclass import Frozen
 from ..verify.data_rules import ClientCall
 from .search import SearchResult, Violation
-from .search_schedule import NEAR, NODES, SearchRound
-from .trace_step import TraceEvent
+from .search_schedule import ALONE, NEAR, NODES, SearchRound
 
 if TYPE_CHECKING:
+    from .lost_updates import LostUpdate
     from .write_coverage import CoverageBlock
 
 
@@ -45,16 +45,6 @@ class SearchBounds(Frozen):
     stand_ins: tuple[str, ...]
 
 
-class LostUpdate(Frozen):
-    """Two acknowledged read-modify-writes of one key on two nodes, of which one is overwritten."""
-
-    slot: str
-    key: str
-    lost: TraceEvent
-    kept: TraceEvent
-    steps: tuple[TraceEvent, ...]
-
-
 class CombinedResults(Frozen):
     """The merged results of all rounds.
 
@@ -77,20 +67,29 @@ class CombinedResults(Frozen):
 
 
 def combine_results(
-    done: Sequence[tuple[SearchRound, SearchResult]], parts: Sequence[CoverageBlock]
+    done: Sequence[tuple[SearchRound, SearchResult]],
+    parts: Sequence[CoverageBlock],
+    stand_ins: tuple[str, ...],
 ) -> CombinedResults:
     """Merge the results of the rounds in `done`, removing duplicate failures."""
     every = [found for _, found in done]
-    alone = _widest_search([(one.edges, found) for one, found in done if one.kind == NEAR])
-    apart = [(one.entities > 1, found) for one, found in done if one.kind == NODES and found.calls]
+    exhaustive = [(one, found) for one, found in done if one.kind == NEAR]
+    near = [(one.edges, found) for one, found in exhaustive if one.environment == ALONE]
+    alone = _widest_search(near)
+    apart = [
+        (one.entities > 1, found)
+        for one, found in exhaustive
+        if one.environment == NODES and found.calls
+    ]
+    on_nodes = [found for one, found in done if one.environment == NODES]
     failing = [one for found in every for one in found.failing]
     ways = [one for found in every for one in found.broken]
-    ways.sort(key=lambda one: not one.needs_fault)
+    ways.sort(key=lambda one: (not one.assumes, not one.needs_fault))
     passed = {number for found in every for number in found.passed}
     closed = alone.whole
     alone = replace(
         alone,
-        dry=any(found.dry for one, found in done if one.kind == NEAR),
+        dry=any(found.dry for _, found in near),
         failing=list({one.key: one for one in reversed(failing)}.values())[::-1],
         whole=alone.whole and len(alone.passed) == len(parts),
     )
@@ -101,17 +100,19 @@ def combine_results(
         {one.demand.name: one for one in ways},
         tuple(part for number, part in enumerate(parts) if number not in passed),
         closed,
-        _bounds(alone),
-        None if nodes is None else _bounds(nodes),
+        _bounds(alone, [found for one, found in done if one.environment != NODES], stand_ins),
+        None if nodes is None else _bounds(nodes, on_nodes, stand_ins),
         {},
         (),
     )
 
 
-def _bounds(found: SearchResult) -> SearchBounds:
-    stand_ins = ("HTTP responses",) if found.guessed else ()
+def _bounds(
+    found: SearchResult, every: list[SearchResult], stand_ins: tuple[str, ...]
+) -> SearchBounds:
+    longest = max(max(one.longest, one.depth) for one in every)
     return SearchBounds(
-        found.ids, found.depth, found.states, found.whole, found.depth, found.sampled, stand_ins
+        found.ids, found.depth, found.states, found.whole, longest, found.sampled, stand_ins
     )
 
 

@@ -7,28 +7,26 @@ node. Breadth-first order makes each counterexample a shortest one.
 from __future__ import annotations
 
 import itertools
-import random
 import re
-import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import NamedTuple
 
 from somart.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 
 from ..frontend.lazy_dataclass import Frozen
 from .actions import ActionGenerator
-from .frontier_selection import NoveltyFilter
 from .program_state import ENDLESS, Action, ModelWorld, State
 from .progress import ExplorationMonitor
-from .properties import StateProperty
+from .properties import Decided, StateProperty, decided_by
 from .symmetry import id_swaps
-from .trace_step import TraceEvent
+from .trace_step import PYTHON, Script, TraceEvent
 
 STATES_MAX = 1_000_000
 """Each state takes about 2 KB."""
-WALK = 20
-"""The number of steps in a random walk."""
+STATE_COST = 30
+"""The nominal microseconds that it takes to store and later load a state."""
 ASKED_MAX = 200
 """Read-only handlers are tried in only this many states, the first ones of a search."""
 _KINDS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
@@ -38,7 +36,7 @@ _REFUSED = "memory invariant violated"
 
 @dataclass(eq=False, repr=False)
 class SearchBudget:
-    """The limits of a search: CPU seconds, states and depth.
+    """The limits of a search: nominal seconds (see `WorkMeter`), states and depth.
 
     With no undecided property, the search looks for failing calls for at most `aside` seconds, and
     stops after `quiet` calls that find nothing new. `thorough` gives it the full time instead.
@@ -54,23 +52,31 @@ class SearchBudget:
 
 
 class ParentLink(NamedTuple):
-    """The predecessor of a state and the action that led from it."""
+    """The predecessor of a state and the step that led from it."""
 
     start: State
-    action: Action
-    bad: bool
+    event: TraceEvent
 
 
 class Violation(Frozen):
-    """A counterexample, or a witness of a reachability property, with its trace."""
+    """A counterexample, or a witness of a reachability property, with its trace.
+
+    `assumes` names the Python functions whose invented results it depends on.
+    """
 
     demand: StateProperty
     why: str
     steps: tuple[TraceEvent, ...]
+    assumes: tuple[str, ...] = ()
+
+    @property
+    def has_invented_results(self) -> bool:
+        """Whether a Python function returns an invented result in the trace."""
+        return _has_invented_results(self.steps)
 
     @property
     def needs_fault(self) -> bool:
-        """Whether the trace includes a restart or an interrupted handler."""
+        """Whether the trace includes a loss of memory or an interrupted handler."""
         return any(step.is_fault for step in self.steps)
 
 
@@ -104,6 +110,8 @@ class SearchResult:
     states: int = 1
     whole: bool = False
     calls: int = 0
+    longest: int = 0
+    """The length of the longest trace that was sampled."""
     late: bool = False
     """Whether the search had to stop while a property was still undecided."""
     dry: bool = False
@@ -127,9 +135,9 @@ class StateSearch:
         demands: list[StateProperty],
         budget: SearchBudget,
         alike: frozenset[str] | None,
-        far: bool = False,
+        quick: bool = False,
     ) -> None:
-        """Set up a search. With `far`, it expands only novel states: deep, but not exhaustive.
+        """Set up a search. With `quick`, it expands one state of each shape only.
 
         `alike` holds the words of a program that is symmetric in its ids (see `symmetry`). None
         disables symmetry reduction.
@@ -140,8 +148,10 @@ class StateSearch:
         self._budget = budget
         self._twins = id_swaps(world, actions.usual, alike) if alike is not None else ()
         self._ways: dict[State, ParentLink | None] = {}
-        quick = far or not (demands or budget.thorough)
-        self._looks = NoveltyFilter(world, in_order=not far) if quick else None
+        self._quick = quick or not (demands or budget.thorough)
+        self._shapes: set[Hashable] = set()
+        self._inconclusive: set[str] = set()
+        """The properties that a trace with invented results violates. Others may do so too."""
         self._unseen = False
         """Whether a call was aborted before its effect was known."""
         self._endless: set[str] = set()
@@ -157,35 +167,36 @@ class StateSearch:
 
         Once all properties are decided, continue briefly to look for failing calls.
         """
-        found, looks, begin = self.found, self._looks, time.thread_time()
+        found, begin = self.found, self._world.meter.seconds()
         self._told = self._world.patience.begun
-        start: State = frozenset()
+        start = self._actions.start()
         self._ways[start] = None
-        self._judge(self._world.run(_noop, look=self._check_initial_state).found, ())
+        self._judge(self._world.run(_noop, look=self._decided).found, ())
         level = [start]
         while level and found.depth < self._budget.depth:
             after: list[State] = []
             for state in level:
                 reached = self._successors(state)
-                after += reached if looks is None else filter(looks.should_expand, reached)
+                after += filter(self._has_new_shape, reached) if self._quick else reached
                 if self._should_stop(begin):
-                    if self._budget.pace.full:
-                        self._random_walk(after or level, begin + self._budget.seconds)
                     found.late = bool(self._open)
                     return found
             found.depth += 1
-            level = after or (looks.take_deferred() if looks is not None else [])
+            level = after
             found.states = len(self._ways)
         found.dry = not level
-        found.whole = (
-            not (level or (looks and looks.any) or self._unseen) and self._actions.complete
-        )
+        found.whole = not (level or self._shapes or self._unseen) and self._actions.complete
         found.depth -= not level  # The last level found no new state.
         return found
 
+    def _has_new_shape(self, state: State) -> bool:
+        known = len(self._shapes)
+        self._shapes.add(self._world.shape(state))
+        return len(self._shapes) > known
+
     def _should_stop(self, begin: float) -> bool:
         """Return whether the budget is exhausted or there is no reason to continue."""
-        budget, spent = self._budget, time.thread_time() - begin
+        budget, spent = self._budget, self._world.meter.seconds() - begin
         goes_on = budget.pace.goes_on(len(self._ways), self.found.depth)
         if not goes_on or len(self._ways) > budget.states:
             return True
@@ -200,13 +211,11 @@ class StateSearch:
         for action in list(self._actions.all(state)):
             if action.happening.handler in self._endless:
                 continue
-            for bad in (False, True):
-                reached = self._try_action(state, action, bad)
-                if reached is not None:
-                    yield reached
-                if not world.luck.asked:
-                    break
-                self.found.guessed = True
+            self.found.calls += 1
+            known = world.recall(action.memory) if action.memory else None
+            if known is None or not self._is_known(known):
+                outcomes = world.luck.each_script(partial(self._try_action, state, action))
+                yield from (reached for reached in outcomes if reached is not None)
         self._ask(state)
 
     def _ask(self, state: State) -> None:
@@ -216,62 +225,32 @@ class StateSearch:
         for action in self._actions.read_actions(state) if self._asked <= ASKED_MAX else ():
             known = action.memory and self._world.recall(action.memory) is not None
             if not (known or action.happening.handler in self._endless):
-                error, told = action.do(False, _noop).error, self._told
+                error, told = self._world.perform(action).error, self._told
                 if error is not None:
-                    self._record_error(state, action, False, error)
+                    self._record_error(state, action, error)
                 if self._told != told:
                     before = self._told
         self._told += self._world.patience.begun - before
 
-    def _try_action(self, state: State, action: Action, bad: bool) -> State | None:
-        self.found.calls += 1
-        if action.memory:
-            known = self._world.recall(action.memory)
-            if known is not None and self._is_known(known):
-                self._world.luck.asked = False
-                return None
-        outcome = action.do(bad, self._check_state)
+    def _try_action(self, state: State, action: Action, script: Script) -> State | None:
+        world = self._world
+        outcome = world.perform(action, script, self._check_state)
+        if world.luck.draws:
+            self.found.guessed = True
+            self._unseen |= any(draw.kind == PYTHON for draw in world.luck.draws)
         if outcome.error is not None:
-            self._record_error(state, action, bad, outcome.error)
+            self._record_error(state, action, outcome.error)
         reached = outcome.state
         if reached in self._ways or outcome.found is None:
             return None
-        self._ways[reached] = ParentLink(state, action, bad)
+        world.meter.work += STATE_COST
+        self._ways[reached] = ParentLink(state, world.event_of(action))
         if outcome.found:
             self._judge(outcome.found, self.steps_to(reached))
         return reached
 
-    def _random_walk(self, states: list[State], end: float) -> None:
-        """Take random walks from `states` without storing any, because memory is exhausted.
-
-        A counterexample found this way is real, but may not be the shortest.
-        """
-        rng, world = random.Random(0), self._world
-        while self._open and time.thread_time() < end:
-            state = rng.choice(states)
-            steps = self.steps_to(state)
-            for _ in range(WALK):
-                if not self._budget.pace.may_continue_walk():
-                    return
-                world.load_state(state)
-                action = rng.choice(list(self._actions.all(state)))
-                if action.happening.handler in self._endless:
-                    break
-                bad = rng.random() < 0.2
-                outcome = action.do(bad, self._check_initial_state)
-                self.found.calls += 1
-                if outcome.error is not None:
-                    continue
-                state, steps = outcome.state, (
-                    *steps,
-                    _trace_event(action, bad and world.luck.asked),
-                )
-                if outcome.found:
-                    self._judge(outcome.found, steps)
-                    break
-
     def repeat(self, times: int, end: float) -> None:
-        """Repeat each call `times` times from every visited state, until thread time `end`.
+        """Repeat each call `times` times from every visited state, until the nominal time `end`.
 
         This reaches limits, such as ten seats, that are too deep for an exhaustive search.
         """
@@ -279,7 +258,7 @@ class StateSearch:
             self._world.load_state(state)
             for action in list(self._actions.calls(state)):
                 for series in self._actions.series(action):
-                    if time.thread_time() > end or self._budget.pace.stopped:
+                    if self._world.meter.seconds() > end or self._budget.pace.stopped:
                         return
                     if action.happening.handler not in self._endless:
                         self._follow(state, itertools.islice(series, times))
@@ -289,61 +268,55 @@ class StateSearch:
         steps = list(self.steps_to(state))
         for action in series:
             self._world.load_state(state)
-            outcome = action.do(False, self._check_initial_state)
+            outcome = self._world.perform(action, (), self._decided)
+            event = self._world.event_of(action)
             self.found.calls += 1
             if outcome.error is not None and _REFUSED in outcome.error.message:
-                self._add_failure(FailedCall(True, outcome.error, (*steps, action.happening)))
+                self._add_failure(FailedCall(True, outcome.error, (*steps, event)))
             if outcome.state == state:
                 return
             state = outcome.state
-            steps.append(action.happening)
+            steps.append(event)
             self._judge(outcome.found, tuple(steps))
 
     # --- Properties -------------------------------------------------------------------------------
 
-    def _check_state(self, state: State) -> list[tuple[StateProperty, str]] | None:
+    def _check_state(self, state: State) -> Decided | None:
         """Return the properties that a new state decides, or None if it was already visited."""
-        return None if self._is_known(state) else self._check_initial_state(state)
+        return None if self._is_known(state) else self._decided(state)
 
     def _is_known(self, state: State) -> bool:
         """Return whether `state` or a symmetric state has been visited."""
         ways = self._ways
         return state in ways or any(twin.of(state) in ways for twin in self._twins)
 
-    def _check_initial_state(self, state: State) -> list[tuple[StateProperty, str]]:
+    def _decided(self, state: State) -> Decided:
         if not self._open:
             return []
-        ids = self._actions.ids(state)
-        found = []
-        for demand in self._open:
-            why = demand.broken(ids)
-            if bool(why) is not demand.wish:
-                found.append((demand, why))
-        return found
+        return decided_by(self._world, state, self._actions.ids(state), self._open)
 
-    def _judge(self, found: list[tuple[StateProperty, str]], steps: tuple[TraceEvent, ...]) -> None:
+    def _judge(self, found: Decided, steps: tuple[TraceEvent, ...]) -> None:
         for demand, why in found:
-            self._open.remove(demand)
-            self.found.broken.append(Violation(demand, why, steps))
+            violation = Violation(demand, why, steps)
+            if not violation.has_invented_results:
+                self._open.remove(demand)
+            elif demand.name in self._inconclusive:
+                continue
+            self._inconclusive.add(demand.name)
+            self.found.broken.append(violation)
 
     # --- Failing calls ----------------------------------------------------------------------------
 
-    def _record_error(self, state: State, action: Action, bad: bool, error: SomaError) -> None:
-        refused = _REFUSED in error.message
+    def _record_error(self, state: State, action: Action, error: SomaError) -> None:
         self._unseen |= error.kind == FINAL or error.message == ENDLESS
         if error.message == ENDLESS:
             self._endless.add(action.happening.handler)
-        if not refused and (self._world.luck.asked or _is_rejection(error)):
-            return
-        present = self._world.keys(state, machines=False)
-        strange = [one for one in self._actions.usual if one not in present]
-        unknown = not refused and error.message != ENDLESS
-        unknown = unknown and any(arg in strange for arg in action.happening.args)
-        steps = (*self.steps_to(state), _trace_event(action, bad))
-        self._add_failure(FailedCall(refused, error, steps, unknown))
+        failure = failure_of(self._actions, state, self._world.event_of(action), error)
+        if failure is not None and failure.key not in self._failed:
+            self._add_failure(replace(failure, steps=(*self.steps_to(state), *failure.steps)))
 
     def _add_failure(self, failing: FailedCall) -> None:
-        if failing.key not in self._failed:
+        if failing.key not in self._failed and not _has_invented_results(failing.steps):
             self._failed.add(failing.key)
             self._told = self._world.patience.begun
             self.found.failing.append(failing)
@@ -354,13 +327,29 @@ class StateSearch:
         """Return the shortest trace to a visited state."""
         steps = []
         while (way := self._ways[state]) is not None:
-            steps.append(_trace_event(way.action, way.bad))
+            steps.append(way.event)
             state = way.start
         return tuple(reversed(steps))
 
 
-def _trace_event(action: Action, bad: bool) -> TraceEvent:
-    return replace(action.happening, bad=True) if bad else action.happening
+def failure_of(
+    actions: ActionGenerator, state: State, event: TraceEvent, error: SomaError
+) -> FailedCall | None:
+    """Return the failure that the error of a step in `state` is, or None if it is no bug."""
+    refused = _REFUSED in error.message
+    if not refused and (event.draws or _is_rejection(error)):
+        return None
+    present = actions.world.keys(state, machines=False)
+    entry = actions.entry_point_of(event)
+    ids = [arg for arg in event.args if arg in actions.usual] + (
+        entry.ids_among(event.args) if entry else []
+    )
+    unknown = not refused and error.message != ENDLESS and any(one not in present for one in ids)
+    return FailedCall(refused, error, (event,), unknown)
+
+
+def _has_invented_results(steps: Iterable[TraceEvent]) -> bool:
+    return any(draw.is_invented for step in steps for draw in step.draws)
 
 
 def _is_rejection(error: SomaError) -> bool:

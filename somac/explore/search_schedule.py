@@ -11,14 +11,17 @@ from typing import NamedTuple
 
 NEAR = "near"
 """Exhaustive breadth-first search. Only this kind determines the coverage reported for one node."""
-FAR = "far"
-"""A search that expands only novel states."""
-WIDE = "wide"
-"""Like `FAR`, but with every value that the program mentions."""
+GUIDED = "guided"
+"""Coverage-guided search, with every value that the program mentions or stores."""
 AGAIN = "again"
 """Repetition of one call until it reaches the program's limits."""
-NODES = "nodes"
-MISHAPS = "mishaps"
+ALONE, NODES, FAULTS = "alone", "nodes", "faults"
+"""The environments: one node, two nodes, and one node that loses memory or is interrupted."""
+
+SMALL = 10
+"""The number of handlers that can influence a property for which the usual budget suffices."""
+GROWTH_MAX = 7.0
+"""The largest multiple of the usual budget that a large program gets in addition."""
 
 
 class SearchRound(NamedTuple):
@@ -26,31 +29,39 @@ class SearchRound(NamedTuple):
 
     kind: str
     share: float
-    entities: int
+    entities: int = 2
     edges: bool = False
+    environment: str = ALONE
 
 
 FOR_DEMANDS = (
-    SearchRound(NEAR, 0.15, 2),
-    SearchRound(FAR, 0.17, 1),
-    SearchRound(NODES, 0.2, 1),
-    SearchRound(FAR, 0.18, 2, edges=True),
-    SearchRound(AGAIN, 0.05, 2),
-    SearchRound(WIDE, 0.1, 2, edges=True),
-    SearchRound(MISHAPS, 0.15, 2),
-    SearchRound(NODES, 0.3, 2),
-    SearchRound(NEAR, 0.35, 2, edges=True),
+    SearchRound(NEAR, 0.15),
+    SearchRound(GUIDED, 0.2),
+    SearchRound(NEAR, 0.15, 1, environment=NODES),
+    SearchRound(AGAIN, 0.05),
+    SearchRound(NEAR, 0.1, environment=FAULTS),
+    SearchRound(NEAR, 0.2, environment=NODES),
+    SearchRound(GUIDED, 0.4, environment=NODES),
+    SearchRound(GUIDED, 0.1, environment=FAULTS),
+    SearchRound(GUIDED, 0.25),
+    SearchRound(NEAR, 0.35, edges=True),
     SearchRound(NEAR, 0, 3, edges=True),
     SearchRound(NEAR, 0, 4, edges=True),
+    SearchRound(GUIDED, 0),
 )
-FOR_FAILURES = (SearchRound(NEAR, 0.5, 1), SearchRound(NEAR, 0.5, 2, edges=True))
+FOR_FAILURES = (SearchRound(NEAR, 0.5, 1), SearchRound(NEAR, 0.5, edges=True))
 """The rounds for a program without properties. Most failing calls need only one entity."""
 FOR_INVARIANTS = (*FOR_FAILURES, SearchRound(AGAIN, 0.05, 1))
 """The rounds for a program whose invariants have a limit that repeated calls can reach."""
 
 
-def plan_rounds(without: Collection[str]) -> list[SearchRound]:
-    """Return the rounds whose kind is not in `without`, with shares rescaled to sum to 1."""
-    kept = [one for one in FOR_DEMANDS if one.kind not in without]
+def plan_rounds(environments: Collection[str]) -> list[SearchRound]:
+    """Return the rounds for these environments, with shares rescaled to sum to 1."""
+    kept = [one for one in FOR_DEMANDS if one.environment in environments]
     whole = sum(one.share for one in kept)
     return [one._replace(share=one.share / whole) for one in kept]
+
+
+def growth(handlers: int) -> float:
+    """Return the multiple of the budget that is added for a property with so many handlers."""
+    return min(max(handlers - SMALL, 0) / 2, GROWTH_MAX)

@@ -8,7 +8,7 @@ is small, it is searched in full for such cases.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
+from functools import partial
 
 from somart.errors import FINAL
 from somart.txn.entity_state_machine import Machine
@@ -16,7 +16,7 @@ from somart.txn.entity_state_machine import Machine
 from ..verify.kripke import Kripke
 from .actions import ActionGenerator
 from .program_state import ENDLESS, ModelWorld, State
-from .trace_step import TraceEvent
+from .trace_step import PYTHON, TraceEvent
 
 STATES_MAX = 200
 """Larger state spaces are not checked, because a way out may lie beyond the limit."""
@@ -27,7 +27,7 @@ class StateGraph:
 
     def __init__(self, world: ModelWorld, actions: ActionGenerator) -> None:
         self._world = world
-        self.states: list[State] = [frozenset()]
+        self.states: list[State] = [actions.start()]
         self._numbers = {self.states[0]: 0}
         self._ways: list[tuple[TraceEvent, ...]] = [()]
         self._successors: list[list[int]] = []
@@ -39,17 +39,16 @@ class StateGraph:
         world, targets = self._world, []
         world.load_state(self.states[at])
         for action in list(actions.all(world.state)):
-            for bad in (False, True):
-                reached, error, _ = action.do(bad, lambda _: None)
+            for reached, error, _ in world.luck.each_script(partial(world.perform, action)):
+                if any(draw.kind == PYTHON for draw in world.luck.draws):
+                    return False
                 if error is not None and (error.kind == FINAL or error.message == ENDLESS):
                     return False
                 if reached not in self._numbers:
                     self._numbers[reached] = len(self.states)
                     self.states.append(reached)
-                    self._ways.append((*self._ways[at], replace(action.happening, bad=bad)))
+                    self._ways.append((*self._ways[at], world.event_of(action)))
                 targets.append(self._numbers[reached])
-                if not world.luck.asked:
-                    break
         self._successors.append(targets)
         return len(self.states) <= STATES_MAX
 

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Any
 from somart.executor.job_binding import find_handler
 from somart.jobs.state_timeouts import StateTimeout
 from somart.model.program_spec import TimerInfo
-from somart.model.retry_policy import FAILED
+from somart.model.retry_policy import DONE, FAILED
 from somart.storage.interface import TableHandle
 from somart.storage.rows import Key, TableEntry
+from somart.txn.arrivals import arrival_key
 from somart.txn.job_outbox import CALL, Job, decode_job, error_of
 from somart.txn.job_status import record_end
 from somart.txn.transaction import CURRENT
@@ -22,14 +23,20 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..resolve import resolve
 from .program_state import BEGINNING, Action, ActionResult, Look, ModelWorld
-from .trace_step import TraceEvent
+from .trace_step import JOB, TraceEvent
 
 if TYPE_CHECKING:
     from somart.txn.cell import Cell
 
 WAITS_MAX = 3
+SECONDS_MIN = 30
+"""Numbers from this one on may be durations in seconds or milliseconds."""
 LONG = 400 * 86_400_000 - 1000
-"""The time step for a program that compares the clock with plain numbers instead of durations."""
+"""The time step for a program that reads the clock but mentions no duration."""
+DAY = 86_400_000
+STARTED = "started"
+"""The key of the time of the last restart, in the clock's table."""
+_RETRY_OPTIONS = ("pause", "timeout")
 _CLOCKS = ("now", "now_ms", "today")
 _TIMED = {n.Call, n.Property, n.Option, n.Duration}
 
@@ -41,27 +48,28 @@ class _TimerBlock(Frozen):
     info: TimerInfo
     key: str
 
-    def due(self, now: int) -> int:
+    def due(self, now: int, started: int) -> int:
         """Return the latest due time up to `now`, or 0 if the timer has not been due yet."""
         if self.info.kind == "every":
             latest = self.info.latest_due(now)
             return latest if latest > BEGINNING else 0
-        time = BEGINNING + self.info.milliseconds
+        time = started + self.info.milliseconds
         return time if time <= now else 0
 
-    def next_due(self, now: int) -> int | None:
+    def next_due(self, now: int, started: int) -> int | None:
         """Return the first due time after `now`, if any."""
         if self.info.kind == "every":
             return self.info.due_after(now)
-        time = BEGINNING + self.info.milliseconds
+        time = started + self.info.milliseconds
         return time if time > now else None
 
 
 class TimeActions:
     """Generator of the actions for timers, jobs and the passage of time."""
 
-    def __init__(self, world: ModelWorld, program: Program) -> None:
+    def __init__(self, world: ModelWorld, program: Program, sampling: bool) -> None:
         self._world = world
+        self._sampling = sampling
         app, live = world.app, set(world.app.spec.live)
         timers = [(c, i) for c in app.top_level if type(c) in live for i in c.soma_timers]
         self._blocks = [
@@ -73,30 +81,60 @@ class TimeActions:
         nodes = [
             node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED
         ]
-        self._spans = sorted({node.milliseconds for node in nodes if isinstance(node, n.Duration)})
+        self._spans = _durations(nodes)
         """The durations that the program mentions, in milliseconds."""
-        if not self._spans and _depends_on_time(nodes) and _uses_time_arithmetic(program):
+        reads_clock = any(isinstance(node, n.Call) and node.name in _CLOCKS for node in nodes)
+        if not self._spans and reads_clock and _uses_time_arithmetic(program):
             self._spans = [LONG]
+        self._waits_once = reads_clock and not self._spans
+        """Whether an exhaustive search waits only once, because times are merely stored."""
+        if sampling and reads_clock:
+            numbers = (one for one in world.luck.numbers if 1 < one <= LONG)
+            guesses = (one * unit for one in numbers for unit in (1, 1000) if one >= SECONDS_MIN)
+            self._spans = sorted({*self._spans, 0, DAY, LONG, *(s for s in guesses if s <= LONG)})
         self.counts = _depends_on_time(nodes) or bool(self._stays)
         """Whether the program's behavior depends on the time."""
 
-    def all(self) -> Iterator[Action]:
-        """Yield the due jobs and timers or, if there are none, the actions that advance time."""
-        stored = list(self.stored())
-        yield from stored
+    @property
+    def has_timers(self) -> bool:
+        """Whether the program has an `every`, an `after` or a state timeout."""
+        return bool(self._blocks or self._stays)
+
+    @property
+    def once_per_start(self) -> list[str]:
+        """The keys in the clock's table of the `after` blocks."""
+        return [block.key for block in self._blocks if block.info.kind != "every"]
+
+    def pauses(self) -> list[int]:
+        """Return the durations for which a node may be down, so that its timers are late."""
+        spans = self._spans if self._sampling else self._spans[-1:]
+        return [span + 1000 for span in spans] if self.counts and self.has_timers else []
+
+    @property
+    def _started(self) -> int:
+        entry = self._world.clock.entry(STARTED)
+        return BEGINNING if entry is None else int(entry.value)
+
+    def all(self, runs: Callable[[Cell], bool] = lambda _: True) -> Iterator[Action]:
+        """Yield the due jobs, and the due timers or else the actions that advance time.
+
+        A job may end at any later time. `runs` selects the cells whose timers this node runs.
+        """
+        blocks = [block for block in self._blocks if runs(block.cell)]
+        yield from self.stored()
         if not self.counts:
-            yield from (self._tick(block, 1) for block in self._blocks if self._ready(block))
+            yield from (self._tick(block, 1) for block in blocks if self._ready(block))
             return
         now = self._world.now
-        due = [self._tick(block, time) for block in self._blocks if (time := self._due(block, now))]
+        due = [self._tick(block, time) for block in blocks if (time := self._due(block, now))]
         for stay, cell, info in self._stays:
             due += [
                 self._state_timeout_action(stay, cell, info, one.instance)
                 for one in sorted(stay.waiting())
-                if one.at <= now
+                if one.at <= now and runs(cell)
             ]
         yield from due
-        if not due and not stored:
+        if not due:
             yield from map(self._advance_time_action, self._next_times(now))
 
     # --- Timers -----------------------------------------------------------------------------------
@@ -109,7 +147,7 @@ class TimeActions:
         return block.info.kind == "every" or not self._last_run(block)
 
     def _due(self, block: _TimerBlock, now: int) -> int:
-        time = block.due(now)
+        time = block.due(now, self._started)
         return time if time > self._last_run(block) else 0
 
     def _tick(self, block: _TimerBlock, time: int) -> Action:
@@ -125,11 +163,11 @@ class TimeActions:
             note()
             return body()
 
-        def do(bad: bool, look: Look) -> ActionResult:
-            found = world.run(run, (), bad, look)
+        def do(look: Look | None) -> ActionResult:
+            found = world.run(run, (), look)
             if found.error is None:
                 return found
-            return world.run(note, (), bad, look)._replace(error=found.error)
+            return world.run(note, (), look)._replace(error=found.error)
 
         rhythm = block.info.calendar or format_duration(block.info.milliseconds)
         told = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
@@ -144,8 +182,15 @@ class TimeActions:
         def run() -> Any:
             return None if stay.begin(instance) is None else body(instance)
 
-        def do(bad: bool, look: Look) -> ActionResult:
-            return world.run(run, (), bad, look)
+        def postpone() -> None:
+            entry = CURRENT.get().get(stay.arrivals, arrival_key(instance))
+            stay.postpone(instance, None if entry is None else entry.value["since"], False)
+
+        def do(look: Look | None) -> ActionResult:
+            found = world.run(run, (), look)
+            if found.error is None or not self._sampling:
+                return found
+            return world.run(postpone, (), look)._replace(error=found.error)
 
         told = f"`after {format_duration(info.milliseconds)} in {info.state}` runs for {instance}"
         return Action(TraceEvent(told), do)
@@ -160,39 +205,48 @@ class TimeActions:
         """
         world = self._world
         waits = [one.at for stay, _, _ in self._stays for one in stay.waiting()]
-        once = [block.next_due(now) for block in self._blocks if block.info.kind != "every"]
+        once = [
+            block.next_due(now, self._started)
+            for block in self._blocks
+            if block.info.kind != "every"
+        ]
         waits += [time for time in once if time is not None]
         waits += [call.due for _, _, _, call in self._calls() if call.due > now]
         waits += [world.facts[number].entry.expires for number in world.state]
         first = min((time for time in waits if time > now), default=None)
-        ticks = [block.next_due(now) for block in self._blocks if block.info.kind == "every"]
+        ticks = [
+            block.next_due(now, self._started)
+            for block in self._blocks
+            if block.info.kind == "every"
+        ]
         found = [first, *ticks, *(now + span + 1000 for span in self._spans)]
+        found += [now + DAY] if self._waits_once and now == BEGINNING else []
         times = {min(time, first or time) for time in found if time is not None}
-        return sorted(times)[:WAITS_MAX]
+        return sorted(times)[: None if self._sampling else WAITS_MAX]
 
     def _advance_time_action(self, until: int) -> Action:
         world = self._world
         span = until - world.now
 
-        def do(bad: bool, look: Look) -> ActionResult:
+        def do(look: Look | None) -> ActionResult:
             start = world.state
             try:
-                self._catch_up(until, bad)
+                self._catch_up(until)
                 world.load_state(world.at(until))
-                return world.run(_noop, (), bad, look)
+                return world.run(_noop, (), look)
             finally:
                 world.load_state(start)
 
         return Action(TraceEvent(f"{format_duration(span)} pass", wait=span), do)
 
-    def _catch_up(self, until: int, bad: bool) -> None:
+    def _catch_up(self, until: int) -> None:
         """Run each `every` timer that is due before `until`, once."""
         world = self._world
         for block in self._blocks:
-            due = block.due(until - 1)
+            due = block.due(until - 1, self._started)
             if block.info.kind == "every" and due > self._last_run(block) and due > world.now:
                 world.load_state(world.at(due))
-                world.load_state(self._tick(block, due).do(bad, _noop).state)
+                world.load_state(self._tick(block, due).do(None).state)
 
     # --- Jobs -------------------------------------------------------------------------------------
 
@@ -232,27 +286,30 @@ class TimeActions:
             found = find(call.runs)
             return None if found is None else found[1](*call.args)
 
-        def failed(why: str) -> Callable[[], None]:
+        def failed(why: object) -> Callable[[], None]:
+            error = why if isinstance(why, dict) else {"error": str(why)}
             heard = find(call.handler + FAILED) is not None
             last = replace(call, tried=max(call.policy.tries - 1, 0))
-            return lambda: put(last.failed({"error": why}, world.now, 0.0, heard))
+            return lambda: put(last.failed(error, world.now, 0.0, heard))
 
-        def do(bad: bool, look: Look) -> ActionResult:
+        def do(look: Look | None) -> ActionResult:
             info = (find(call.runs) or (None,))[0]
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
                 answers: list[Any] = []
-                asked = world.run(lambda: _then(ask(), answers.append), (), bad)
-                why = asked.error or (answers and error_of(answers[0]))
-                after: Callable[[], None] = failed(str(why or "no answer"))
-                if not bad and not why:
-                    after = partial(put, call.answered(answers[0]))
-                outcome = world.run(after, (), bad, look)
-                world.luck.asked = True  # The other outcome is equally possible.
-                return outcome
-            outcome = world.run(run, (), bad, look)
+                asked = world.run(lambda: _then(ask(), answers.append))
+                why = asked.error or error_of(answers[0])
+                if not (why or any(draw.index for draw in world.luck.draws)):
+                    why = world.luck.draw(JOB, "the job", (None, "no answer"))
+                if why:
+                    return world.run(failed(why), (), look)
+                is_heard = call.unique or find(call.handler + DONE) is not None
+                return world.run(
+                    partial(put, call.answered(answers[0]) if is_heard else None), (), look
+                )
+            outcome = world.run(run, (), look)
             if outcome.error is None or not call.policy.tries:
                 return outcome
-            return world.run(failed(str(outcome.error)), (), bad, look)._replace(error=None)
+            return world.run(failed(outcome.error), (), look)._replace(error=None)
 
         told = ", ".join(map(str, call.args))
         return Action(TraceEvent(f"the stored call of {call.runs}({told}) runs"), do)
@@ -270,6 +327,14 @@ def _then(result: Any, take: Callable[[Any], None]) -> Any:
 
 def _noop(*_: object) -> None:
     return
+
+
+def _durations(nodes: list[n.Node]) -> list[int]:
+    """Return the durations among `nodes`, except those that configure the attempts of a job."""
+    options = (one for one in nodes if isinstance(one, n.Option) and one.word in _RETRY_OPTIONS)
+    ignored = {id(part) for one in options for part in (one.value, one.until)}
+    durations = (one for one in nodes if isinstance(one, n.Duration) and id(one) not in ignored)
+    return sorted({one.milliseconds for one in durations})
 
 
 def _depends_on_time(nodes: Iterable[n.Node]) -> bool:

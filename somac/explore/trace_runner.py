@@ -1,59 +1,161 @@
-"""Step-by-step replay and minimization of traces."""
+"""Step-by-step execution of traces on a model of one node or of two."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from somart.errors import SomaError
 
 from .actions import ActionGenerator
-from .program_state import Action, ModelWorld, State
-from .properties import StateProperty
-from .search import Violation
+from .program_state import Action, State
+from .properties import Decided, StateProperty, decided_by
+from .trace_step import Script, TraceEvent, parse_call
+
+BRANCHES_MAX = 2_000
+"""Maximum number of states that a replay follows, if its steps leave outcomes open."""
+CHECKED_MAX = 100_000
+"""Maximum number of states whose verdicts are cached."""
+Trace = tuple[TraceEvent, ...]
 
 
-def replay_violation(
-    demand: StateProperty, steps: Sequence[str], world: ModelWorld, actions: ActionGenerator
-) -> str:
-    """Replay the steps with these titles and return why `demand` is violated, or "".
+class Step(NamedTuple):
+    """A step that was taken, the model's state after it, and its error if it was rolled back."""
 
-    A step that the program rejects changes nothing. Raises ValueError for a step that is not
-    enabled.
-    """
-    why = ""
-
-    def look(state: State) -> None:
-        nonlocal why
-        why = demand.broken(actions.ids(state))
-
-    world.load_state(frozenset())
-    world.run(_noop, look=look)
-    for step in steps:
-        action, bad = _find_action(actions, world.state, step)
-        world.load_state(action.do(bad, look).state)
-    return why
+    state: Any
+    event: TraceEvent
+    error: SomaError | None = None
+    node: int = 0
 
 
-def _noop() -> None:
-    return
+class NodeModel:
+    """One node that runs the program, and the properties to check on it."""
 
+    nodes: Sequence[str] = ("",)
 
-def _find_action(actions: ActionGenerator, state: State, step: str) -> tuple[Action, bool]:
-    for action in actions.all(state):
-        for bad in (False, True):
-            if replace(action.happening, bad=bad).title == step:
-                return action, bad
-    raise ValueError(f"this cannot happen here: {step}")
+    def __init__(self, actions: ActionGenerator, demands: Sequence[StateProperty]) -> None:
+        self.world = actions.world
+        self.actions = actions
+        self.demands = list(demands)
+        """The undecided properties. A search may remove some, but not add any."""
+        self._checked: dict[State, Decided] = {}
+        self.start: Any = self._started()
 
+    def _started(self) -> Any:
+        return self.actions.start()
 
-def minimize_trace(broken: Violation, world: ModelWorld, actions: ActionGenerator) -> Violation:
-    """Return the counterexample without the steps that it does not need."""
-    steps = list(broken.steps)
-    for at in reversed(range(len(steps))):
-        fewer = steps[:at] + steps[at + 1 :]
-        try:
-            why = replay_violation(broken.demand, [step.title for step in fewer], world, actions)
-        except ValueError:
-            continue
-        if bool(why) is not broken.demand.wish:
-            steps, broken = fewer, Violation(broken.demand, why, tuple(fewer))
-    return broken
+    def facts(self, state: Any, node: int) -> State:
+        """Return the memory of a node."""
+        facts: State = state
+        return facts
+
+    def events(self, state: Any, node: int) -> list[Action]:
+        """Return the actions that a node can take without a client."""
+        self.world.load_state(state)
+        return list(self.actions.events(state))
+
+    def deliveries(self, state: Any, node: int) -> list[Action]:
+        """Return the actions in which a node receives another's writes, oldest first."""
+        return []
+
+    def step(self, state: Any, node: int, action: Action, script: Script = ()) -> Step:
+        """Take an action on a node."""
+        self.world.load_state(state)
+        result = self.world.perform(action, script)
+        return Step(result.state, self.world.event_of(action), result.error)
+
+    def decided(self, state: Any, node: int = 0) -> Decided:
+        """Return the undecided properties that `state` decides, starting with `node`."""
+        found = self._checked.get(state)
+        if found is None:
+            world, ids = self.world, self.actions.ids(state)
+            if len(self._checked) > CHECKED_MAX:
+                self._checked.clear()
+            world.load_state(state)
+            world.luck.begin()
+            check = partial(decided_by, world, ids=ids, demands=self.demands)
+            found = self._checked[state] = world.run(lambda: None, (), check).found or []
+        return [one for one in found if one[0] in self.demands]
+
+    # --- Replay -----------------------------------------------------------------------------------
+
+    def outcomes(
+        self, state: Any, node: int, action: Action, every: bool = False
+    ) -> Iterator[Step]:
+        """Yield the step for each combination of outcomes of an action."""
+        return self.world.luck.each_script(partial(self.step, state, node, action), every)
+
+    def repeat(self, state: Any, event: TraceEvent) -> Step | None:
+        """Take the step `event` with the same outcomes, or return None if it is not enabled."""
+        node = self.nodes.index(event.node) if event.node else 0
+        if event.handler:
+            action = self.actions.call_of(event)
+            return None if action is None else self.step(state, node, action, event.script)
+        enabled = self.events(state, node)
+        if event.wait:  # Without an earlier step, the next timer may be due at another time.
+            alike = [one for one in enabled if one.happening.wait]
+            alike.sort(key=lambda one: abs(one.happening.wait - event.wait))
+        else:
+            key = event.told, event.stopped
+            alike = [one for one in enabled if (one.happening.told, one.happening.stopped) == key]
+            alike.sort(key=lambda one: one.happening.args != event.args)
+        return self.step(state, node, alike[0], event.script) if alike else None
+
+    def replay(self, demand: StateProperty, titles: Iterable[str]) -> str:
+        """Return why `demand` is violated after the steps with these titles, or "" if it holds.
+
+        All outcomes of requests are tried. A step that the program rejects changes nothing. Raises
+        ValueError for a step that is not enabled.
+        """
+        reached = {self.start: 0}
+        for title in titles:
+            steps = [step for state in reached for step in self._steps_titled(state, title)]
+            if not steps and not self._may_be_skipped(title):
+                raise ValueError(f"this cannot happen here: {title}")
+            reached = {step.state: step.node for step in steps[:BRANCHES_MAX]} or reached
+        verdicts = (self.decided(state, node) for state, node in reached.items())
+        reasons = [why for found in verdicts for one, why in found if one is demand]
+        if demand.wish:
+            return "" if reasons else "not yet"
+        return next(iter(reasons), "")
+
+    def _steps_titled(self, state: Any, title: str) -> Iterator[Step]:
+        call = parse_call(title)
+        named = None if call is None else self.actions.call_of(call)
+        for node in range(len(self.nodes)):
+            for action in [named] if named else self.events(state, node):
+                if self.located(action.happening, node).title == title:
+                    yield from self.outcomes(state, node, action, every=True)
+
+    def located(self, event: TraceEvent, node: int) -> TraceEvent:
+        """Return `event` as it is reported for a node."""
+        return event
+
+    def _may_be_skipped(self, title: str) -> bool:
+        return False
+
+    def complete(self, demand: StateProperty, calls: Sequence[TraceEvent]) -> Trace | None:
+        """Return a trace with these client calls, or some of them, that violates `demand`.
+
+        The search chooses the nodes and outcomes, and inserts timers, jobs, waits and restarts.
+        It tries the traces with the fewest insertions first.
+        """
+        todo: deque[tuple[Any, int, Trace]] = deque([(self.start, 0, ())])
+        seen = {(self.start, 0)}
+        while todo and len(seen) < BRANCHES_MAX:
+            state, done, trace = todo.popleft()
+            call = self.actions.call_of(calls[done]) if done < len(calls) else None
+            for node in range(len(self.nodes)):
+                for action in [*filter(None, [call]), *self.events(state, node)]:
+                    for step in self.outcomes(state, node, action):
+                        after = step.state, done + (action is call), (*trace, step.event)
+                        if after[:2] in seen:
+                            continue
+                        if any(one is demand for one, _ in self.decided(step.state, node)):
+                            return after[2]
+                        seen.add(after[:2])
+                        goes_on = action is call and step.state != state
+                        (todo.appendleft if goes_on else todo.append)(after)
+        return None

@@ -4,11 +4,53 @@ from __future__ import annotations
 
 import json
 import re
+from typing import Any, NamedTuple
 
 from ..frontend.lazy_dataclass import Frozen
 
 RESTART = "the program is restarted"
-_CALL = re.compile(r"(?P<name>[^(]+)\((?P<args>.*)\)(?: as (?P<user>\w+))?[^()]*", re.DOTALL)
+_CALL = re.compile(
+    r"(?P<name>[^( ]+)\((?P<args>.*)\)(?: as (?P<user>[^ ,]+))?[^()]*?"
+    r"(?:, up to transaction (?P<stopped>\d))?",
+    re.DOTALL,
+)
+
+_OUTCOMES_OF_0_1 = ", without answers"
+"""The end of the titles of version 0.1 for steps whose requests fail."""
+
+HTTP, RANDOM, PYTHON, JOB = "HTTP responses", "random numbers", "Python results", "job failures"
+"""The kinds of draw."""
+CLOCK = "the clock"
+FAILURE = 1
+"""The index of the outcome in which a request, Python call or job fails."""
+Script = tuple[int, ...]
+"""The index of the outcome of each draw of a step."""
+
+
+class Draw(NamedTuple):
+    """The outcome `value` of an operation on `subject`. It is at `index` among `outcomes` many."""
+
+    kind: str
+    subject: str
+    value: Any
+    index: int  # type: ignore[assignment]
+    outcomes: int
+
+    @property
+    def is_invented(self) -> bool:
+        """Whether this is a result that the real Python function may never return."""
+        return self.kind == PYTHON and self.index != FAILURE
+
+    @property
+    def remark(self) -> str:
+        """What must happen for this outcome, or "" if nothing remarkable."""
+        value = json.dumps(self.value, default=str)
+        if self.kind == RANDOM:
+            return f"and `random` returns {value}"
+        if self.index == FAILURE:
+            return f"and {'the request to ' * (self.kind == HTTP)}{self.subject} fails"
+        verb = "responds with" if self.kind == HTTP else "returns"
+        return "" if self.kind == JOB else f"and {self.subject} {verb} {value}"
 
 
 class TraceEvent(Frozen):
@@ -16,7 +58,8 @@ class TraceEvent(Frozen):
 
     For an internal event `handler` is empty and `told` describes it. `wait` is the time that
     passes, in milliseconds. `node` is the replica, if there are several, and `user` the
-    authenticated caller. `bad` means that external requests fail. `stopped` is the number of
+    authenticated caller. `draws` are the outcomes of its requests. `forgets` marks a
+    restart that loses data. `stopped` is the number of
     transactions after which a handler with an `each` is interrupted, or 0 if it completes.
     """
 
@@ -27,18 +70,29 @@ class TraceEvent(Frozen):
     wait: int = 0
     node: str = ""
     user: str = ""
-    bad: bool = False
+    draws: tuple[Draw, ...] = ()
     stopped: int = 0
+    forgets: bool = False
 
     @property
     def is_fault(self) -> bool:
-        """Whether the step is an injected fault: a restart or an interrupted handler."""
-        return bool(self.stopped) or self.told == RESTART
+        """Whether the step is an injected fault: a loss of memory or an interrupted handler."""
+        return bool(self.stopped) or self.forgets
+
+    @property
+    def is_restart(self) -> bool:
+        """Whether the node stops and starts again in this step."""
+        return self.told.startswith(RESTART)
 
     @property
     def remarks(self) -> tuple[str, ...]:
         """Phrases that say what the environment must do in this step, such as its responses."""
-        return ("and what it asks outside fails",) if self.bad else ()
+        return tuple(filter(None, (draw.remark for draw in self.draws)))
+
+    @property
+    def script(self) -> Script:
+        """The script that repeats the outcomes of this step."""
+        return tuple(draw.index for draw in self.draws)
 
     @property
     def short(self) -> str:
@@ -49,12 +103,20 @@ class TraceEvent(Frozen):
 
     @property
     def title(self) -> str:
-        """A string that identifies the step among all steps enabled in the same state."""
+        """A string that identifies the step among all steps enabled in the same state.
+
+        It omits the outcomes of draws.
+        """
         cell = f"{self.cell}." if self.cell else ""
         user = f" as {self.user}" if self.user else ""
         node = f" on {self.node}" if self.node and not self.told.startswith(self.node) else ""
         stopped = f", up to transaction {self.stopped}" if self.stopped else ""
-        return f"{cell}{self.short}{user}{node}{stopped}{', without answers' if self.bad else ''}"
+        return f"{cell}{self.short}{user}{node}{stopped}"
+
+
+def current_title(title: str) -> str:
+    """Return a title that may be from version 0.1 in its current form."""
+    return title.removesuffix(_OUTCOMES_OF_0_1)
 
 
 def parse_call(title: str) -> TraceEvent | None:
@@ -67,4 +129,6 @@ def parse_call(title: str) -> TraceEvent | None:
         args = json.loads(f"[{found['args']}]")
     except ValueError:
         return None
-    return TraceEvent("", cell, handler, tuple(args), user=found["user"] or "")
+    return TraceEvent(
+        "", cell, handler, tuple(args), user=found["user"] or "", stopped=int(found["stopped"] or 0)
+    )

@@ -14,12 +14,11 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import child_fields, walk
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import LIVE_KINDS, Program
-from ..frontend.slot_operations import WRITES
 from ..frontend.source import Span
 from ..resolve import CallGraph
 from ..resolve.bodies import Body
 from .external_stubs import PASSED
-from .properties import STATES
+from .slicing import slots_written
 
 Written = frozenset[str]
 """A set of slot names, with `STATES` standing for the state machines."""
@@ -80,7 +79,7 @@ class _Instrumenter:
         steps = (step for node in walk(part) for step in self._graph.edges_at(body, node))
         others = self._with_callees([step.callee for step in steps])
         roots = (part, *(other.root for other in others))
-        return frozenset(name for root in roots for name in _writes(root))
+        return frozenset(name for root in roots for name in slots_written(root))
 
     def _dependent_writes(self, body: Body) -> Written:
         """Return the slots that may be written with a value that `body` computes."""
@@ -136,12 +135,3 @@ class _Instrumenter:
             args = (n.Str(PASSED, (PASSED,), span=span), n.Int(len(self.parts), span=span))
             self.parts.append(CoverageBlock(span, written))
             yield n.ExprStmt(n.Call("print", args, span=span), span=span)
-
-
-def _writes(root: n.Node) -> Iterator[str]:
-    for node in walk(root):
-        match node:
-            case n.Method(n.Name(slot) | n.Field(_, slot), name, _) if name in WRITES:
-                yield slot
-            case n.Call("transition" | "forget", _):
-                yield STATES

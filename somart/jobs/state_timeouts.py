@@ -216,7 +216,7 @@ class StateTimeout:
                 await runs.run(Block(self._key, self._info.title, instance), body, block)
         except SomaError as error:
             unfinished = error.kind in UNFINISHED
-            postpone = partial(self._postpone, instance, arrived, unfinished)
+            postpone = partial(self.postpone, instance, arrived, unfinished)
             await transact(self._app, self._cell, postpone)
             if unfinished or arrived is None:
                 raise _Interrupted from None
@@ -233,7 +233,7 @@ class StateTimeout:
         self._record_attempt(instance, entry, 0, 0)
         return int(entry.value["since"])
 
-    def _postpone(self, instance: str, arrived: int | None, unfinished: bool) -> None:
+    def postpone(self, instance: str, arrived: int | None, unfinished: bool) -> None:
         """Schedule the retry of a failed run, unless the entity has arrived again since.
 
         The block of an `unfinished` run may have committed, and its steps are then resumed.

@@ -1,0 +1,372 @@
+"""Coverage-guided search for counterexamples that are too long for breadth-first search.
+
+Like a fuzzer, it keeps the states that show something new as starting points, and takes short
+random walks from them. The random generator has a fixed seed, so the results are reproducible.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import accumulate
+from random import Random
+from typing import Any
+
+from .actions import EntryPoint
+from .argument_sampler import ArgumentSampler, has_large_number
+from .input_values import IDS, LIMIT_MAX, MANY_IDS
+from .minimization import Minimizer
+from .program_state import ENDLESS, Action
+from .properties import StateProperty
+from .search import FailedCall, SearchBudget, SearchResult, Violation, failure_of
+from .slicing import Slice
+from .state_features import FeatureMap, bits_of
+from .trace_runner import NodeModel, Step, Trace
+from .trace_step import FAILURE, Script, TraceEvent
+
+WALK = 24
+"""Maximum number of attempted steps in a walk."""
+TRIES = 3
+"""The number of argument lists with which a handler is tried until it succeeds."""
+DEPTH_MAX = 60
+"""The length of the longest trace that leads to a starting point."""
+DRAWS_MAX = 8
+"""The number of draws in a step whose outcomes vary."""
+STALE = 4_000
+"""Minimum number of attempts without a new feature after which the search ends."""
+ATTEMPTS_PER_STATE = 10
+"""The number of attempts that count as one state of the budget."""
+STEP_COST, SAMPLE_COST = 60, 20
+"""The nominal microseconds of the bookkeeping for a step, and for sampling a call."""
+BATCHES, SWEEPS = 0.04, 0.1
+"""The shares of the walks that call handlers for many ids, or one handler with all values."""
+EPOCH = 15_000
+"""Minimum number of attempts after which the search starts again from the initial state."""
+RARITY = 6
+"""The number of random features, of which a walk starts from the one with the fewest states."""
+RELATED = 0.4
+"""The share of the walks that start from a feature of the slots that their property reads."""
+FOCUSED = 0.5
+"""The share of the walks that use the writers of these slots and only some other handlers."""
+TOURNAMENT = 3
+"""The number of random states with that feature, of which it starts from the least used."""
+LARGE = 0.2
+"""The share of the walks that try large numbers first. With small ones, limits are met sooner."""
+WIDENING = 0.25
+"""The probability that a walk uses one more id than the trace that leads to its start."""
+WEIGHT_MAX = 4
+"""The largest factor by which a handler that rarely succeeds is tried more often."""
+
+
+@dataclass(eq=False, repr=False, slots=True)
+class Visit:
+    """A state with the step that led to it.
+
+    `width` is the number of ids in use, and `large` whether an argument was a large number. `picks`
+    counts the walks that have started from it.
+    """
+
+    state: Any
+    features: int = 0
+    parent: Visit | None = None
+    event: TraceEvent | None = None
+    depth: int = 0
+    invented: bool = False
+    width: int = 1
+    large: bool = False
+    picks: int = 0
+
+    def trace(self) -> Trace:
+        """Return the steps from the initial state."""
+        events, visit = [], self
+        while visit.parent is not None and visit.event is not None:
+            events.append(visit.event)
+            visit = visit.parent
+        return tuple(reversed(events))
+
+
+class GuidedSearch:
+    """A search of `model` that can be resumed. `slices` are by property name."""
+
+    def __init__(self, model: NodeModel, slices: Mapping[str, Slice]) -> None:
+        self._model = model
+        self._world = model.world
+        self._rng = Random(0)
+        self._sampler = ArgumentSampler(model.actions, self._rng)
+        hints = model.actions.values.hints
+        self._features = FeatureMap(model.world, hints.literals)
+        self._limits = [size for size in hints.compared if 1 < size <= LIMIT_MAX] or [len(IDS)]
+        self._slices = slices
+        self._root = Visit(model.start)
+        self._starts: dict[int, tuple[list[Visit], list[Visit]]] = {0: ([self._root], [])}
+        """The starting points that have each feature, without and with large numbers.
+
+        All of them are listed under 0.
+        """
+        self._rates = {entry: [1, 1] for entry in model.actions.entry_points}
+        """How often each handler was tried, and how often that changed something."""
+        self._seeds: list[Trace] = []
+        self._attempts = self._last_progress = self._epoch_end = 0
+        self._width, self._large = 1, False
+        self._endless: set[str] = set()
+        self._inconclusive: set[str] = set()
+        self._failed: set[object] = set()
+        self._found = SearchResult()
+
+    def size(self, demands: Iterable[StateProperty]) -> int:
+        """Return the largest number of handlers that can influence one of `demands`."""
+        return max(
+            (len(self._entries(self._slices[one.name].handlers)) for one in demands), default=0
+        )
+
+    def run(
+        self, budget: SearchBudget, demands: Iterable[StateProperty], seeds: Iterable[Trace] = ()
+    ) -> SearchResult:
+        """Search until `demands` are decided, the budget is spent or nothing new turns up.
+
+        The states along the traces `seeds` become starting points.
+        """
+        model, names = self._model, {one.name for one in demands}
+        model.demands = [one for one in model.demands if one.name in names]
+        found = self._found = SearchResult(passed=self._world.passed)
+        end = self._world.meter.seconds() + budget.seconds
+        most = self._attempts + budget.states * ATTEMPTS_PER_STATE
+        patience = STALE * (LIMIT_MAX if budget.thorough else 1)
+        self._seeds += seeds
+        while (model.demands or not names) and self._attempts < most:
+            stale = self._attempts - self._last_progress > max(patience, self._last_progress)
+            if stale or self._world.meter.seconds() > end or not budget.pace.may_continue_walk():
+                break
+            if self._attempts >= self._epoch_end:
+                self._begin_epoch()
+            self._explore_once()
+        return found
+
+    def _begin_epoch(self) -> None:
+        """Forget the starting points, because their early choices can rule out a bug for good."""
+        is_first = not self._epoch_end
+        self._epoch_end = self._attempts + max(EPOCH, self._attempts // 4)
+        self._starts = {0: ([self._root], [])}
+        self._width = 2
+        for trace in self._seeds:
+            self._follow(trace)
+        for entry in self._model.actions.entry_points if is_first else ():
+            self._sweep(self._root, entry)
+
+    def _follow(self, trace: Trace) -> None:
+        visit = self._root
+        for event in trace:
+            step = self._model.repeat(visit.state, event)
+            visit = (step and self._visit(visit, step)) or visit
+            self._keep(visit, visit.features)
+
+    # --- Walks ------------------------------------------------------------------------------------
+
+    def _entries(self, names: Collection[tuple[str, str]]) -> list[EntryPoint]:
+        every = self._model.actions.entry_points
+        return [one for one in every if (one.cell.soma_name, one.info.name) in names]
+
+    def _explore_once(self) -> None:
+        """Take one walk with the handlers that can influence a random undecided property."""
+        rng, model = self._rng, self._model
+        target = self._slices[rng.choice(model.demands).name] if model.demands else None
+        entries = self._entries(target.handlers) if target else model.actions.entry_points
+        self._large = rng.random() < LARGE
+        visit = self._starting_point(target)
+        visit.picks += 1
+        self._attempts += 1
+        self._width = min(visit.width + (rng.random() < WIDENING), len(IDS))
+        self._sampler.ids = IDS[: self._width]
+        if entries and rng.random() < BATCHES:
+            self._batch(rng.choice((visit, self._root)), entries)
+            return
+        writers = self._entries(target.writers) if target else []
+        if entries and rng.random() < SWEEPS:
+            self._sweep(visit, rng.choice(writers or entries))
+            return
+        if len(entries) > 2 and rng.random() < FOCUSED:  # Few handlers interact more often.
+            entries = writers + rng.sample(entries, rng.randint(1, len(entries) // 2))
+        self._walk(visit, entries)
+
+    def _starting_point(self, target: Slice | None) -> Visit:
+        """Choose a state with a rare feature, or with one of the slots that the target reads."""
+        rng = self._rng
+        if target and rng.random() < RELATED:
+            related = bits_of(self._features.of_slots(target.slots))
+            group = self._starts.get(rng.choice([0, *related]), self._starts[0])
+        else:
+            groups = rng.choices(list(self._starts.values()), k=RARITY)
+            group = min(groups, key=lambda one: len(one[0]) + len(one[1]))
+        starts = rng.choices(group[self._large] or group[not self._large], k=TOURNAMENT)
+        return min(starts, key=lambda one: (one.picks, one.depth))
+
+    def _walk(self, visit: Visit, entries: list[EntryPoint]) -> None:
+        rng = self._rng
+        eventful, connected = rng.choice((0.05, 0.2, 0.5)), rng.choice((0, 0.5, 1))
+        rates = (self._rates[entry] for entry in entries)
+        weights = list(accumulate(min(tried / done, WEIGHT_MAX) for tried, done in rates))
+        for _ in range(rng.randint(1, WALK)):
+            node = rng.randrange(len(self._model.nodes))
+            wanted = not entries or rng.random() < eventful
+            if events := self._model.events(visit.state, node) if wanted else []:
+                visit = self._take(visit, node, self._event_among(events)) or visit
+            elif entries:
+                visit = self._call(visit, node, *rng.choices(entries, cum_weights=weights)) or visit
+            if rng.random() < connected:
+                visit = self._deliver_all(visit)
+        self._deliver_all(visit)
+
+    def _sweep(self, visit: Visit, entry: EntryPoint) -> None:
+        """Call a handler with each candidate value of each parameter."""
+        for action in entry.actions(self._world, IDS[: self._width]):
+            self._try_call(visit, 0, action)
+
+    def _try_call(self, visit: Visit, node: int, action: Action) -> Visit | None:
+        world = self._world
+        self._attempts += 1
+        world.load_state(self._model.facts(visit.state, node))
+        if action.memory and world.recall(action.memory) is world.state:
+            return None
+        return self._take(visit, node, action)
+
+    def _event_among(self, events: list[Action]) -> Action:
+        """Choose the kind of event first, so that the many waits do not crowd out a job."""
+        kinds: dict[object, list[Action]] = {}
+        for action in events:
+            event = action.happening
+            kinds.setdefault(bool(event.wait) or event.told.split(" ")[:2][-1], []).append(action)
+        return self._rng.choice(self._rng.choice(list(kinds.values())))
+
+    def _deliver_all(self, visit: Visit) -> Visit:
+        for node in range(len(self._model.nodes)):
+            while pending := self._model.deliveries(visit.state, node):
+                visit = self._take(visit, node, pending[0]) or visit
+        return visit
+
+    def _batch(self, visit: Visit, entries: list[EntryPoint]) -> None:
+        """Call a few handlers in turn, each more often than a limit of the program allows."""
+        rng = self._rng
+        [limit] = rng.choices(self._limits, [1 / size for size in self._limits])
+        for entry in rng.choices(entries, k=rng.randint(1, 4)):
+            args = self._sampler.arguments(entry, self._model.facts(visit.state, 0))
+            varied = [at for at, arg in enumerate(args) if isinstance(arg, str)]
+            at = rng.choice(varied) if varied and rng.random() < 0.8 else None
+            for name in MANY_IDS[: limit + 1]:
+                args = args if at is None else (*args[:at], name, *args[at + 1 :])
+                if at is not None and not entry.accepts(at, name):
+                    break
+                reached = self._try_call(visit, 0, self._sampler.call(entry, args))
+                if reached is None and name not in IDS:
+                    break
+                visit = reached or visit
+
+    def _call(self, visit: Visit, node: int, entry: EntryPoint) -> Visit | None:
+        facts = self._model.facts(visit.state, node)
+        self._rates[entry][0] += 1
+        for left in reversed(range(TRIES if entry.values else 1)):
+            args = self._sampler.arguments(entry, facts)
+            while left and not self._large and has_large_number(args) and self._rng.random() < 0.9:
+                args = self._sampler.arguments(entry, facts)
+            self._world.meter.work += SAMPLE_COST
+            known = len(self._starts)
+            if reached := self._try_call(visit, node, self._sampler.call(entry, args)):
+                self._rates[entry][1] += 1
+                if len(self._starts) > known:
+                    self._sampler.accept(entry, args)
+                return reached
+        return None
+
+    def _take(self, visit: Visit, node: int, action: Action) -> Visit | None:
+        if action.happening.handler in self._endless:
+            return None
+        script = self._script() if self._world.luck.simulated else ()
+        return self._visit(visit, self._model.step(visit.state, node, action, script))
+
+    def _script(self) -> Script:
+        rng = self._rng
+        outcomes = rng.choices((0, FAILURE, None), (3, 1, 2), k=DRAWS_MAX)
+        return tuple(rng.randrange(1 << 16) if one is None else one for one in outcomes)
+
+    # --- Results of a step ------------------------------------------------------------------------
+
+    def _visit(self, parent: Visit, step: Step) -> Visit | None:
+        """Record a step. Return None if it has changed nothing."""
+        world, model, event = self._world, self._model, step.event
+        self._found.calls += 1
+        if step.error is not None:
+            self._note_error(parent, step)
+        if step.state == parent.state:
+            return None
+        world.meter.work += STEP_COST
+        outcomes = tuple(min(draw.index, FAILURE + 1) for draw in event.draws[:2])
+        kind = event.handler or event.told.partition("(")[0] * (not event.wait)
+        change = self._features.bit((kind, frozenset(world.luck.passed), outcomes))
+        features = 0
+        for node in range(len(model.nodes)):
+            features |= self._features.of(model.facts(step.state, node))
+        invented = parent.invented or any(draw.is_invented for draw in event.draws)
+        visit = Visit(step.state, features, parent, event, parent.depth + 1, invented, self._width)
+        visit.large = parent.large or has_large_number(event.args)
+        self._found.longest = max(self._found.longest, visit.depth)
+        for demand, _ in model.decided(step.state, step.node):
+            if not (invented and demand.name in self._inconclusive):
+                self._report(demand, visit.trace())
+        changed = features & ~parent.features | change
+        is_new = partial(self._features.is_new, features | change, changed)
+        if visit.depth <= DEPTH_MAX and is_new((self._epoch_end, visit.large)):
+            self._keep(visit, features | change)
+            if is_new(None):
+                self._last_progress = self._attempts
+        return visit
+
+    def _keep(self, visit: Visit, features: int) -> None:
+        for bit in (0, *bits_of(features)):
+            self._starts.setdefault(bit, ([], []))[visit.large].append(visit)
+
+    def _report(self, demand: StateProperty, trace: Trace) -> None:
+        violation = minimal_violation(self._model, demand, trace)
+        if violation is None:
+            return
+        self._found.broken.append(violation)
+        if violation.has_invented_results:
+            self._inconclusive.add(demand.name)
+        else:
+            self._model.demands.remove(demand)
+
+    def _note_error(self, parent: Visit, step: Step) -> None:
+        assert step.error is not None
+        if step.error.message == ENDLESS:
+            self._endless.add(step.event.handler)
+        failure = self._failure(step)
+        if failure is None or failure.key in self._failed or parent.invented:
+            return
+        self._failed.add(failure.key)
+        trace = (*parent.trace(), step.event)
+        if step.error.message != ENDLESS:
+            same = partial(self._is_failure, failure.key)
+            trace = tuple(one.event for one in Minimizer(self._model, same).minimize(trace))
+        if trace and not any(event.is_fault or event.node for event in trace):
+            self._found.failing.append(replace(failure, steps=trace))
+
+    def _failure(self, step: Step) -> FailedCall | None:
+        facts = self._model.facts(step.state, step.node)
+        if step.error is None:
+            return None
+        return failure_of(self._model.actions, facts, step.event, step.error)
+
+    def _is_failure(self, key: object, step: Step) -> bool:
+        failure = self._failure(step)
+        return failure is not None and failure.key == key
+
+
+def minimal_violation(model: NodeModel, demand: StateProperty, trace: Trace) -> Violation | None:
+    """Replay and minimize a trace that decides `demand`. Return None if it does not."""
+
+    def reasons(step: Step) -> list[str]:
+        return [why for one, why in model.decided(step.state, step.node) if one is demand]
+
+    steps = Minimizer(model, reasons).minimize(trace)
+    if not steps:
+        return None
+    return Violation(demand, reasons(steps[-1])[0], tuple(step.event for step in steps))

@@ -1,0 +1,111 @@
+"""Detection of lost updates: two nodes read and modify one key, and one write overwrites the other.
+
+An update is lost if the merged value is one that the two calls produce in neither serial order.
+Blind writes, and increments that replicas add up, are therefore not reported.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import product
+
+from ..frontend.lazy_dataclass import Frozen
+from .program_state import Action, Place, State, is_bookkeeping
+from .replicas import ClusterState, ReplicaModel
+from .trace_runner import Step, Trace
+from .trace_step import TraceEvent
+
+STATES_MAX = 200
+"""Maximum number of states, each of another shape, from which pairs of calls are tried."""
+CALLS_MAX = 2
+"""Maximum number of calls of one handler that are tried for a key in a state."""
+
+
+class LostUpdate(Frozen):
+    """Two acknowledged read-modify-writes of one key on two nodes, of which one is overwritten."""
+
+    slot: str
+    key: str
+    lost: TraceEvent
+    kept: TraceEvent
+    steps: tuple[TraceEvent, ...]
+
+
+class LostUpdateSearch:
+    """A breadth-first search of the states in which both nodes agree."""
+
+    def __init__(self, model: ReplicaModel) -> None:
+        self._model = model
+        self._world = model.world
+
+    def run(self, seconds: float) -> list[LostUpdate]:
+        """Return a lost update for each slot that has one, as far as `seconds` allow."""
+        model, world = self._model, self._world
+        end = world.meter.seconds() + seconds
+        found: dict[str, LostUpdate] = {}
+        todo: list[tuple[ClusterState, Trace]] = [(model.start, ())]
+        shapes = {world.shape(model.facts(model.start, 0))}
+        for state, trace in todo:
+            writers: dict[Place, list[Action]] = {}
+            for step in self._calls(state, writers):
+                shape = world.shape(model.facts(step.state, 0))
+                if shape not in shapes and len(todo) < STATES_MAX:
+                    shapes.add(shape)
+                    reached, events = model.converge(step.state)
+                    todo.append((reached, (*trace, step.event, *events)))
+            for place, actions in writers.items():
+                for one, other in product(actions, repeat=2):
+                    if place[0].name not in found and self._is_lost(state, place, one, other):
+                        found[place[0].name] = self._describe(state, trace, place, one, other)
+            if world.meter.seconds() > end:
+                break
+        return list(found.values())
+
+    def _calls(self, state: ClusterState, writers: dict[Place, list[Action]]) -> Iterator[Step]:
+        """Yield the calls that change `state`, and add them to the `writers` of their keys."""
+        model = self._model
+        for action in list(model.actions.calls(model.facts(state, 0))):
+            step = model.step(state, 0, action)
+            if step.state == state or step.event.draws:
+                continue
+            for place, entry in self._world.written:
+                table = place[0]
+                is_slot = not (table.log or is_bookkeeping(table) or ".#" in table.name)
+                if is_slot and table.name in model.merged and entry is not None:
+                    known = writers.setdefault(place, [])
+                    name = action.happening.handler
+                    if sum(one.happening.handler == name for one in known) < CALLS_MAX:
+                        known.append(action)
+            yield step
+
+    def _is_lost(self, state: ClusterState, place: Place, one: Action, other: Action) -> bool:
+        """Return whether `other` on the second node discards the effect of `one` on the first."""
+        model, facts = self._model, self._model.facts(state, 0)
+        alone, serial = self._value(facts, place, other), self._value(facts, place, one, other)
+        if serial in (None, alone) or self._value(facts, place, other, one) == alone:
+            return False
+        both = model.step(model.step(state, 0, one).state, 1, other)
+        return (
+            both.error is None
+            and self._value(model.facts(model.converge(both.state)[0], 0), place) == alone
+        )
+
+    def _value(self, facts: State, place: Place, *actions: Action) -> str | None:
+        """Return the value at `place` after `actions` on one node, or None if one is rejected."""
+        self._world.load_state(facts)
+        for action in actions:
+            result = self._world.perform(action)
+            if result.error is not None:
+                return None
+            self._world.load_state(result.state)
+        entry = self._world.entry(place)
+        return repr(None if entry is None else entry.value)
+
+    def _describe(
+        self, state: ClusterState, trace: Trace, place: Place, one: Action, other: Action
+    ) -> LostUpdate:
+        lost = self._model.step(state, 0, one)
+        kept = self._model.step(lost.state, 1, other)
+        steps = (*trace, lost.event, kept.event, *self._model.converge(kept.state)[1])
+        slot = place[0].name.rpartition(".")[2]
+        return LostUpdate(slot, str(place[1]), lost.event, kept.event, steps)

@@ -1,0 +1,135 @@
+"""Minimization of traces: fewer steps, simpler arguments and ordinary outcomes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from itertools import combinations
+
+from .input_values import MANY_IDS
+from .trace_runner import NodeModel, Step, Trace
+from .trace_step import FAILURE, PYTHON, TraceEvent
+
+PAIRS_MAX = 24
+"""The length of the longest trace from which pairs of steps are removed."""
+SIMPLER_MAX = 12
+"""Maximum number of simpler values that are tried in place of an argument."""
+SECONDS_MAX = 2.0
+"""The nominal time after which a trace is reported as it is."""
+
+
+class Minimizer:
+    """A trace that ends in a step for which `is_goal` holds, and the search for simpler ones."""
+
+    def __init__(self, model: NodeModel, is_goal: Callable[[Step], object]) -> None:
+        self._model = model
+        self._is_goal = is_goal
+        self._steps: list[Step] = []
+        self._end = model.world.meter.seconds() + SECONDS_MAX
+
+    def minimize(self, trace: Trace) -> list[Step]:
+        """Return the steps of a minimal trace, or none if `trace` does not reach the goal."""
+        if self._adopt(trace):
+            before = None
+            while before != self._trace:
+                before = self._trace
+                self._remove_steps()
+                for variations in (self._simpler_values, self._simpler_steps):
+                    while any(self._adopt(one) for one in variations(self._trace)):
+                        pass
+            self._adopt(_substituted(self._trace, _ids_in_order(self._trace)))
+        return self._steps
+
+    @property
+    def _trace(self) -> Trace:
+        return tuple(step.event for step in self._steps)
+
+    def _adopt(self, trace: Trace) -> bool:
+        """Run `trace`. If it reaches the goal, keep the steps that have an effect until then."""
+        model, steps = self._model, list[Step]()
+        if self._steps and model.world.meter.seconds() > self._end:
+            return False
+        for known, event in zip(self._steps[:-1], trace, strict=False):
+            if known.event is not event:
+                break
+            steps.append(known)
+        for event in trace[len(steps) :]:
+            state = steps[-1].state if steps else model.start
+            step = model.repeat(state, event)
+            if step is not None and self._is_goal(step):
+                before, self._steps = self._trace, [*steps, step]
+                return self._trace != before
+            if step is not None and step.state != state:
+                steps.append(step)
+        return False
+
+    def _remove_steps(self) -> None:
+        size = len(self._steps) // 2
+        while size:
+            for at in reversed(range(0, len(self._steps), size)):
+                trace = self._trace
+                self._adopt(trace[:at] + trace[at + size :])
+            size //= 2
+        while len(self._steps) <= PAIRS_MAX and any(map(self._adopt, _without_pairs(self._trace))):
+            pass
+
+    def _simpler_values(self, trace: Trace) -> Iterator[Trace]:
+        """Yield `trace` with one value replaced in all calls, which may have to agree."""
+        values = {
+            arg: self._simpler(event, at)
+            for event in reversed(trace)
+            for at, arg in enumerate(event.args if event.handler else ())
+            if type(arg) in (str, int)
+        }
+        ranks = {value: len(simpler) for value, simpler in values.items()}
+        for value, simpler in values.items():
+            for other in simpler:
+                if type(other) is type(value) and ranks.get(other, 0) < ranks[value]:
+                    yield _substituted(trace, {value: other})
+
+    def _simpler_steps(self, trace: Trace) -> Iterator[Trace]:
+        for at, event in enumerate(trace):
+            for other in self._variations(event):
+                yield (*trace[:at], other, *trace[at + 1 :])
+
+    def _variations(self, event: TraceEvent) -> Iterator[TraceEvent]:
+        for at in range(len(event.args) if event.handler else 0):
+            for value in self._simpler(event, at):
+                yield replace(event, args=(*event.args[:at], value, *event.args[at + 1 :]))
+        for at, draw in enumerate(event.draws):
+            # The failure of a Python function comes first, because it needs no invented result.
+            order = [FAILURE, 0] if draw.kind == PYTHON else [0, FAILURE]
+            order += range(FAILURE + 1, draw.outcomes)
+            for index in order[: order.index(draw.index)][:SIMPLER_MAX]:
+                other = draw._replace(index=index)
+                yield replace(event, draws=(*event.draws[:at], other, *event.draws[at + 1 :]))
+
+    def _simpler(self, call: TraceEvent, at: int) -> list[object]:
+        """Return the candidate values of a parameter that precede the call's argument."""
+        entry = self._model.actions.entry_point_of(call)
+        assert entry is not None
+        values = entry.values[entry.info.params.index(entry.info.given.params[at])]
+        found = list(MANY_IDS if values is None else values)
+        shown = list(map(repr, found))
+        end = shown.index(repr(call.args[at])) if repr(call.args[at]) in shown else len(found)
+        return found[: min(end, SIMPLER_MAX)]
+
+
+def _without_pairs(trace: Trace) -> Iterator[Trace]:
+    for one, other in combinations(range(len(trace)), 2):
+        yield trace[:one] + trace[one + 1 : other] + trace[other + 1 :]
+
+
+def _ids_in_order(trace: Trace) -> dict[object, object]:
+    used = dict.fromkeys(arg for event in trace for arg in event.args if arg in MANY_IDS)
+    return dict(zip(used, MANY_IDS, strict=False))
+
+
+def _substituted(trace: Trace, names: Mapping[object, object]) -> Trace:
+    def other(arg: object) -> object:
+        return names.get(arg, arg) if type(arg) in (str, int) else arg
+
+    return tuple(
+        replace(event, args=tuple(map(other, event.args))) if event.handler else event
+        for event in trace
+    )

@@ -1,0 +1,209 @@
+"""The responses that simulated servers send, built from the fields that the program reads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator
+from itertools import islice
+from typing import Any
+
+from ..frontend import nodes as n
+from ..frontend.operators import COMPARISONS
+from ..frontend.program import Program
+from ..frontend.slot_operations import HIDDEN_FIELDS
+from ..resolve import CallGraph
+from ..resolve.bodies import Body
+from .input_values import TEXTS, combinations_simplest_first
+
+RESPONSES_MAX = 64
+"""Maximum number of different bodies for one request."""
+DEPTH_MAX = 5
+"""Maximum nesting of fields in a body, and of the handlers that pass it on."""
+
+Path = tuple[str, ...]
+"""The fields that lead from a body to a value. `_ITEM` stands for an item of a List."""
+_ITEM = "[]"
+_WRAPPERS = {"#response": "body", "#try": "value"}
+"""Path prefixes for Maps that contain a body, with the field that holds it."""
+_RESULT = "return"
+_MISSING = object()
+_BY_TYPE: dict[str, object] = {"Int": 1, "Float": 1.0, "Bool": True, "String": TEXTS[0]}
+_CONVERSIONS = {"to_int": 1, "to_float": 1.0, "decimal": 1, "from_json": None}
+_OF_UNKNOWN_TYPE = (TEXTS[0], 1, TEXTS[1], 0, -1, 2, True, False)
+
+
+class ResponseShape:
+    """The fields that a program reads from responses and Python results, with example values."""
+
+    def __init__(self, program: Program) -> None:
+        self._graph = CallGraph(program)
+        self._held: dict[Hashable, set[Path]] = defaultdict(set)
+        self._examples: dict[Path, list[object]] = {}
+        self._analyzed = False
+
+    def bodies(self, sent: object) -> list[object]:
+        """Return the bodies of the responses to a request with the body `sent`.
+
+        The first is an ordinary one that repeats the request. The others vary or omit its fields.
+        """
+        self._analyze()
+        echo = sent if isinstance(sent, dict) else {}
+        inner = {path[:at] for path in self._examples for at in range(len(path))}
+        leaves = sorted(path for path in self._examples if path and path not in inner)
+        domains = [
+            self._values(path, echo.get(path[0]) if len(path) == 1 else None) for path in leaves
+        ]
+        found: list[object] = []
+        for values in islice(combinations_simplest_first(domains), RESPONSES_MAX):
+            body: Any = [] if leaves and leaves[0][0] == _ITEM else echo
+            for path, value in zip(leaves, values, strict=True):
+                body = _with(body, path, value)
+            found.append(body)
+        if not leaves and self._examples.get(()):
+            found = [str(value) for value in self._values((), None) if value is not _MISSING]
+        return found
+
+    def _values(self, path: Path, sent: object) -> list[object]:
+        examples = [*([] if sent is None else [sent]), *self._examples[path]]
+        found = [*examples, *(near for one in examples for near in _neighbors(one))]
+        values = list({repr(one): one for one in found or _OF_UNKNOWN_TYPE}.values())
+        return [*values, _MISSING]
+
+    # --- Data flow, regardless of the order of statements -----------------------------------------
+
+    def _analyze(self) -> None:
+        for _ in range(0 if self._analyzed else DEPTH_MAX):
+            for body in self._graph.bodies:
+                self._held[id(body.root), _RESULT] |= self._paths(body, body.root)
+                if body.name.endswith("_done") and body.params:
+                    job = self._graph.resolution.handler(body.cell, body.name.removesuffix("_done"))
+                    result = self._held[id(job.root), _RESULT] if job else set()
+                    self._held[id(body.root), body.params[-1]] |= result
+                for node in self._graph.resolution.nodes(body):
+                    self._follow(body, node)
+                    self._note_uses(body, node)
+        self._analyzed = True
+
+    def _paths(self, body: Body, node: n.Node | None) -> set[Path]:
+        """Return the parts of a response that `node` may evaluate to."""
+        match node:
+            case n.Call("http_get" | "http_post", _) | n.PythonCall(pure=False):
+                return {()}
+            case n.Call("http_request", _):
+                return {("#response",)}
+            case n.Name(name):
+                return self._held[id(body.root), name]
+            case n.Method(target, "get", _) if self._graph.resolution.slot(body, target):
+                return self._held[target]
+            case n.Field(target, name) | n.Method(target, "get" | "[]", (n.Str(name), *_)):
+                return _inside(self._paths(body, target), name)
+            case n.Method(target, "[]", _) | n.Call("first" | "last" | "nth", (target, *_)):
+                return _inside(self._paths(body, target), _ITEM)
+            case n.Try(inner):
+                return {("#try", *path) for path in self._paths(body, inner)}
+            case n.Call(name, (inner, *_)) if name in _CONVERSIONS:
+                return self._paths(body, inner)
+            case n.Propagate(inner) | n.ExprStmt(inner) | n.Block((*_, inner)):
+                return self._paths(body, inner)
+            case n.Binary("??", one, other) | n.IfExpr(_, one, other) | n.If(_, one, other):
+                return self._paths(body, one) | self._paths(body, other)
+            case n.Call() | n.Pipe():
+                callees = (edge.callee.root for edge in self._graph.edges_at(body, node))
+                return {path for root in callees for path in self._held[id(root), _RESULT]}
+        return set()
+
+    def _follow(self, body: Body, node: n.Node) -> None:
+        """Pass the parts of responses on to the variables, slots and parameters that get them."""
+        held, here = self._held, id(body.root)
+        match node:
+            case n.Let(name, value) | n.Assign(name, _, value):
+                held[here, name] |= self._paths(body, value)
+            case n.Return(value):
+                held[here, _RESULT] |= self._paths(body, value)
+            case n.For(name, items) | n.Pipe(items, n.Call(_, (n.Lambda(name), *_))):
+                held[here, name] |= _inside(self._paths(body, items), _ITEM)
+            case n.Method(target, "set" | "put", (_, value)):
+                if found := self._graph.resolution.slot(body, target):
+                    held[target] |= (paths := self._paths(body, value))
+                    self._note(paths, *(_BY_TYPE.get(one.name) for one in found[1].type.args[-1:]))
+        for edge in self._graph.edges_at(body, node):
+            params = edge.callee.handler.params if edge.callee.handler else ()
+            for param, arg in zip(params, edge.args, strict=False):
+                held[id(edge.callee.root), param.name] |= (paths := self._paths(body, arg))
+                self._note(paths, _BY_TYPE.get(param.type.name))
+
+    def _note_uses(self, body: Body, node: n.Node) -> None:
+        """Record the fields that `node` reads, and the values that it expects in them."""
+        match node:
+            case n.Field() | n.Method():
+                self._note(self._paths(body, node))
+            case n.Call(name, (inner, *_)) if name in _CONVERSIONS:
+                self._note(self._paths(body, inner), _CONVERSIONS[name])
+            case n.If(test) | n.IfExpr(test) | n.Require(test) | n.Not(test) | n.Unary("!", test):
+                self._note(self._paths(body, test) - {()}, True)
+            case n.Binary(op, left, right):
+                for one, other in ((left, right), (right, left)):
+                    self._note(self._paths(body, one), _expected(op, other))
+            case n.Match(subject, arms):
+                for pattern in (pattern for arm in arms for pattern in arm.patterns):
+                    self._note_pattern(body, self._paths(body, subject), pattern)
+
+    def _note_pattern(self, body: Body, paths: set[Path], pattern: n.Pattern) -> None:
+        match pattern:
+            case n.LiteralPattern(literal):
+                self._note(paths, _expected("==", literal))
+            case n.Binding(name):
+                self._note(paths)
+                self._held[id(body.root), name] |= paths
+            case n.MapPattern(fields):
+                for name, inner in fields:
+                    self._note_pattern(body, _inside(paths, name), inner)
+
+    def _note(self, paths: Iterable[Path], example: object = None) -> None:
+        for path in paths:
+            if not (path and path[0] in _WRAPPERS):
+                known = self._examples.setdefault(path, [])
+                known += [] if example is None or example in known else [example]
+
+
+def _inside(paths: set[Path], name: str) -> set[Path]:
+    """Return the paths of the field `name` of the values at `paths`."""
+    found = set()
+    for path in paths:
+        if path and path[0] in _WRAPPERS:
+            found |= {path[1:]} if _WRAPPERS[path[0]] == name else set()
+        elif len(path) < DEPTH_MAX and name not in HIDDEN_FIELDS and (path or name != "error"):
+            found.add((*path, name))
+    return found
+
+
+def _expected(op: str, other: n.Node) -> object:
+    """Return an example of the operand that goes with `other`, or None if its type is unknown."""
+    if op in ("&&", "||"):
+        return True
+    if isinstance(other, n.Str | n.Int | n.Float | n.Bool):
+        return other.value
+    return (
+        1 if op in ("-", "*", "/", "%") or (op in COMPARISONS and op not in ("==", "!=")) else None
+    )
+
+
+def _neighbors(value: object) -> Iterator[object]:
+    if isinstance(value, bool):
+        yield not value
+    elif isinstance(value, int | float):
+        yield from (value - 1, value + 1, value * 0, value * 0 - 1, value + 1000)
+    elif isinstance(value, str):
+        yield from TEXTS
+
+
+def _with(container: Any, path: Path, value: object) -> Any:
+    """Return a copy of `container` that has `value` at `path`."""
+    if not path:
+        return value
+    if path[0] == _ITEM:
+        item = container[0] if isinstance(container, list) and container else None
+        return [one for one in [_with(item, path[1:], value)] if one is not _MISSING]
+    fields = container if isinstance(container, dict) else {}
+    fields = {**fields, path[0]: _with(fields.get(path[0]), path[1:], value)}
+    return {name: one for name, one in fields.items() if one is not _MISSING}

@@ -1,0 +1,160 @@
+"""The traces of a program's own tests, which a guided search takes as starting points.
+
+Only what clients and timers can do is recorded, so each state along such a trace is reachable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from inspect import isawaitable
+from typing import TYPE_CHECKING, Any
+
+from somart.errors import FAILURES
+from somart.model.program_spec import TestBlock
+from somart.txn.transaction import drive
+from somart.validation.request_type import request_value
+
+from ..frontend import nodes as n
+from ..frontend.program import Program, sections
+from .actions import VIA
+from .call_timeout import HandlerTimeout
+from .program_state import Action
+from .trace_runner import NodeModel, Trace
+from .trace_step import TraceEvent
+
+if TYPE_CHECKING:
+    from somart.txn.cell import Cell
+
+STEPS_MAX = 200
+"""Maximum number of steps of one test."""
+TESTS_MAX = 200
+
+
+def with_assertions_as_tests(program: Program) -> Program:
+    """Return the program with one more test block for the single assertions of each test cell."""
+
+    def cell(one: n.Cell) -> n.Cell:
+        rules = [rule for block in sections(one, n.Rules) for rule in block.rules]
+        values = [rule.value for rule in rules if isinstance(rule, n.Assert)]
+        if one.kind != "test" or not values:
+            return one
+        statements = tuple(n.ExprStmt(n.Try(v, span=v.span), span=v.span) for v in values)
+        others = tuple(part for part in one.sections if not isinstance(part, n.Rules))
+        test = n.Test("assertions", n.Block(statements, span=one.span), span=one.span)
+        return replace(one, sections=(*others, test))
+
+    return program.with_cells(tuple(map(cell, program.cells)))
+
+
+def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
+    """Run each test block on `model`, and yield its steps."""
+    cells = model.world.app.cells.values()
+    tests = [(c, one) for c in cells for one in c.soma_checks if isinstance(one, TestBlock)]
+    for cell, test in tests[:TESTS_MAX]:
+        recorder = _Recorder(model)
+        model.world.patience.busy = True
+        with suppress(_TooLong, HandlerTimeout, *FAILURES):
+            getattr(cell, test.method)(recorder)
+        model.world.patience.busy = False
+        yield tuple(recorder.trace)
+
+
+class _TooLong(BaseException):
+    """A test has taken `STEPS_MAX` steps. No `try` in the test can catch this."""
+
+
+class _Recorder:
+    """What the generated code of a test calls, in place of `somart.node.scenario.Scenario`."""
+
+    def __init__(self, model: NodeModel) -> None:
+        self._model = model
+        self._state = model.start
+        self._user: Any = None
+        self._steps = 0
+        self.trace: list[TraceEvent] = []
+
+    def check(self, *_: object) -> None:
+        """Ignore an assertion. The states of a failing test are as reachable as any other."""
+
+    compare = check
+
+    def as_user(self, user: object, *_: object) -> None:
+        self._user = user
+
+    def test_request(self) -> object:
+        return request_value(VIA, {"user": self._user})
+
+    def advance_clock(self, milliseconds: int, *_: object) -> None:
+        """Run the jobs and timers that are due, and wait for at least `milliseconds`."""
+        while events := self._model.events(self._state, 0):
+            events = [one for one in events if not one.happening.is_restart]
+            waits = [one for one in events if one.happening.wait]
+            due = [one for one in events if not one.happening.wait]
+            if due and self._take(due[0]):
+                continue
+            if milliseconds <= 0 or not waits:
+                return
+            wait = min(waits, key=lambda one: abs(one.happening.wait - milliseconds))
+            milliseconds -= wait.happening.wait
+            self._take(wait)
+
+    def call(self, cell: Cell, name: str, args: Sequence[object]) -> Any:
+        """Return the result of a handler, and keep its writes if a client could have called it."""
+        info = cell.soma_handlers[name]
+        result = self.run(getattr(cell, info.method), *args)
+        pairs = zip(info.params, args, strict=False)
+        given = tuple(arg for param, arg in pairs if param not in info.requests)
+        user = str(self._user or "") if info.requests else ""
+        if action := self._model.actions.call_of(
+            TraceEvent("", cell.soma_path, name, given, user=user)
+        ):
+            self._take(action)
+        return result
+
+    def remote(self, target: Any) -> _Remote:
+        return _Remote(self, target)
+
+    def run(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
+        """Return the result of `function` in the current state, and discard its writes."""
+        world, results = self._model.world, []
+
+        def body() -> None:
+            result = function(*args, **named)
+            results.append(drive(result, "a test") if isawaitable(result) else result)
+
+        self._count()
+        world.load_state(self._model.facts(self._state, 0))
+        world.luck.begin()
+        if error := world.run(body).error:
+            raise error
+        world.patience.busy = True
+        return results[0]
+
+    def _take(self, action: Action) -> bool:
+        self._count()
+        step = self._model.step(self._state, 0, action)
+        changed, self._state = bool(step.state != self._state), step.state
+        self.trace += [step.event] if changed else []
+        self._model.world.patience.busy = True
+        return changed
+
+    def _count(self) -> None:
+        self._steps += 1
+        if self._steps > STEPS_MAX:
+            raise _TooLong
+
+
+class _Remote:
+    """A cell, slot or builtin, as a test sees it."""
+
+    def __init__(self, recorder: _Recorder, target: Any) -> None:
+        self.__recorder = recorder  # Mangled, so that they hide no slot of the target.
+        self.__target = target
+
+    def __getattr__(self, name: str) -> _Remote:
+        return _Remote(self.__recorder, getattr(self.__target, name))
+
+    def __call__(self, *args: Any, **named: Any) -> Any:
+        return self.__recorder.run(self.__target, *args, **named)
