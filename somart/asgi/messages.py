@@ -20,11 +20,10 @@ Send = Callable[[Message], Awaitable[None]]
 _EMPTY = (204, 304)
 
 
-class SecureRequest(Request):
-    """A request that the server received over HTTPS."""
+class AsgiRequest(Request):
+    """A request of which the server knows the scheme and the mount point."""
 
-    __slots__ = ()
-    secure = True
+    __slots__ = ("root", "secure")
 
 
 def request_of(scope: Scope, body: bytes) -> Request:
@@ -40,9 +39,11 @@ def request_of(scope: Scope, body: bytes) -> Request:
     target = path_of(scope) + (f"?{query}" if query else "")
     if scope["type"] == "websocket":
         headers[b"upgrade"] = b"websocket"
-    kind = SecureRequest if scope.get("scheme") in ("https", "wss") else Request
     http10 = scope.get("http_version") == "1.0"
-    return kind(scope.get("method", "GET"), target, headers, body, http10=http10)
+    request = AsgiRequest(scope.get("method", "GET"), target, headers, body, http10=http10)
+    request.secure = scope.get("scheme") in ("https", "wss")
+    request.root = quote(scope.get("root_path", "").rstrip("/"))
+    return request
 
 
 def path_of(scope: Scope) -> str:

@@ -67,7 +67,7 @@ def timer_scope(
     try:
         with (
             call_scope(cell, block, TIMER),
-            trace_context.start_span(f"{block} [{cell}]", trace_context.INTERNAL, ""),
+            trace_context.start_span(f"{block} [{cell}]", trace_context.INTERNAL, None),
         ):
             try:
                 yield

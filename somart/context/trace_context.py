@@ -1,7 +1,7 @@
 """Distributed tracing across nodes and programs (W3C Trace Context).
 
-A request continues the trace in its `traceparent` header or starts a new one. The trace propagates
-to the handler's outgoing requests and to the jobs that it enqueues.
+A request continues the trace in its `traceparent` and `tracestate` headers, or starts a new one.
+The trace propagates to the handler's outgoing requests and to the jobs that it enqueues.
 """
 
 from __future__ import annotations
@@ -14,19 +14,24 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-HEADER = "traceparent"
+HEADER, STATE_HEADER = "traceparent", "tracestate"
 
 _PARENT = re.compile(r"([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
+_MEMBER = re.compile(r"[a-z0-9][a-z0-9_*/@-]{0,255}=[\x20-\x2b\x2d-\x3c\x3e-\x7e]{1,256}")
 _SAMPLED = 1
+_STATE_MEMBERS, _STATE_CHARS = 32, 512
+"""How much of a `tracestate` the standard requires to be passed on."""
+_METHODS = ("CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE")
 
 
 @dataclass(frozen=True, slots=True)
 class TraceContext:
-    """A position in a trace: the trace's `id`, and the id of the parent `span`."""
+    """A position in a trace: its `id`, the id of the parent `span`, and the vendors' `state`."""
 
     id: str
     span: str
     sampled: bool = True
+    state: str = ""
 
     @property
     def header(self) -> str:
@@ -34,15 +39,30 @@ class TraceContext:
         return f"00-{self.id}-{self.span}-{_SAMPLED if self.sampled else 0:02x}"
 
 
-def parse_traceparent(header: str) -> TraceContext | None:
-    """Parse a `traceparent` header. Return None if the standard requires ignoring it."""
+def parse_traceparent(header: str, state: str = "") -> TraceContext | None:
+    """Parse `traceparent` and `tracestate`. Return None if the standard ignores them."""
     found = _PARENT.fullmatch(header.strip())
     if found is None:
         return None
     version, trace, span, flags, rest = found.groups()
     if version == "ff" or (version == "00" and rest) or not int(trace, 16) or not int(span, 16):
         return None
-    return TraceContext(trace, span, bool(int(flags, 16) & _SAMPLED))
+    return TraceContext(trace, span, bool(int(flags, 16) & _SAMPLED), _valid_state(state))
+
+
+def _valid_state(state: str) -> str:
+    """Return the well-formed members of a `tracestate`, without the oldest if it is too long."""
+    given = (member.strip(" \t") for member in state.split(","))
+    members = list(filter(_MEMBER.fullmatch, given))[:_STATE_MEMBERS]
+    while len(",".join(members)) > _STATE_CHARS:
+        members.pop()
+    return ",".join(members)
+
+
+def trace_of(headers: Mapping[bytes, bytes]) -> TraceContext | None:
+    """Return the trace that a request continues."""
+    parent, state = (headers.get(name.encode(), b"") for name in (HEADER, STATE_HEADER))
+    return parse_traceparent(parent.decode("latin-1"), state.decode("latin-1")) if parent else None
 
 
 def begin() -> TraceContext:
@@ -65,16 +85,23 @@ def use_trace(trace: TraceContext | None) -> Iterator[None]:
         CURRENT.reset(token)
 
 
-def outgoing_traceparent() -> str | None:
-    """Return the `traceparent` for a handler's outgoing request, or None outside a trace."""
+def stored_trace() -> str:
+    """Return the current trace as one string, for a job. It is empty outside a trace."""
     trace = CURRENT.get()
-    return None if trace is None else trace.header
+    return "" if trace is None else f"{trace.header} {trace.state}".rstrip()
+
+
+def parse_stored(stored: str) -> TraceContext | None:
+    """Return the trace that `stored_trace` has described."""
+    return parse_traceparent(*stored.split(" ", 1))
 
 
 # --- span recording -------------------------------------------------------------------------------
 
-SERVER, CONSUMER, INTERNAL = "server", "consumer", "internal"
-"""Span kinds, for work started by a request, a job or a timer."""
+SERVER, CONSUMER, INTERNAL, CLIENT = "server", "consumer", "internal", "client"
+"""Span kinds: of a request, a job, a timer and an outgoing request."""
+ERROR_TYPE = "error.type"
+"""The attribute that marks a span as failed."""
 
 
 class TraceSpan(Protocol):
@@ -98,19 +125,27 @@ recorder: SpanRecorder | None = None
 
 
 @contextmanager
-def start_span(name: str, kind: str, header: str, **attributes: Any) -> Iterator[None]:
-    """Run the block in a span whose parent is given by the `traceparent` value `header`."""
-    parent = parse_traceparent(header)
+def start_span(name: str, kind: str, parent: TraceContext | None) -> Iterator[dict[str, Any]]:
+    """Run the block in a span. It may add the span's attributes to the dict that it gets."""
+    attributes: dict[str, Any] = {}
     if recorder is None:
         with use_trace(parent):
-            yield
+            yield attributes
         return
     span, error = recorder.begin(kind, parent), None
     try:
         with use_trace(span.trace):
-            yield
-    except Exception as failure:
-        error = str(failure)
+            yield attributes
+    except BaseException as failure:
+        attributes[ERROR_TYPE] = getattr(failure, "kind", None) or type(failure).__name__
+        error = "" if kind == CLIENT else str(failure)  # a library's message may quote a header
         raise
     finally:
         span.end(name, attributes, error)
+
+
+def method_attributes(method: str) -> tuple[str, dict[str, Any]]:
+    """Return the start of an HTTP span's name, and the attributes of its method."""
+    if method in _METHODS:
+        return method, {"http.request.method": method}
+    return "HTTP", {"http.request.method": "_OTHER", "http.request.method_original": method}

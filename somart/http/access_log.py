@@ -143,9 +143,7 @@ class ServerLog:
         if not self.requests:
             return
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
-        if "?" in target:
-            target = _IN_QUERY.sub(rf"\1{HIDDEN}", target)
-        method, target = printable(method), printable(target)
+        method, target = printable(method), printable(without_secrets(target))
         text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
         level = ERROR if status >= 500 else INFO
         if not self.structured:
@@ -215,3 +213,8 @@ class JsonStdout(HandlerStdout):
         for line in lines:
             super().write(self._log.shaped(INFO, line, {"printed": True}))
         return len(text)
+
+
+def without_secrets(target: str) -> str:
+    """Return a request's target without the values of secret query parameters."""
+    return _IN_QUERY.sub(rf"\1{HIDDEN}", target) if "?" in target else target

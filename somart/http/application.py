@@ -175,9 +175,9 @@ class Site:
         self._error_handler = next(shaping, None)
         self._document: dict[str, Any] | None = None
         credentials = options.credentials or credentials_of(app.spec)
-        proxies = TrustedProxies(app.spec.manifest.serve.proxies)
+        self.proxies = TrustedProxies(app.spec.manifest.serve.proxies)
         self.gate = Authenticator(
-            app.spec.name, credentials, self.origins, proxies, self._is_revoked
+            app.spec.name, credentials, self.origins, self.proxies, self._is_revoked
         )
         self._secret = credentials.secret
         if credentials.tokens is not None and credentials.tokens.issuer is not None:
@@ -291,9 +291,8 @@ class Site:
     def _trace(self, request: Request) -> None:
         """Continue the request's trace. Start one only if spans are recorded or logs are JSON."""
         if request.trace is None:
-            header = request.headers.get(_TRACE_HEADER)
-            if header is not None:
-                request.trace = trace_context.parse_traceparent(header.decode("latin-1"))
+            if _TRACE_HEADER in request.headers:
+                request.trace = trace_context.trace_of(request.headers)
             if trace_context.recorder is not None and not request.path.startswith("/__soma"):
                 request.span = trace_context.recorder.begin(trace_context.SERVER, request.trace)
                 request.trace = request.span.trace
@@ -588,7 +587,8 @@ class Site:
                 self.app.spec.manifest, public, self._contracts, self._error_handler is not None
             )
         if name == DOCUMENT:
-            return Response(200, to_json(self._document).encode())
+            servers = {"servers": [{"url": request.root}]} if request.root else {}
+            return Response(200, to_json({**self._document, **servers}).encode())
         top = request.path == f"/{DOCS}"
         return docs_reply(self._document, "./" if top else "../", DOCUMENT)
 

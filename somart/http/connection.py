@@ -240,7 +240,7 @@ class HttpConnection:
             return LEAVE
         data = _encode_response(request, response, True)
         sent = self._pipe.try_send(data)
-        server.log_request(request, response, started)
+        server.log_request(request, response, started, self._pipe.address)
         if sent < len(data):
             self._unsent = data[sent:]
             return LEAVE
@@ -275,14 +275,14 @@ class HttpConnection:
         request, response, started = answered
         server = self._server
         if response.stream is not None and request.method != "HEAD":
-            server.log_request(request, response, started)
+            server.log_request(request, response, started, self._pipe.address)
             await self._stream(request, response)
             return False
         keep_alive = keep_alive and not server.stopping and not response.close
         if response.application is not None:
             return await self._host(response.application, answered, keep_alive)
         await self._send(_encode_response(request, response, keep_alive))
-        server.log_request(request, response, started)
+        server.log_request(request, response, started, self._pipe.address)
         if response.close:
             await self._linger()
         return keep_alive
@@ -292,7 +292,7 @@ class HttpConnection:
         hosting = HostedResponse(request, self._send, keep_alive, response.headers)
         await hosting.run(application)
         response.status = hosting.status
-        self._server.log_request(request, response, started)
+        self._server.log_request(request, response, started, self._pipe.address)
         return hosting.complete and hosting.keep_alive
 
     async def _stream(self, request: Request, response: Response) -> None:

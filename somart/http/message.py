@@ -41,6 +41,7 @@ class Request:
     * `target`: the URL as sent. The names in `headers` are lowercase.
     * `route`: the cached result of routing.
     * `secure`: whether it is known to have arrived over HTTPS.
+    * `root`: the path under which an ASGI server has mounted the program.
     * `trace` and `span`: its trace context, and its span if spans are recorded.
     * `entity`: the entity whose state its handler read or changed.
     * `revoked`: on a remote store, False once its session has been found not to be revoked.
@@ -48,7 +49,7 @@ class Request:
     * `fast_path`: shared by the connection's requests that have the same head.
     """
 
-    secure = False
+    secure, root = False, ""
 
     __slots__ = (
         "bearer",

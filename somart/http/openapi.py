@@ -34,7 +34,11 @@ from .message import JSON_TYPE
 Json = dict[str, Any]
 
 VERSION = "3.1.0"
-_SOMETHING: Json = {"type": ["object", "array"]}
+_ANY_MAP: Json = {"type": "object", "additionalProperties": True}
+_ANY_LIST: Json = {"type": "array", "items": {}}
+_SOMETHING: Json = {"anyOf": [_ANY_MAP, _ANY_LIST]}
+"""Generators take a bare "object" for an empty one, and skip an array without `items`."""
+_BYTES: Json = {"type": "string", "format": "binary"}
 _ANY_STATUS = "default"
 _TOKEN = "token"
 _VARIABLE = re.compile(r"\{(\w+)\}")
@@ -72,6 +76,7 @@ def document(
         for name, record in contracts.records.items()
         if isinstance(record, RecordType)
     }
+    names = {name: _unused(name, records) for name in errors}
     info = {"title": manifest.name, "version": manifest.version}
     if text := " ".join(filter(None, about)):
         info["description"] = text
@@ -80,8 +85,11 @@ def document(
         "info": info,
         "paths": paths,
         "components": {
-            "schemas": {**errors, **records},
-            "responses": _RESPONSES,
+            "schemas": {**{names[name]: errors[name] for name in errors}, **records},
+            "responses": {
+                name: _error_response(text, names["Unfit" if name == "Unfit" else "Error"])
+                for name, text in _RESPONSES.items()
+            },
             **(
                 {"securitySchemes": schemes}
                 if _TOKEN in schemes or any(map(_requires_user, handlers.values()))
@@ -89,6 +97,14 @@ def document(
             ),
         },
     }
+
+
+def _unused(name: str, records: Json) -> str:
+    """Return the name of an error schema. The program's types keep theirs."""
+    taken = {one.replace("_", "").lower() for one in records}  # as generators normalize them
+    while name.lower() in taken:
+        name = f"Soma{name}"
+    return name
 
 
 def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
@@ -221,7 +237,7 @@ def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
         }
     content: Json = {JSON_TYPE: {"schema": schema}}
     if len(names) == 1 and contract.takes_bytes:
-        content[BINARY] = {}
+        content[BINARY] = {"schema": _BYTES}
     return {"required": bool(needed), "content": content}
 
 
@@ -233,7 +249,9 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
     binary = isinstance(kind, BytesType)
     success = "200" if info.route is None else str(info.route.status)
     usual = (
-        _response(success, BINARY, {}) if binary else _response(success, JSON_TYPE, _result(kind))
+        _response(success, BINARY, _BYTES)
+        if binary
+        else _response(success, JSON_TYPE, _result(kind))
     )
     found: Json = {success: usual}
     for made in info.answers:
@@ -241,8 +259,11 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
         if status == success == "200" and not media:  # `response(200, …)` may have any body
             found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
             continue
-        answer = _response(status, media or JSON_TYPE, {} if media else _SOMETHING)
-        found.setdefault(status, answer).get("content", {}).update(answer.get("content", {}))
+        answer = _response(status, media or JSON_TYPE, _schema_of(media))
+        known = found.setdefault(status, answer)
+        known.get("content", {}).update(answer.get("content", {}))
+        if media and status == success and not info.returns and "content" in known:
+            known["content"] = answer["content"] | known["content"]  # generators parse the first
     if info.changes:  # invariants, state machines or the Raft log may reject it
         found.setdefault("409", {"$ref": "#/components/responses/Refused"})
     if info.access is not None:
@@ -252,6 +273,13 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
         if not (reading and name in _OF_BODIES):
             found.setdefault(status, {"$ref": f"#/components/responses/{name}"})
     return dict(sorted(found.items()))
+
+
+def _schema_of(media: str) -> Json:
+    """Return the schema of a response that the program builds. No `media` means JSON."""
+    if not media or media == JSON_TYPE:
+        return {} if media else _SOMETHING
+    return {"type": "string"} if media.startswith("text/") else _BYTES
 
 
 def _response(status: str, media: str, schema: Json) -> Json:
@@ -287,7 +315,7 @@ def _result(kind: Type) -> Json:
         whole["required"] = ["result"]
     if isinstance(inner, String):
         as_it_is = "A String that is JSON, as it is"
-        others = [{"type": kind, "description": as_it_is} for kind in ("object", "array")]
+        others = [{**kind, "description": as_it_is} for kind in (_ANY_MAP, _ANY_LIST)]
         return {"anyOf": [whole, *others]}  # some tools do not support a list of types here
     return whole
 
@@ -338,7 +366,7 @@ _SCHEMAS: Json = {
 }
 
 
-def _error_response(description: str, schema: str = "Error") -> Json:
+def _error_response(description: str, schema: str) -> Json:
     schema_ref = {"$ref": f"#/components/schemas/{schema}"}
     return {"description": description, "content": {JSON_TYPE: {"schema": schema_ref}}}
 
@@ -349,17 +377,15 @@ _SCHEMES: Json = {
 }
 """The security schemes. Sessions need none, since browsers send the cookie automatically."""
 
-_RESPONSES: Json = {
-    "Refused": _error_response("The program has refused it; nothing has changed"),
-    "Unknown": _error_response("It is not known who calls"),
-    "Forbidden": _error_response("This caller, or a page of another origin, may not call this"),
-    "Unreadable": _error_response("The request cannot be read"),
-    "Foreign": _error_response("A page of another origin may not call this"),
-    "TooLarge": _error_response("The body is too large"),
-    "Packed": _error_response("The body is compressed"),
-    "Unfit": _error_response(
-        "What came does not fit the declared types; nothing was called", "Unfit"
-    ),
-    "Failed": _error_response("The program has failed; nothing has changed"),
-    "Later": _error_response("Not now: try again after `Retry-After` seconds"),
+_RESPONSES = {
+    "Refused": "The program has refused it; nothing has changed",
+    "Unknown": "It is not known who calls",
+    "Forbidden": "This caller, or a page of another origin, may not call this",
+    "Unreadable": "The request cannot be read",
+    "Foreign": "A page of another origin may not call this",
+    "TooLarge": "The body is too large",
+    "Packed": "The body is compressed",
+    "Unfit": "What came does not fit the declared types; nothing was called",
+    "Failed": "The program has failed; nothing has changed",
+    "Later": "Not now: try again after `Retry-After` seconds",
 }

@@ -9,7 +9,8 @@ from dataclasses import replace
 
 import trio
 
-from ..context.trace_context import TraceSpan
+from ..context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
+from .access_log import without_secrets
 from .application import Site
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection
@@ -55,11 +56,13 @@ class HttpServer:
         self._accepting = trio.CancelScope()
         self._all_gone = trio.Event()
 
-    def log_request(self, request: Request, response: Response, started: float) -> None:
+    def log_request(
+        self, request: Request, response: Response, started: float, sender: str
+    ) -> None:
         """End the request's span and log the request. `--verbose` adds the response body."""
         log = self.site.log
         if request.span is not None:
-            self._end(request.span, request, response)
+            self._end(request.span, request, response, sender)
         if log.requests:
             seconds = time.perf_counter() - started
             fields = self._fields(request, response) if log.structured else None
@@ -70,19 +73,22 @@ class HttpServer:
         if log.verbose:
             log.detail("response body", response.body.decode("utf-8", "replace"))
 
-    def _end(self, span: TraceSpan, request: Request, response: Response) -> None:
+    def _end(self, span: TraceSpan, request: Request, response: Response, sender: str) -> None:
         """End a request's span, with attributes named per OpenTelemetry's HTTP conventions."""
         route = self.site.route_of(request)
         handler = self.site.handler_of(request) if route is None else route.path
-        attributes = {
-            "http.request.method": request.method,
+        name, attributes = method_attributes(request.method)
+        attributes |= {
             "http.response.status_code": response.status,
-            "url.path": request.path,
             "http.route": handler,
+            "url.scheme": "https" if self.site.proxies.secure(request, sender) else "http",
+            "url.path": request.path,
+            "url.query": without_secrets(request.target).partition("?")[2] or None,
+            "network.peer.address": sender or None,
             "soma.entity": request.entity,
+            ERROR_TYPE: str(response.status) if response.status >= 500 else None,
         }
-        error = response.error if response.status >= 500 else None
-        span.end(f"{request.method} {handler}" if handler else request.method, attributes, error)
+        span.end(f"{name} {handler}" if handler else name, attributes, response.error)
 
     def _fields(self, request: Request, response: Response) -> dict[str, object]:
         """Return the extra fields for a request's JSON log record."""

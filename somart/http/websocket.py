@@ -51,7 +51,7 @@ class SocketAccess:
         self._site = site
         self._request = request
         self._sender = sender
-        self._trace = request.headers.get(trace_context.HEADER.encode(), b"").decode("latin-1")
+        self._trace = trace_context.trace_of(request.headers)
         self._check = site.socket_check(HANDLER, request, sender)
 
     async def admit(self) -> Caller:

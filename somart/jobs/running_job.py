@@ -82,8 +82,9 @@ class RunningJob:
     async def run(self) -> None:
         """Make the attempt and commit its outcome. Raises SomaError if that cannot be stored."""
         job = self.job
-        name, tags = f"later {job.cell}.{job.runs}", {"soma.tries": job.tried}
-        with trace_context.start_span(name, trace_context.CONSUMER, job.trace, **tags):
+        name, parent = f"later {job.cell}.{job.runs}", trace_context.parse_stored(job.trace)
+        with trace_context.start_span(name, trace_context.CONSUMER, parent) as attributes:
+            attributes["soma.tries"] = job.tried
             await self._advance(job)
 
     async def release(self) -> None:

@@ -6,7 +6,9 @@ It is enabled when the standard environment variables name a collector. The metr
 
 from __future__ import annotations
 
+import math
 import os
+import re
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
@@ -18,34 +20,64 @@ from ..http.prometheus import COUNTER, GAUGE, MetricFamily, MetricSample
 from ..txn.call_metrics import BOUNDS
 
 if TYPE_CHECKING:
-    from opentelemetry.sdk.resources import Resource
     from opentelemetry.trace import Span as SdkSpan
 
     from ..txn.program import ProgramSpec
 
-_ENDPOINTS = tuple(f"OTEL_EXPORTER_OTLP_{signal}ENDPOINT" for signal in ("", "TRACES_", "METRICS_"))
-_INTERVAL = "OTEL_METRIC_EXPORT_INTERVAL"
 _INTERVAL_MS = 60_000
 _LAST_SECONDS = 5.0
 _SCOPE = "soma"
 _MISSING = "warning: OpenTelemetry is asked for, and its SDK is not installed (the extra `otel`)"
+_UNITS = {"seconds": "s", "bytes": "By"}
+"""By the last word of a metric's name. Others have none: Prometheus takes "1" for a ratio."""
 
-
-def is_configured(environment: Mapping[str, str]) -> bool:
-    """Return whether the environment names a collector and does not disable the SDK."""
-    off = environment.get("OTEL_SDK_DISABLED", "").lower() == "true"
-    return not off and any(environment.get(name) for name in _ENDPOINTS)
+_POSITIVE = r"(?=.*[1-9])[0-9]{1,15}"
+_SUPPORTED = {
+    "(TRACES|METRICS)_EXPORTER": "otlp|none",
+    "EXPORTER_OTLP_(TRACES_|METRICS_)?PROTOCOL": "http/protobuf",
+    "EXPORTER_OTLP_(TRACES_|METRICS_)?COMPRESSION": "gzip|deflate|none",
+    "EXPORTER_OTLP_(TRACES_|METRICS_)?TIMEOUT": r"[0-9]+(\.[0-9]+)?",
+    "EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE": "cumulative",
+    "(BSP|METRIC_EXPORT)_.+": _POSITIVE,
+    ".+_LIMIT": "[0-9]{1,15}",
+    "PROPAGATORS": "(.+,)?tracecontext(,.+)?",
+}
+"""Patterns of variables after `OTEL_`, and of their values."""
 
 
 def telemetry_of(spec: ProgramSpec, node: str, log: Callable[[str], None]) -> Telemetry | None:
-    """Return the node's exporter, or None if export is not configured or the SDK is missing."""
-    if not is_configured(os.environ):
+    """Return the node's exporter, or None if export is not configured or not possible."""
+    if not any(map(_is_exported, ("TRACES", "METRICS"))):
         return None
+    _unset_unsupported(log)
     try:
         return Telemetry(spec.name, spec.manifest.version, node, log)
     except ImportError:
         log(_MISSING)
-        return None
+    except ValueError as error:
+        log(f"warning: OpenTelemetry is off: {printable(str(error))}")
+    return None
+
+
+def _is_exported(signal: str) -> bool:
+    """Return whether the environment asks for the export of "TRACES" or "METRICS"."""
+    exporter = os.environ.get(f"OTEL_{signal}_EXPORTER", "").strip().lower()
+    if exporter == "none" or os.environ.get("OTEL_SDK_DISABLED", "").lower() == "true":
+        return False
+    endpoints = (f"OTEL_EXPORTER_OTLP_{part}ENDPOINT" for part in ("", f"{signal}_"))
+    return "otlp" in exporter or any(map(os.environ.get, endpoints))
+
+
+def _unset_unsupported(log: Callable[[str], None]) -> None:
+    """Treat invalid values as unset, as the standard says. The SDK would fail on some."""
+    for name, value in list(os.environ.items()):
+        for names, values in _SUPPORTED.items():
+            if re.fullmatch(f"OTEL_{names}", name) and not re.fullmatch(values, value.lower()):
+                if value:
+                    log(f"warning: {name}={printable(value)} is not supported, and is ignored")
+                if not (name.endswith("_EXPORTER") and "otlp" in value):
+                    del os.environ[name]
+                break
 
 
 class Telemetry(SpanRecorder):
@@ -54,11 +86,13 @@ class Telemetry(SpanRecorder):
     def __init__(self, service: str, version: str, node: str, log: Callable[[str], None]) -> None:
         from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
         from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
+        from opentelemetry.sdk.resources import OTELResourceDetector, Resource
         from opentelemetry.sdk.trace import TracerProvider
         from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
         self._log = log
-        self._resource = _resource(service, version, node)
+        own = {"service.name": service, "service.version": version, "service.instance.id": node}
+        self._resource = Resource.create(own).merge(OTELResourceDetector().detect())
         self._provider = TracerProvider(resource=self._resource, shutdown_on_exit=False)
         self._provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
         self._tracer = self._provider.get_tracer(_SCOPE, version)
@@ -70,7 +104,8 @@ class Telemetry(SpanRecorder):
         from opentelemetry import trace
 
         context = trace.set_span_in_context(trace.NonRecordingSpan(_context(parent)))
-        return _RecordedSpan(self._tracer.start_span(kind, context, trace.SpanKind[kind.upper()]))
+        span = self._tracer.start_span(kind, context, trace.SpanKind[kind.upper()])
+        return _RecordedSpan(span, parent.state if parent else "")
 
     async def run(self, families: Callable[[], Awaitable[list[MetricFamily]]]) -> None:
         """Export metrics periodically until cancelled, then flush with a short timeout.
@@ -79,11 +114,11 @@ class Telemetry(SpanRecorder):
         """
         import trio
 
-        trace_context.recorder = self
-        seconds = float(os.environ.get(_INTERVAL) or _INTERVAL_MS) / 1000
+        trace_context.recorder = self if _is_exported("TRACES") else None
+        seconds = int(os.environ.get("OTEL_METRIC_EXPORT_INTERVAL", _INTERVAL_MS)) / 1000
         try:
             while True:
-                await trio.sleep(seconds)
+                await trio.sleep(seconds if _is_exported("METRICS") else math.inf)
                 await self._send(self._metrics.export, await families())
         finally:
             trace_context.recorder = None
@@ -102,7 +137,8 @@ class Telemetry(SpanRecorder):
 
     def _close(self, data: Any) -> None:
         self._provider.shutdown()
-        self._metrics.export(data)
+        if _is_exported("METRICS"):
+            self._metrics.export(data)
         self._metrics.shutdown()
 
     def _data(self, families: Iterable[MetricFamily]) -> Any:
@@ -116,12 +152,11 @@ class Telemetry(SpanRecorder):
 
 
 class _RecordedSpan(TraceSpan):
-    def __init__(self, span: SdkSpan) -> None:
+    def __init__(self, span: SdkSpan, state: str) -> None:
         self._span = span
         context = span.get_span_context()
-        self.trace = TraceContext(
-            f"{context.trace_id:032x}", f"{context.span_id:016x}", context.trace_flags.sampled
-        )
+        ids = f"{context.trace_id:032x}", f"{context.span_id:016x}"
+        self.trace = TraceContext(*ids, context.trace_flags.sampled, state)
 
     def end(self, name: str, attributes: Mapping[str, Any], error: str | None = None) -> None:
         from opentelemetry.trace import Status, StatusCode
@@ -130,35 +165,25 @@ class _RecordedSpan(TraceSpan):
         for name, value in attributes.items():
             if value is not None:
                 self._span.set_attribute(name, value)
-        if error is not None:
-            self._span.set_status(Status(StatusCode.ERROR, error))
+        if attributes.get(trace_context.ERROR_TYPE):
+            self._span.set_status(Status(StatusCode.ERROR, error or None))
         self._span.end()
 
 
 def _context(parent: TraceContext | None) -> Any:
-    from opentelemetry.trace import INVALID_SPAN_CONTEXT, SpanContext, TraceFlags
+    from opentelemetry.trace import INVALID_SPAN_CONTEXT, SpanContext, TraceFlags, TraceState
 
     if parent is None:
         return INVALID_SPAN_CONTEXT
     flags = TraceFlags(TraceFlags.SAMPLED if parent.sampled else TraceFlags.DEFAULT)
-    return SpanContext(int(parent.id, 16), int(parent.span, 16), is_remote=True, trace_flags=flags)
-
-
-def _resource(service: str, version: str, node: str) -> Resource:
-    """Describe this node. A service name from the environment takes precedence."""
-    from opentelemetry.sdk.resources import Resource
-
-    own = {"service.version": version, "service.instance.id": node}
-    named = os.environ.get("OTEL_SERVICE_NAME") or "service.name=" in os.environ.get(
-        "OTEL_RESOURCE_ATTRIBUTES", ""
-    )
-    return Resource.create(own if named else {"service.name": service, **own})
+    state = TraceState.from_header([parent.state] if parent.state else [])
+    return SpanContext(int(parent.id, 16), int(parent.span, 16), True, flags, state)
 
 
 def _metric(family: MetricFamily, began: int, now: int) -> Any:
     from opentelemetry.sdk.metrics import export
 
-    unit = "s" if family.name.endswith("_seconds") else "1"
+    unit = _UNITS.get(family.name.rpartition("_")[2], "")
     if family.kind in (COUNTER, GAUGE):
         points = [
             export.NumberDataPoint(dict(one.labels), began, now, +one.value)  # bool to int

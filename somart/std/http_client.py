@@ -20,6 +20,7 @@ from .http_pool import client, port_of, ready
 from .http_proxies import proxy_for
 from .http_response_body import BodySink, BodyTooLarge
 from .http_streaming import LambdaFailed, StreamSink
+from .http_tracing import client_span
 from .url_credentials import redacted, without_userinfo
 
 if TYPE_CHECKING:
@@ -153,14 +154,16 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
         url = outgoing.url
         _check_target(url)
         proxy = proxy_for(url.scheme, url.host, port_of(url), os.environ)
-        async with connection_limits().admit((url.host, port_of(url)), timer):
-            response = await client(proxy).send(outgoing, stream=True, follow_redirects=False)
-            try:
-                if response.next_request is None or not request.redirects:
-                    return await _read_response(response, request, hops > 0)
-                outgoing = response.next_request
-            finally:
-                await response.aclose()
+        with client_span(outgoing, request.headers, hops) as note_response:
+            async with connection_limits().admit((url.host, port_of(url)), timer):
+                response = await client(proxy).send(outgoing, stream=True, follow_redirects=False)
+                try:
+                    note_response(response.status_code)
+                    if response.next_request is None or not request.redirects:
+                        return await _read_response(response, request, hops > 0)
+                    outgoing = response.next_request
+                finally:
+                    await response.aclose()
         if not _keeps_credentials(url, outgoing.url):
             for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
                 del outgoing.headers[name]

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from ..base import limits
-from ..context import trace_context
 from ..executor.reentrant_calls import HEADER, header_for
 from .http_decoding import ACCEPTED_ENCODINGS
 from .http_proxies import ProxyError
@@ -99,17 +98,14 @@ def _ssl_context() -> ssl.SSLContext:
 
 
 async def _add_caller_header(request: httpx.Request) -> None:
-    """Add the trace header, and the reentrancy header if a handler is calling its own node.
+    """Add the reentrancy header if a handler is calling its own node.
 
-    Other hosts never receive the latter; see `executor/reentrant_calls.py`.
+    Other hosts never receive it; see `executor/reentrant_calls.py`.
     """
     request.headers.pop(HEADER, None)
     call = header_for(request.url.host, port_of(request.url))
     if call is not None:
         request.headers[HEADER] = call
-    trace = trace_context.outgoing_traceparent()
-    if trace is not None:
-        request.headers.setdefault(trace_context.HEADER, trace)
 
 
 async def _close_on_exit(kept: httpx.AsyncClient) -> None:

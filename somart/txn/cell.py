@@ -342,7 +342,7 @@ class Cell:
             policy=how,
             by=".".join(stored[:2]) if by is None else text(by),
             node="" if how.counted or outbox.remote else self.app.node,
-            trace=trace_context.outgoing_traceparent() or "",
+            trace=trace_context.stored_trace(),
             unique="" if unique is _NOT_UNIQUE else unique_key(unique, "later: `unique`"),
             fair="" if fair is None else text(fair),
             params=handlers[handler].params[: len(args)],

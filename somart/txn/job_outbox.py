@@ -68,7 +68,7 @@ class Job:
     * `cancelled`: nonzero if it must not be retried.
     * `node`: the cluster node that enqueued it, or empty if one node must enforce its limits across
       the cluster.
-    * `trace`: the `traceparent` of the request that enqueued it (`trace_context.py`).
+    * `trace`: the trace of the request that enqueued it (`trace_context.py`).
     * `unique`: the key under which its status is kept, if any.
     * `fair`: the key by which it takes turns with the other jobs under its limits.
     * `params` and `callbacks`: the names of its arguments, and the suffixes of the handlers that

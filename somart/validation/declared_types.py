@@ -288,8 +288,7 @@ class MapType(Type):
         self.item = item
 
     def schema(self) -> Schema:
-        items = self.item.schema()
-        return {"type": "object", "additionalProperties": items} if items else {"type": "object"}
+        return {"type": "object", "additionalProperties": self.item.schema() or True}
 
     def accept(self, value: Value) -> Value:
         if type(value) is not dict:
@@ -328,7 +327,7 @@ class RecordType(Type):
             fields[name] = {**fields[name], "default": parse_json(to_json(value))}
         return {
             "type": "object",
-            "properties": {**fields, RECORD_MARK: {"const": self.name}},
+            "properties": {**fields, RECORD_MARK: {"type": "string", "const": self.name}},
             "required": [name for name in needed if name not in self.defaults],
             "additionalProperties": False,
         }

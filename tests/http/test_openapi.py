@@ -138,10 +138,10 @@ def test_answers_have_the_documented_form(
             answer = operation["responses"][str(status)]
             if "$ref" in answer:
                 answer = document["components"]["responses"][answer["$ref"].rpartition("/")[2]]
-            schema = answer["content"][headers["content-type"].partition(";")[0]].get("schema")
-            if schema is not None:
-                whole = {**schema, "components": document["components"]}
-                Draft202012Validator(whole).validate(json.loads(content))
+            media = headers["content-type"].partition(";")[0]
+            whole = {**answer["content"][media]["schema"], "components": document["components"]}
+            sent = content.decode() if media.startswith("text/") else json.loads(content)
+            Draft202012Validator(whole).validate(sent)
 
     run(test)
 
@@ -177,3 +177,16 @@ def test_programs_keep_these_paths_and_may_turn_the_pages_off() -> None:
                     assert body.startswith(begin), path
 
     run(test)
+
+
+def test_the_programs_types_keep_their_names() -> None:
+    types = (
+        "cell type Error { code: Int } cell type SomaError { a: Int } cell type Unfit { b: Int }"
+    )
+    document = document_of(f"{types} cell A {{ on f(e: Error) {{ next_id() }} }}")
+    validate(document)
+    schemas, responses = (document["components"][part] for part in ("schemas", "responses"))
+    assert schemas["Error"]["required"] == ["code"]
+    for response in responses.values():
+        name = response["content"]["application/json"]["schema"]["$ref"].rpartition("/")[2]
+        assert schemas[name]["required"] == ["error"]
