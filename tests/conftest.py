@@ -30,6 +30,13 @@ def own_root_for_nested_pytest(tmp_path_factory):
     os.environ["PYTEST_DEBUG_TEMPROOT"] = str(tmp_path_factory.mktemp("nested"))
 
 
+@pytest.fixture
+def without_unix(monkeypatch):
+    """Hide what Windows lacks from the processes that the test starts."""
+    folder = os.path.join(os.path.dirname(__file__), "project", "without_unix")
+    monkeypatch.setenv("PYTHONPATH", folder, prepend=os.pathsep)
+
+
 def pytest_xdist_auto_num_workers() -> int:
     """One more than there are processors: many tests wait for processes that they have started."""
     return (os.cpu_count() or 1) + 1

@@ -24,6 +24,7 @@ AHEAD = 8
 def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | None = None) -> int:
     """Atomically write a backup of a node or a database to `output`. Return the exit code."""
     from somart.base.atomic_files import private_opener, sync_folder
+    from somart.base.system import sync_file
     from somart.cluster.backup import BackupError
     from somart.cluster.restore import verify
     from somart.errors import SomaError
@@ -35,7 +36,7 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
         with open(partial, "wb", opener=private_opener) as file:
             if code := copy_backup(source, file.fileno(), key_file):
                 return code
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
         found = verify(partial)
         os.replace(partial, target)
         sync_folder(target.parent)
@@ -104,8 +105,7 @@ class _BackupWriter:
         self.refused = f"{address} ended the connection"
 
     async def use(self, channel: Channel) -> None:
-        from somart.cluster.online_backup import BACKUP
-        from somart.protocols.wire.messages import Chunk, Command, Done
+        from somart.protocols.wire.messages import BACKUP, Chunk, Command, Done
 
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
             for message, _ in batch:

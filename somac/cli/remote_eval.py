@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import getpass
 import json
-import os
 import socket
 import sys
 from dataclasses import dataclass
 
 from somart.base import limits
 from somart.base.log_escaping import printable
+from somart.base.system import optional_module, user_id
 
 from .bus_client import NodeEndpoint
 from .cluster import ask_node, report_no_response
@@ -66,8 +66,7 @@ class RemoteSession:
 
         self.variables = ["json", "{}"]
         if is_terminal := sys.stdin.isatty():
-            import readline  # noqa: F401 (gives `input` history and line editing)
-
+            optional_module("readline")  # gives `input` history and line editing
             mode = "each input commits" if self.write else "read-only"
             print_stderr(f"{self.endpoint.address}, {mode}; :help for help")
         while (text := next_input()) is not None and text.strip() not in (":quit", ":q"):
@@ -83,5 +82,5 @@ def _operator() -> str:
     try:
         user = getpass.getuser()
     except (KeyError, OSError):  # a container's user may have no name
-        user = str(os.getuid())
+        user = str(user_id())
     return f"{user}@{socket.gethostname()}"

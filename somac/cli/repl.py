@@ -14,6 +14,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from somart.base.system import optional_module
+
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.lexer import scan
 from ..frontend.load import load, load_text
@@ -196,8 +198,8 @@ def _execute(session: InteractiveSession, text: str) -> int:
 
 def _setup_readline(session: InteractiveSession) -> None:
     """Enable history, line editing and tab completion for `input`."""
-    import readline
-
+    if (readline := optional_module("readline")) is None:
+        return
     found: list[str] = []
 
     def complete(word: str, state: int) -> str | None:

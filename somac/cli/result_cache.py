@@ -19,6 +19,8 @@ from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from somart.base.system import user_id
+
 from .. import __version__
 
 if TYPE_CHECKING:
@@ -256,7 +258,8 @@ def _read_private(entry: Path) -> Any:
     """Return the JSON in a file; raise PermissionError if another user can have written it."""
     with entry.open(encoding="utf-8") as file:
         status = os.fstat(file.fileno())
-        if status.st_uid != os.geteuid() or status.st_mode & _OTHERS_WRITE:
+        user = user_id()
+        if user is not None and (status.st_uid != user or status.st_mode & _OTHERS_WRITE):
             raise PermissionError(f"'{entry}' is not private")
         return json.loads(file.read(ENTRY_BYTES_MAX))
 

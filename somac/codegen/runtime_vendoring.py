@@ -73,6 +73,7 @@ FEATURES = (
             "cluster.bootstrap": ("ClusterNode",),
             "cluster.data_preflight": ("DataPreflight",),
             "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
+            "cluster.online_backup": ("member_backup", "recovery_backup"),
             "cluster.quorum_loss_recovery": (
                 *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
             ),
@@ -204,6 +205,7 @@ FEATURES = (
                 *("TimerGate", "TimerSchedule", "apply_decision", "begin"),
                 *("decide_timer", "run_timers", "schedule_of"),
             ),
+            "executor.timer_tables": ("create_timer_tables",),
             "model.calendar_schedule": ("Calendar",),
         },
         error="this package cannot run timers because its program declares none",

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from somart.base.system import cpu_clock
 
 SECONDS = 1.0
 """CPU time allowed for one call. A typical call takes a few microseconds."""
@@ -39,10 +40,10 @@ class Watchdog:
             watch.join()
 
     def _watch(self, done: threading.Event, thread: int) -> None:
-        clock = time.pthread_getcpuclockid(thread)
+        clock = cpu_clock(thread)
         call, since = -1, 0.0
         while not done.wait(SECONDS / 4):
-            now = time.clock_gettime(clock)
+            now = clock()
             if self.begun != call or not self.busy:
                 call, since = self.begun, now
             elif now - since > SECONDS:

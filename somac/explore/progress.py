@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
-import resource
-from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
+
+from somart.base import system
 
 SOME = 256
 """The number of states between checks of memory use."""
@@ -45,21 +43,9 @@ class ExplorationMonitor:
     def _exceeds_memory(self, share: float) -> bool:
         self._looked += 1
         due = self.memory > 0 and self._looked % SOME == 0
-        return due and resident_memory() > share * self.memory
-
-
-def resident_memory() -> int:
-    """Return the process's resident memory in bytes, or its peak if /proc is unavailable."""
-    try:
-        pages = int(Path("/proc/self/statm").read_text("ascii").split()[1])
-        return pages * os.sysconf("SC_PAGE_SIZE")
-    except OSError:
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss  # In bytes on such systems.
+        return due and (system.resident_bytes() or system.peak_bytes() or 0) > share * self.memory
 
 
 def half_of_memory() -> int:
-    """Return half the memory of this machine or container, in bytes."""
-    most = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    with suppress(OSError, ValueError):  # The file contains "max" if there is no limit.
-        most = min(most, int(Path("/sys/fs/cgroup/memory.max").read_text("ascii")))
-    return most // 2
+    """Return half the memory of this machine or container in bytes, or 0 if it is unknown."""
+    return (system.memory_bytes() or 0) // 2

@@ -22,6 +22,8 @@ from pygls.exceptions import JsonRpcInvalidParams
 from pygls.lsp.server import LanguageServer
 from pygls.uris import from_fs_path, to_fs_path
 
+from somart.base.thread_stacks import stack_bytes
+
 from .. import __version__
 from ..formatter import format_text
 from ..frontend.diagnostics import Diagnostic, Severity
@@ -40,7 +42,6 @@ PAUSE_SECONDS = 0.15
 """The time without typing after which a document is analyzed."""
 SWITCH_SECONDS = 0.0002
 """The longest time that the analysis thread may hold the GIL while a request waits."""
-STACK_BYTES = 512 * 1024 * 1024  # Address space only. Deep nesting needs deep recursion.
 MOST_PROPOSALS = 100
 _LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n|\Z)")
 """A line as the protocol defines it."""
@@ -81,7 +82,7 @@ class SomaServer(LanguageServer):
         self.pending: dict[str, asyncio.Task[None]] = {}
         self.proofs = VerificationCache()
         self.tidying = IdleGcScheduler()
-        before = threading.stack_size(STACK_BYTES)
+        before = threading.stack_size(stack_bytes())  # deep nesting needs deep recursion
         self.scholar = ThreadPoolExecutor(1, "soma-study", _start_thread)
         self.scholar.submit(int).result()  # Start the thread while the stack size applies.
         threading.stack_size(before)

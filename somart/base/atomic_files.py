@@ -6,6 +6,8 @@ import errno
 import os
 from pathlib import Path
 
+from .system import sync_file
+
 _OWNER = 0o600
 _OWNER_FOLDER = 0o700
 
@@ -38,7 +40,7 @@ def write_atomic(path: Path, content: bytes) -> None:
     with open(fresh, "wb", opener=private_opener) as out:
         out.write(content)
         out.flush()
-        os.fsync(out.fileno())
+        sync_file(out.fileno())
     fresh.replace(path)
     sync_folder(path.parent)
 
@@ -54,7 +56,7 @@ def sync_folder(folder: Path) -> None:
     except PermissionError:
         return
     try:
-        os.fsync(handle)
+        sync_file(handle)
     except OSError as error:
         if error.errno not in (errno.EINVAL, errno.ENOTSUP):
             raise

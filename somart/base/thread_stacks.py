@@ -5,9 +5,10 @@ A Soma call is one Python frame, sometimes with C frames in between (a lambda in
 
 from __future__ import annotations
 
-import resource
 import threading
 from contextlib import suppress
+
+from . import system
 
 STACK_BYTES = 512 * 1024 * 1024
 """This is address space, not memory: only the pages that a deep recursion touches are used."""
@@ -21,9 +22,9 @@ _M_ARENA_MAX = -8
 
 def stack_bytes() -> int:
     """Return the stack size for threads that run handlers."""
-    bounds = (resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
-    shares = [bound // _SHARE >> 20 << 20 for bound in bounds if bound != resource.RLIM_INFINITY]
-    return min([STACK_BYTES, *shares])
+    bounds = map(system.soft_limit, ("AS", "DATA"))
+    shares = [bound // _SHARE >> 20 << 20 for bound in bounds if bound is not None]
+    return min([STACK_BYTES, system.LARGEST_STACK, *shares])
 
 
 def recursion_limit() -> int:
@@ -33,7 +34,7 @@ def recursion_limit() -> int:
 
 def start_deep(thread: threading.Thread) -> None:
     """Start `thread` with a stack of `stack_bytes()`."""
-    if resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY:
+    if system.soft_limit("AS") is not None:
         _share_one_heap()
     before = threading.stack_size(stack_bytes())
     try:

@@ -100,6 +100,15 @@ class BackupSnapshot:
                 yield [number, key, None, "", GONE, expires, encode_version(deleted)]
 
 
+async def standalone_backup(
+    spec: ProgramSpec, engine: StandaloneEngine, node: str
+) -> Iterator[bytes]:
+    """Return the chunks of a backup once its contents are durable. Raises SomaError."""
+    copy = BackupSnapshot(spec, engine, node)
+    await engine.wait_durable(copy.ticket)
+    return copy.chunks()
+
+
 def file_chunks(header: Mapping[str, Any], rows: Iterable[list[Any]]) -> Iterator[bytes]:
     """Yield the file with this header and these rows, in chunks of about CHUNK_BYTES."""
     digest = hashlib.sha256()

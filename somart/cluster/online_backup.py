@@ -1,4 +1,4 @@
-"""Backs up a running node: its memory at one commit, and the high-water marks of its ids."""
+"""Backs up a cluster through a member: its memory at one commit, and the high-water marks of its ids."""
 
 from __future__ import annotations
 
@@ -11,9 +11,7 @@ import trio
 from ..backends.backup_tables import TableBackup
 from ..backends.cluster_engine import ClusterEngine
 from ..backends.eventual.remote_reads import await_response
-from ..backends.sqlite.engine import StandaloneEngine
 from ..errors import UNAVAILABLE, SomaError
-from ..protocols.wire.messages import BACKUP as BACKUP
 from .backup import BackupSnapshot
 
 if TYPE_CHECKING:
@@ -33,15 +31,6 @@ together can have obtained in the meantime.
 """
 
 _POLL_SECONDS = 0.02
-
-
-async def standalone_backup(
-    spec: ProgramSpec, engine: StandaloneEngine, node: str
-) -> Iterator[bytes]:
-    """Return the chunks of a backup once its contents are durable. Raises SomaError."""
-    copy = BackupSnapshot(spec, engine, node)
-    await engine.wait_durable(copy.ticket)
-    return copy.chunks()
 
 
 async def member_backup(spec: ProgramSpec, member: ClusterNode) -> Iterator[bytes]:

@@ -8,7 +8,6 @@ process. The new cluster name keeps the old nodes out, so the two histories neve
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -18,6 +17,7 @@ import trio.lowlevel
 
 from ..backends.eventual.standalone_import import quarantine_database
 from ..base.atomic_files import private_opener, sync_folder
+from ..base.system import sync_file
 from .membership.member_table import ALIVE
 from .restore import restore
 
@@ -78,7 +78,7 @@ async def write_recovery_backup(pieces: Iterator[bytes], data: Path) -> None:
         for piece in pieces:  # yields, so that probes are still acknowledged
             await out.write(piece)
         await out.flush()
-        os.fsync(out.fileno())
+        sync_file(out.fileno())
     fresh.replace(data / FILE)
     sync_folder(data)
 

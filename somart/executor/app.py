@@ -169,7 +169,9 @@ class App:
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:
             self.only_machine = machines
-        create_timer_tables(self)
+        for cell in self.top_level:
+            if cell.soma_timers:
+                create_timer_tables(self, cell)
         self.schema_tables = declare_schema_tables(self)
         self.added_fields = declare_added_fields(self)
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:

@@ -12,12 +12,10 @@ if TYPE_CHECKING:
     from .app import App
 
 
-def create_timer_tables(app: App) -> None:
+def create_timer_tables(app: App, cell: Cell) -> None:
     """Create the tables that `somart.jobs` later looks up by name."""
-    for cell in app.top_level:
-        if cell.soma_timers:
-            for name, rules in timer_tables(app, cell).items():
-                app.engine.table(name, rules)
+    for name, rules in timer_tables(app, cell).items():
+        app.engine.table(name, rules)
 
 
 def timer_tables(app: App, cell: Cell) -> dict[str, SlotRules]:

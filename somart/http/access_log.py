@@ -8,6 +8,7 @@ import sys
 import time
 import traceback
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
@@ -36,8 +37,8 @@ class LogFile:
         self._moved = False
 
     def _open(self) -> TextIO:
-        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
-        return open(os.open(self._path, flags, LOG_RIGHTS), "a", encoding="utf-8", newline="\n")
+        opener = partial(os.open, mode=LOG_RIGHTS)
+        return open(self._path, "a", encoding="utf-8", newline="\n", opener=opener)
 
     def write(self, text: str) -> None:
         if self._moved:

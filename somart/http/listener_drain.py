@@ -11,8 +11,9 @@ from __future__ import annotations
 import ctypes
 import socket
 import struct
-import sys
 from typing import Protocol
+
+from ..base.system import IS_LINUX
 
 _SO_ATTACH_FILTER = 26
 _FLAGS_AT = 13  # offset of the flags byte in a TCP header
@@ -34,7 +35,7 @@ class _Socket(Protocol):
 
 def block_new_connections(listener: _Socket) -> bool:
     """Block new connections, but not those already begun. Return False if unsupported."""
-    if sys.platform != "linux":
+    if not IS_LINUX:
         return False
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in _PROGRAM))
     program = struct.pack("HP", len(_PROGRAM), ctypes.addressof(code))

@@ -262,7 +262,7 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
         answer = _response(status, media or JSON_TYPE, _schema_of(media))
         known = found.setdefault(status, answer)
         known.get("content", {}).update(answer.get("content", {}))
-        if media and status == success and not info.returns and "content" in known:
+        if media and status == success and "content" in known:
             known["content"] = answer["content"] | known["content"]  # generators parse the first
     if info.changes:  # invariants, state machines or the Raft log may reject it
         found.setdefault("409", {"$ref": "#/components/responses/Refused"})

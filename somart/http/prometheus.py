@@ -6,12 +6,11 @@ caller. The call counts come from `txn/call_metrics.py`.
 
 from __future__ import annotations
 
-import os
-import resource
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..base import system
 from ..executor.admin.node_overview import (
     count_dead_letters,
     count_jobs,
@@ -29,7 +28,7 @@ TEXT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 OPEN_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 _started = [time.time()]
 """When this process began. A forked worker adds its own time."""
-os.register_at_fork(after_in_child=lambda: _started.append(time.time()))
+system.after_fork(lambda: _started.append(time.time()))
 
 COUNTER, GAUGE, HISTOGRAM = "counter", "gauge", "histogram"
 
@@ -182,25 +181,18 @@ def _shards(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
 
 def _process() -> Iterator[MetricFamily]:
     """Yield the standard `process_*` metrics."""
-    used = resource.getrusage(resource.RUSAGE_SELF)
-    seconds = used.ru_utime + used.ru_stime
+    seconds = time.process_time()
     yield MetricFamily(
         "process_cpu_seconds", COUNTER, "CPU time.", [MetricSample(seconds, {}, "_total")]
     )
     text = "Start of the process since the epoch."
     yield MetricFamily("process_start_time_seconds", GAUGE, text, [MetricSample(_started[-1])])
-    try:
-        with open("/proc/self/statm", encoding="ascii") as file:
-            resident = int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-        files = len(os.listdir("/proc/self/fd"))
-    except OSError:  # not on Linux
-        return
-    yield MetricFamily(
-        "process_resident_memory_bytes", GAUGE, "Memory in use.", [MetricSample(resident)]
-    )
-    yield MetricFamily(
-        "process_open_fds", GAUGE, "Open files and connections.", [MetricSample(files)]
-    )
+    for name, text, value in (
+        ("process_resident_memory_bytes", "Memory in use.", system.resident_bytes()),
+        ("process_open_fds", "Open files and connections.", system.open_files()),
+    ):
+        if value is not None:
+            yield MetricFamily(name, GAUGE, text, [MetricSample(value)])
 
 
 # --- text formats ---------------------------------------------------------------------------------

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import os
 import select
-import sys
 
 import trio
 
+from ..base import system
 from .socket_streams import HOLD, LEAVE, Disconnected, Pipe, SocketPipe, StreamPipe, Take
 
 
@@ -63,7 +63,7 @@ class Poller:
 
 def make_poller(turn_reads: int) -> Poller | None:
     """Return a poller, or None without epoll, in which case each socket is awaited separately."""
-    return Poller(turn_reads) if sys.platform == "linux" else None
+    return Poller(turn_reads) if system.HAS_EPOLL else None
 
 
 class PolledPipe(SocketPipe):
@@ -173,7 +173,7 @@ def _leave(_: bytes) -> int:
 
 def pipe_for(stream: trio.abc.Stream, poller: Poller | None = None) -> Pipe:
     """Return the fastest pipe implementation for a stream."""
-    if not isinstance(stream, trio.SocketStream) or os.name != "posix":
+    if not isinstance(stream, trio.SocketStream) or not system.IS_UNIX:
         return StreamPipe(stream)
     if poller is not None:
         try:

@@ -263,8 +263,10 @@ class EmbeddedBackend:
 
     async def _backup(self, node: str) -> Iterator[bytes]:
         """Take an online backup. Its modules load in a thread, so requests are not blocked."""
-        await trio.to_thread.run_sync(import_module, "..cluster.online_backup", __package__)
-        from ..cluster.online_backup import member_backup, standalone_backup
+        for module in ("..cluster.backup", "..cluster.online_backup"):
+            await trio.to_thread.run_sync(import_module, module, __package__)
+        from ..cluster.backup import standalone_backup
+        from ..cluster.online_backup import member_backup
 
         if self._member is None:
             return await standalone_backup(self._spec, self._engine, node)

@@ -8,6 +8,7 @@ import socket
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from ..base.system import IS_UNIX
 from ..executor.job_switch import JOBS
 from .backend_interface import StartupError
 
@@ -40,7 +41,8 @@ def _listen(host: str, port: int) -> list[socket.socket]:
                 if error.errno != errno.EAFNOSUPPORT:  # such as IPv6 in a kernel without it
                     raise
                 continue
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if IS_UNIX:  # elsewhere, it would let two processes have the port
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if family == socket.AF_INET6:
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
             sock.bind(address)

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from ..backends.etcd.settings import EtcdOptions, etcd_options_of
 from ..backends.postgres.url import VARIABLE, DatabaseUrl
-from ..base import limits
+from ..base import limits, system
 from ..base.byte_sizes import EXAMPLE, bytes_of
 from ..base.log_escaping import printable
 from ..executor.job_switch import ALL, ROLES, JobSwitch
@@ -80,6 +80,8 @@ def _cache(word: str) -> int:
 def _workers(word: str) -> int:
     if not re.fullmatch("[0-9]{1,3}", word) or not 1 <= int(word) <= MAX_WORKERS:
         raise argparse.ArgumentTypeError(f"'{word}' is not a number from 1 to {MAX_WORKERS}")
+    if int(word) > 1 and not system.IS_UNIX:
+        raise argparse.ArgumentTypeError(system.NEEDS_UNIX)
     return int(word)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import resource
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout, suppress
@@ -17,6 +16,7 @@ from ..base import limits
 from ..base.build_certificate import mismatch
 from ..base.gc_tuning import tuned_gc
 from ..base.standard_streams import replace_closed_streams
+from ..base.system import allow_open_files
 from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
 from ..executor.app import App
@@ -114,7 +114,8 @@ def serve_program(spec: ProgramSpec, options: ServeOptions, worker: Worker | Non
     log = _log_of(options)
     if log is None:
         return 1
-    _allow_open_files(options.limits.connections)
+    # Full HTTP and WebSocket ports must leave descriptors for probes, the data and the bus.
+    allow_open_files(4 * options.limits.connections)
     if options.workers > 1 and worker is None:
         return _supervise(spec, options, log)
     stopper = worker or ShutdownController()
@@ -151,15 +152,6 @@ def _supervise(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> int:
         return 1
     finally:
         log.close()
-
-
-def _allow_open_files(connections: int) -> None:
-    """Raise the soft limit, so that full HTTP and WebSocket ports leave descriptors for probes,
-    the data directory and the bus."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = 4 * connections if hard == resource.RLIM_INFINITY else min(4 * connections, hard)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 def _log_of(options: ServeOptions) -> ServerLog | None:

@@ -12,6 +12,7 @@ from typing import Any
 
 import trio
 
+from ..base import system
 from ..base.thread_stacks import start_deep
 
 
@@ -113,13 +114,15 @@ class SignalHandlers:
     def __enter__(self) -> None:
         if threading.current_thread() is not threading.main_thread():
             return
-        for number in (signal.SIGTERM, signal.SIGINT):
+        for number in system.STOP_SIGNALS:
             self._set(number, self._stopper.request)
-        self._set(signal.SIGUSR1, self._reopen)
-        if self._has_file:
-            self._set(signal.SIGHUP, self._reopen)
-        elif signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
-            self._set(signal.SIGHUP, self._stopper.request)
+        for number in system.REOPEN_SIGNALS:
+            self._set(number, self._reopen)
+        for number in system.HANGUP_SIGNALS:
+            if self._has_file:
+                self._set(number, self._reopen)
+            elif signal.getsignal(number) is not signal.SIG_IGN:
+                self._set(number, self._stopper.request)
 
     def _set(self, number: int, act: Callable[[], None]) -> None:
         self._before[number] = signal.signal(number, lambda *_: act())

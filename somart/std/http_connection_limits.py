@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from ..base import limits
+from ..base import limits, system
 from ..context.job_context import ATTEMPT
 
 if TYPE_CHECKING:
@@ -30,12 +30,8 @@ def connection_limits() -> ConnectionLimits:
 
 def _most_connections() -> int:
     """Return the total limit, which leaves half of the file descriptors to the rest of the node."""
-    try:
-        import resource
-    except ImportError:  # Windows
-        return limits.HTTP_CONNECTIONS
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    if files == resource.RLIM_INFINITY:
+    files = system.soft_limit("NOFILE")
+    if files is None:
         return limits.HTTP_CONNECTIONS
     return min(limits.HTTP_CONNECTIONS, files // 2)
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import os
 import random as _random
 
+from ..base.system import after_fork
 from ..txn.replay_recording import observe
 from ..values.number_coercion import as_int
 from ..values.value_types import Value
 
 generator = _random.Random()
 """The generator behind `random`. Tests of the runtime may replace its state."""
-os.register_at_fork(after_in_child=generator.seed)  # workers must not draw the same numbers
+after_fork(generator.seed)  # workers must not draw the same numbers
 
 
 def random(*args: Value) -> Value:

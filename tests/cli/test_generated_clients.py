@@ -98,15 +98,7 @@ def run(folder: Path, *words: object) -> str:
 def test_a_python_client_gets_every_response(node, tmp_path):
     generator = command("openapi-python-client").resolve()
     (tmp_path / "config.yml").write_text("post_hooks: []\n")
-    options = [
-        "--meta",
-        "none",
-        "--output-path",
-        "shop",
-        "--config",
-        "config.yml",
-        "--fail-on-warning",
-    ]
+    options = ["--meta=none", "--output-path=shop", "--config=config.yml", "--fail-on-warning"]
     run(tmp_path, generator, "generate", "--url", f"{node.url}/openapi.json", *options)
     printed = run(tmp_path, generator.with_name("python"), "-c", PYTHON, node.url)
     stored, again, *rest = json.loads(printed)

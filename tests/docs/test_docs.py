@@ -205,7 +205,8 @@ def steps(body: str) -> Iterator[tuple[str, str]]:
 
 
 SHELLS = ("console", "terminal")
-CONSOLE_PAGES = [page for page in PAGES if any(f.kind in SHELLS for f in fences(page))]
+TUTORIAL = ROOT / "docs" / "tutorial" / "getting-started.md"
+CONSOLE_PAGES = [p for p in PAGES if p != TUTORIAL and any(f.kind in SHELLS for f in fences(p))]
 
 
 @pytest.mark.slow
@@ -215,9 +216,15 @@ def test_commands_print_what_the_page_says(page: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("without_unix")
+def test_the_tutorial_needs_nothing_that_windows_lacks(tmp_path: Path) -> None:
+    type_pages([TUTORIAL], tmp_path)
+
+
+@pytest.mark.slow
 def test_the_tutorial_works_after_the_readme(tmp_path: Path) -> None:
     """Typed in one shell and directory, they share no folder, data, port or job number."""
-    type_pages([ROOT / "README.md", ROOT / "docs" / "tutorial" / "getting-started.md"], tmp_path)
+    type_pages([ROOT / "README.md", TUTORIAL], tmp_path)
 
 
 def type_pages(pages: list[Path], folder: Path) -> None:

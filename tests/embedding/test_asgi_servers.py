@@ -198,6 +198,8 @@ def test_it_can_be_mounted_in_a_framework(dist: Path, tmp_path: Path) -> None:
         assert b"no handler for '/sum'" in server.ask("GET", "/shop/sum").body
         assert server.ask("GET", "/sum").body == b'{"sum":7}'
         assert b"less than nothing" in server.ask("GET", "/refused").body
+        document = json.loads(server.ask("GET", "/shop/__soma/openapi.json").body)
+        assert document["servers"] == [{"url": "/shop"}]
         check_events(server, "/shop")
         check_websocket(server, "/shop")
     Database(tmp_path).close()

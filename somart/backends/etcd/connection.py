@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import select
+import selectors
 import ssl
 from collections.abc import AsyncGenerator, Callable
 
@@ -59,9 +59,9 @@ class EtcdConnection:
         """
         if not self.alive:
             return False
-        poll = select.poll()
-        poll.register(self._socket, select.POLLIN)
-        return not poll.poll(0)
+        with selectors.DefaultSelector() as selector:
+            selector.register(self._socket, selectors.EVENT_READ)
+            return not selector.select(0)
 
     async def aclose(self) -> None:
         """Close the connection without a TLS shutdown."""

@@ -7,6 +7,7 @@ from os import stat_result
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
+from ...base.system import kernel_value
 from .table import Table
 
 if TYPE_CHECKING:
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
 
 DATA = "soma.db"
 PREFIX = "soma.index-"
-_BOOT = Path("/proc/sys/kernel/random/boot_id")
 
 
 class DatabaseHealth(Protocol):
@@ -158,7 +158,4 @@ def _identity(found: stat_result) -> str:
 
 def _boot_id() -> str:
     """Return an id that changes with each reboot, or "" if the system provides none."""
-    try:
-        return _BOOT.read_text(encoding="ascii").strip()
-    except OSError:
-        return ""
+    return kernel_value("/proc/sys/kernel/random/boot_id") or ""

@@ -18,6 +18,7 @@ def connect(name: str) -> apsw.Connection:
     """
     connection = apsw.Connection(name, statementcachesize=limits.PREPARED_STATEMENTS)
     connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
+    connection.execute("PRAGMA fullfsync = ON")  # a plain fsync is not durable on macOS
     return connection
 
 

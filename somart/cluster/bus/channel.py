@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import trio
 
+from ...base.system import IS_UNIX
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.cluster_options import split_address
 from ...protocols.wire.frames import FrameError, FrameReader, FrameWriter, Received, frame
@@ -79,7 +80,7 @@ class Channel:
         self.since = trio.current_time()
         self._stream = stream
         self._descriptor: int | None = None
-        if isinstance(stream, trio.SocketStream) and os.name == "posix":
+        if isinstance(stream, trio.SocketStream) and IS_UNIX:
             self._descriptor = stream.socket.fileno()
         self._reader = reader
         self._writer = FrameWriter(config.frame_bytes, keys.sending if keys else None)

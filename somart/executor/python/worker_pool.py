@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import errno
 import json
-import mmap
 import os
 import signal
 import socket
@@ -11,12 +11,11 @@ import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
-from pathlib import Path
 from typing import Any
 
 import trio
 
-from ...base import limits
+from ...base import limits, system
 from ...base.byte_sizes import EXAMPLE, bytes_of
 from ...errors import type_error
 from ...values import Value
@@ -41,6 +40,8 @@ class PythonWorker:
     """A `Runner` that is a process, and the leader of a process group with all that it starts."""
 
     def __init__(self) -> None:
+        if not system.IS_UNIX:
+            raise OSError(errno.ENOSYS, system.NEEDS_UNIX)
         self._socket, theirs = socket.socketpair()
         self._stream = trio.SocketStream(trio.socket.from_stdlib_socket(self._socket))
         lifeline, held = os.pipe()
@@ -85,7 +86,7 @@ class PythonWorker:
 
     def request_stop(self) -> None:
         self.was_stopped = True
-        os.kill(self._process.pid, STOP_SIGNAL)
+        os.kill(self._process.pid, signal.Signals[STOP_SIGNAL])
 
     async def _send(self, data: bytes) -> None:
         try:
@@ -95,11 +96,7 @@ class PythonWorker:
 
     def resident_bytes(self) -> int | None:
         """Return the size of the process in RAM, or None on a system without `/proc`."""
-        try:
-            pages = Path(f"/proc/{self._process.pid}/statm").read_text("ascii").split()[1]
-        except OSError:
-            return None
-        return int(pages) * mmap.PAGESIZE
+        return system.resident_bytes(self._process.pid)
 
     def kill(self, then: Callable[[], object]) -> None:
         """Kill the process group without waiting. Another thread calls `then` once it has died.

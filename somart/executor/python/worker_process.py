@@ -6,7 +6,6 @@ node's side.
 
 from __future__ import annotations
 
-import fcntl
 import os
 import select
 import signal
@@ -14,6 +13,7 @@ import sys
 from functools import partial
 from typing import Any, BinaryIO
 
+from ...base.system import IS_LINUX
 from ...errors import SomaError
 from ...storage.value_codec import decode, encode
 from ...values import Value
@@ -27,7 +27,7 @@ from .function_loader import (
     call_function,
 )
 
-STOP_SIGNAL = signal.SIGURG
+STOP_SIGNAL = "SIGURG"
 """Sets `stop_requested`. Libraries rarely use this signal, and it is ignored by default."""
 
 SHUTDOWN_SIGNALS = (signal.SIGTERM, signal.SIGINT)
@@ -63,7 +63,7 @@ def _serve(request: bytes, requests: BinaryIO, responses: BinaryIO) -> None:
         requests.readline()
 
     call.emit = emit if emits else None
-    signal.signal(STOP_SIGNAL, lambda *_: setattr(call, "stop_requested", True))
+    signal.signal(signal.Signals[STOP_SIGNAL], lambda *_: setattr(call, "stop_requested", True))
     try:
         send(call_function(folder, target, args, call))
     except SomaError as error:  # nested too deeply
@@ -104,7 +104,9 @@ def _end_with_node(lifeline: int) -> None:
 
     Unlike a watching thread, this also works while a C extension holds the GIL.
     """
-    if sys.platform == "linux":
+    if IS_LINUX:
+        import fcntl
+
         fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpgrp())
         fcntl.fcntl(lifeline, fcntl.F_SETSIG, signal.SIGKILL)
         fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
