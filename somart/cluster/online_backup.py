@@ -1,4 +1,4 @@
-"""Backs up a cluster through a member: its memory at one commit, and the high-water marks of its ids."""
+"""Backs up a cluster: its memory at one commit, and the high-water marks of its ids."""
 
 from __future__ import annotations
 

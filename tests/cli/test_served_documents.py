@@ -15,6 +15,7 @@ import pytest
 from click.testing import CliRunner
 from schemathesis.cli import schemathesis
 from servers import Server
+from soak_cases import ci_keeps
 
 from somart.http.auth.api_keys import new_key
 
@@ -93,7 +94,9 @@ def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ())
 
 @pytest.mark.slow
 # The agent serves everything through `on request`, so its document has no operations.
-@pytest.mark.parametrize("name", [name for name in EXAMPLES if name != "agent"])
+@pytest.mark.parametrize(
+    "name", ci_keeps([name for name in EXAMPLES if name != "agent"], "orders", "kv")
+)
 def test_examples_answer_as_documented(name: str, tmp_path: Path) -> None:
     headers = make_secrets(ROOT / "examples" / name / "soma.toml", tmp_path)
     tried(ROOT / "examples" / name / "app.cell", tmp_path, *CHECKS, headers=headers)

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 from machines import Network, run
 from processes import Cluster, Node, until
+from soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
@@ -199,7 +200,7 @@ class Load:
             thread.join()
 
 
-@pytest.mark.parametrize("consistency", ["eventual", "strong"])
+@pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "strong"))
 def test_a_rolling_restart_under_load_loses_no_response(
     cluster: MakeCluster, consistency: str
 ) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from processes import Answer, Cluster, Node, build, until
+from soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
@@ -27,7 +28,7 @@ def look(node: Node, key: str) -> object:
     return node.request("GET", f"/look/{key}").body.get("result")
 
 
-@pytest.mark.parametrize("consistency", ["eventual", "strong"])
+@pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "strong"))
 def test_an_address_passes_from_one_cluster_to_another(
     consistency: str, cluster: MakeCluster
 ) -> None:
@@ -101,7 +102,7 @@ def test_nodes_that_share_nothing_are_no_cluster(cluster: MakeCluster, tmp_path:
         node.wait_ready()
 
 
-@pytest.mark.parametrize("consistency", ["eventual", "strong"])
+@pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "eventual"))
 def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     consistency: str, cluster: MakeCluster
 ) -> None:
@@ -161,7 +162,7 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     until(lambda: one.ready() and look(one, "a") == 1, "it has the data of its cluster")
 
 
-@pytest.mark.parametrize("consistency", ["eventual", "strong"])
+@pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "eventual"))
 def test_a_restored_cluster_keeps_nodes_of_the_old_one_out(
     consistency: str, cluster: MakeCluster, tmp_path: Path
 ) -> None:

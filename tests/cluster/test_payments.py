@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from processes import Cluster, Node, build, until
 from provider import provider
+from soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +33,7 @@ cell Shop {
 """
 
 
-@pytest.mark.parametrize("consistency", ["strong", "eventual"])
+@pytest.mark.parametrize("consistency", ci_keeps(["strong", "eventual"], "strong"))
 def test_each_order_is_paid_though_the_node_that_took_it_is_gone(
     consistency: str, tmp_path: Path
 ) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 from processes import MANIFEST, Cluster, build, until
+from soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
@@ -17,7 +18,9 @@ cell Shop {
 """
 
 
-@pytest.mark.parametrize("consistency", ["strong", "eventual", "causal"])
+@pytest.mark.parametrize(
+    "consistency", ci_keeps(["strong", "eventual", "causal"], "strong", "eventual")
+)
 def test_revocation_reaches_every_node(consistency, tmp_path, monkeypatch):
     monkeypatch.setenv("SESSIONS", "a secret for the sessions")
     source = PROGRAM.replace("CONSISTENCY", consistency)

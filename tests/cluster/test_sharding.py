@@ -161,7 +161,7 @@ def says_who_is_missing(nodes: Cluster, expected: dict[str, int]) -> None:
     [
         ("eventual", 0, says_who_is_missing),
         ("eventual", 1, loses_nothing),
-        ("causal", 1, loses_nothing),
+        pytest.param("causal", 1, loses_nothing, marks=pytest.mark.soak),
     ],
 )
 def test_a_node_joins_under_load_and_another_dies(

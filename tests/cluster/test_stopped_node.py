@@ -29,6 +29,7 @@ SLACK = 1.0
 """A heartbeat may have been in flight when the node was suspended."""
 
 
+@pytest.mark.soak
 def test_a_node_stopped_for_20_s_is_dead_returns_and_nothing_is_lost(tmp_path: Path) -> None:
     package = build(PROGRAM, tmp_path / "built", USUAL)
     with Cluster(package, tmp_path) as cluster:

@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from soak_cases import ci_keeps
 from test_docs import ROOT, Fence, fences
 
 PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
@@ -28,7 +29,7 @@ def test_the_front_page_says_the_same() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("installer", blocks(PAGE), ids=lambda name: name or "pip")
+@pytest.mark.parametrize("installer", ci_keeps(blocks(PAGE), ""), ids=lambda name: name or "pip")
 def test_a_clone_is_installed(installer: str, tmp_path: Path) -> None:
     """Uses the system's tools, not those of the environment that runs the tests."""
     own = str(Path(sys.executable).parent)

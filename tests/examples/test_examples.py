@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from soak_cases import ci_keeps
 
 from somac.cli import run_command
 
@@ -109,7 +110,9 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", EXAMPLES)
+@pytest.mark.parametrize(
+    "name", ci_keeps(EXAMPLES, "pricing", "inventory", "orders", "agent", "appointments")
+)
 def test_its_package_is_clean(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -15,6 +15,7 @@ import psycopg
 import pytest
 from postgres_server import PASSWORD
 from processes import MANIFEST, Cluster, build, until
+from soak_cases import ci_keeps
 
 from somac.cli import run_command
 from somart.backends.postgres.conversion import StoredRow, due_row, served_row
@@ -145,7 +146,7 @@ def monthly_runs(node):
     return dict(node.get("/runs")).get("monthly")
 
 
-@pytest.mark.parametrize("kind", SCALES)
+@pytest.mark.parametrize("kind", ci_keeps(SCALES, "strong"))
 def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, capsys):
     package = build(SOURCE.replace("SCALE", SCALES[kind]), tmp_path / "program")
     file = tmp_path / "backup"

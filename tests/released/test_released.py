@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from soak_cases import ci_keeps
 
 HERE = Path(__file__).resolve().parent
 SOMA = Path(sys.executable).with_name("soma")
@@ -30,6 +31,9 @@ PROGRAMS = [
     for version, folder in VERSIONS.items()
     for path in sorted((folder / "programs").glob("*.cell"))
 ]
+# Both versions wrote format 1, and the preview's language is a part of that of 0.1.0.
+STAGES_IN_CI = [one for one in STAGES if one[0] != "preview" or one[1].endswith("-stopped")]
+PROGRAMS_IN_CI = [one for one in PROGRAMS if one[0] != "preview"]
 
 
 def succeeds(folder: Path, *command: str | Path) -> None:
@@ -50,13 +54,13 @@ def succeeds(folder: Path, *command: str | Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("version", "stage"), STAGES)
+@pytest.mark.parametrize(("version", "stage"), ci_keeps(STAGES, *STAGES_IN_CI))
 def test_data_are_opened_whole(version: str, stage: str, tmp_path: Path) -> None:
     succeeds(tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("version", "program"), PROGRAMS)
+@pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *PROGRAMS_IN_CI))
 def test_programs_print_what_they_printed(version: str, program: str, tmp_path: Path) -> None:
     succeeds(tmp_path, VERSIONS[version] / "programs" / "run.sh", program)
 

@@ -54,7 +54,7 @@ def test_seeds(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", chunks(20, 40))
+@pytest.mark.parametrize("first", chunks(10, 40))
 def test_strong_histories(first: int) -> None:
     """Registers, transfers, lists, state machines and key sets, under churn, wipes and compaction.
 

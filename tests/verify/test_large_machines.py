@@ -89,7 +89,7 @@ def test_a_hundred_thousand_states_from_the_command_line(tmp_path: Path) -> None
     assert unexamined == [f"  ⚠ not examined: more than {LARGEST} states"]
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_an_error_among_a_hundred_thousand_states_is_one_message(tmp_path: Path) -> None:
     arrows = [f"s{i} -> s{i + 1}" for i in range(100_000)]
     arrows[90_000] = "s90000 => s90001"
