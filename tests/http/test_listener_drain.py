@@ -47,7 +47,7 @@ def test_new_connections_are_refused_and_existing_ones_stay() -> None:
 
 
 def test_where_there_are_no_filters_everything_continues(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "platform", "other")
+    monkeypatch.setattr("somart.http.listener_drain.IS_LINUX", False)
     with socket.socket() as listener:
         assert not block_new_connections(listener)
     monkeypatch.setattr(sys, "platform", "linux")

@@ -135,6 +135,7 @@ def test_check_imports_only_what_checking_needs(
         "somart.base",
         "somart.base.limits",
         "somart.base.standard_streams",
+        "somart.base.system",
         "somart.base.text_decoding",
         "somart.base.thread_stacks",
         "somart.compat",
