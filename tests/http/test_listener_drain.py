@@ -50,7 +50,7 @@ def test_where_there_are_no_filters_everything_continues(monkeypatch: pytest.Mon
     monkeypatch.setattr("somart.http.listener_drain.IS_LINUX", False)
     with socket.socket() as listener:
         assert not block_new_connections(listener)
-    monkeypatch.setattr(sys, "platform", "linux")
+    monkeypatch.undo()
     assert not block_new_connections(listener), "a closed socket takes none"
 
 
