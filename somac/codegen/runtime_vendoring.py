@@ -62,8 +62,6 @@ FEATURES = (
     Feature(
         markers=("ScaleSpec", "EtcdSpec"),
         boundary={
-            "backends.cluster_engine": ("ClusterEngine",),
-            "backends.eventual.remote_reads": ("await_response",),
             "backends.eventual.replicated_memory": ("ReplicatedStore",),
             "backends.eventual.standalone_import": (
                 "quarantine_database",
@@ -80,7 +78,6 @@ FEATURES = (
             "txn.async_slot": ("SharedSlot",),
             "cluster.membership.cluster_id": ("ClusterIdentity",),
             "cluster.membership.member_table": (),
-            "protocols.replica.id_allocator": ("IdAllocator",),
             "backends.eventual.replica_state": ("SystemRows", "entry_of_write", "from_wire"),
             "backends.eventual.version_table": ("VersionInfo", "VersionSnapshot"),
         },
