@@ -64,8 +64,6 @@ FEATURES = (
     Feature(
         markers=("ScaleSpec", "EtcdSpec"),
         boundary={
-            "backends.cluster_engine": ("ClusterEngine",),
-            "backends.eventual.remote_reads": ("await_response",),
             "backends.eventual.replicated_memory": ("ReplicatedStore",),
             "backends.eventual.standalone_import": (
                 "quarantine_database",
@@ -75,13 +73,13 @@ FEATURES = (
             "cluster.bootstrap": ("ClusterNode",),
             "cluster.data_preflight": ("DataPreflight",),
             "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
+            "cluster.online_backup": ("member_backup", "recovery_backup"),
             "cluster.quorum_loss_recovery": (
                 *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
             ),
             "txn.async_slot": ("SharedSlot",),
             "cluster.membership.cluster_id": ("ClusterIdentity",),
             "cluster.membership.member_table": (),
-            "protocols.replica.id_allocator": ("IdAllocator",),
             "backends.eventual.replica_state": ("SystemRows", "entry_of_write", "from_wire"),
             "backends.eventual.version_table": ("VersionInfo", "VersionSnapshot"),
         },
@@ -206,6 +204,7 @@ FEATURES = (
                 *("TimerGate", "TimerSchedule", "apply_decision", "begin"),
                 *("decide_timer", "run_timers", "schedule_of"),
             ),
+            "executor.timer_tables": ("create_timer_tables",),
             "model.calendar_schedule": ("Calendar",),
         },
         error="this package cannot run timers because its program declares none",

@@ -8,6 +8,7 @@ import sys
 import time
 import traceback
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
@@ -36,8 +37,8 @@ class LogFile:
         self._moved = False
 
     def _open(self) -> TextIO:
-        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
-        return open(os.open(self._path, flags, LOG_RIGHTS), "a", encoding="utf-8", newline="\n")
+        opener = partial(os.open, mode=LOG_RIGHTS)
+        return open(self._path, "a", encoding="utf-8", newline="\n", opener=opener)
 
     def write(self, text: str) -> None:
         if self._moved:
@@ -143,9 +144,7 @@ class ServerLog:
         if not self.requests:
             return
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
-        if "?" in target:
-            target = _IN_QUERY.sub(rf"\1{HIDDEN}", target)
-        method, target = printable(method), printable(target)
+        method, target = printable(method), printable(without_secrets(target))
         text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
         level = ERROR if status >= 500 else INFO
         if not self.structured:
@@ -215,3 +214,8 @@ class JsonStdout(HandlerStdout):
         for line in lines:
             super().write(self._log.shaped(INFO, line, {"printed": True}))
         return len(text)
+
+
+def without_secrets(target: str) -> str:
+    """Return a request's target without the values of secret query parameters."""
+    return _IN_QUERY.sub(rf"\1{HIDDEN}", target) if "?" in target else target
