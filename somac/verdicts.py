@@ -72,7 +72,9 @@ def with_verdicts(
 def _proofs(program: Program, manifest: Manifest) -> Mapping[str, Proof]:
     if not has_properties(program, manifest):
         return {}
-    return {}
+    from .prove import prove
+
+    return prove(program, manifest)
 
 
 def _has_liveness(report: VerifyReport, manifest: Manifest) -> bool:

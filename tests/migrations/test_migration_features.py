@@ -77,6 +77,17 @@ def test_only_the_row_that_violates_an_invariant_may_get_a_value_without_an_old_
         assert stored(app, "rows") == {"a": 100, "b": 999, "c": 200}
 
 
+def test_an_enforced_rule_sees_converted_rows_and_does_not_stop_the_migration(tmp_path):
+    fill(shop(CENTS), tmp_path, AMOUNTS)
+    rule = 'rule "even" [enforced] (rows.get(_id) ?? 0) % 2 == 0 && rows.get("a") == 100'
+    with opened(shop(CENTS, f"{TIMES}\n{rule}"), tmp_path) as app:
+        call(app, "put", "d", 200)
+        with pytest.raises(SomaError, match='rule "even" violated'):
+            call(app, "put", "d", 1)
+        finish(app)
+        assert [call(app, "one", key) for key in "abd"] == [100, 1000, 200]
+
+
 def test_an_invariant_of_the_whole_slot_is_checked(tmp_path):
     slot = CENTS + "\n invariant (rows.values |> count(v => v > 99)) < 2"
     fill(shop(slot), tmp_path, AMOUNTS)

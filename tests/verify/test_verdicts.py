@@ -1,0 +1,197 @@
+"""Each property has one verdict, which every output format and the exit code agree on."""
+
+import json
+import re
+import subprocess
+import sys
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from somac import verdicts
+from somac.cli.commands import invoke
+from somac.cli.verify import Wanted, verify_files
+from somac.explore import SearchBudget, explore
+from somac.frontend.load import load
+from somac.manifest import load_manifest
+from somac.prove.results import Obstacle, Proof
+from somac.verify.report import VerifyReport
+from somart.http.dashboard.proof_panels import proofs_line
+
+EXAMPLES = Path(__file__).parents[2] / "examples"
+SMALL = SearchBudget(600, 600, states=60)
+TILL = """cell Till {
+    memory { cash: Map<String, Int> [persistent] }
+    rule "no debt" MARK(cash.get(_id) ?? 0) >= 0
+    on give(id: String, n: Int) { require n > 0 else 400 "none"  cash.set(id, n) }
+    MORE
+}"""
+TAKE = "on take(id: String) { cash.set(id, (cash.get(id) ?? 0) - 1) }"
+SQUARE = "on square(id: String, n: Int) { cash.set(id, floor(sqrt(n * n))) }"
+HIDDEN = 'on open(id: String) { if sha256(id) == "0" { cash.set(id, -1) } }'
+
+
+def till(more="", mark=""):
+    return TILL.replace("MORE", more).replace("MARK", mark and f"[{mark}] ")
+
+
+@pytest.fixture
+def soma(tmp_path, monkeypatch, capsys):
+    """Runs a command on a program, with a small search. Returns the exit code and stdout."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+    monkeypatch.setattr("somac.explore.explore", lambda p, m, _, prior: explore(p, m, SMALL, prior))
+
+    def run(source, *arguments, settings=""):
+        Path("app.cell").write_text(source)
+        Path("soma.toml").write_text(f'[package]\nname = "app"\n[verify]\n{settings}')
+        if arguments != ("page",):
+            return invoke([*arguments, "app.cell"]), capsys.readouterr().out
+        with monkeypatch.context() as patch:
+            patch.setattr(Wanted, "form", "page")
+            return verify_files(["app.cell"], Wanted()), capsys.readouterr().out
+
+    return run
+
+
+def pretend(monkeypatch, **proof):
+    proofs = {"no debt": Proof("rule", "no debt", **proof)}
+    monkeypatch.setattr(verdicts, "_proofs", lambda *_: proofs)
+
+
+def rule_in_json(soma, source, **more):
+    return json.loads(soma(source, "verify", "--json", **more)[1])["rules"][0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("source", "mark", "verdict", "codes"),
+    [
+        (till(), "✓", "proved", (0, 0)),
+        (till(SQUARE), "✓", "tested", (0, 0)),
+        (till(TAKE), "✗", "violated", (1, 1)),
+        (till(HIDDEN), "⚠", "inconclusive", (0, 1)),
+        (till().replace("(cash.get", "(cahs.get"), "⚠", "inconclusive", (0, 1)),
+        (till(TAKE, "enforced"), "✓", "enforced", (0, 0)),
+        (till(SQUARE, "proved"), "✗", "tested", (1, 1)),
+        (till("", "proved"), "✓", "proved", (0, 0)),
+        (till("", "enforced").replace(">= 0", "> 0"), "✗", "violated", (1, 1)),
+    ],
+    ids=range(9),
+)
+def test_all_formats_agree(soma, source, mark, verdict, codes):
+    code, piped = soma(source, "verify")
+    line = next(line for line in piped.splitlines() if "no debt" in line)
+    assert line.startswith(f"  {mark} no debt — ")
+    assert line.endswith(f"({verdict})")
+    assert ("proved" in line) == (verdict == "proved")
+    assert (code, soma(source, "verify", "--strict")[0]) == codes
+    assert rule_in_json(soma, source)["verdict"] == verdict
+    page_code, page = soma(source, "page")
+    assert page_code == code
+    assert re.search(rf"{mark} no debt[^(]*\({verdict}", page)
+
+
+@pytest.mark.slow
+def test_a_build_records_the_verdicts_and_drops_a_proved_check(soma):
+    source = till('rule "small" (cash.get(_id) ?? 0) < 1', "enforced")
+    code, output = soma(source, "build", "-o", "dist")
+    assert code == 0
+    assert output.startswith('rule "no debt" is proved, so requests, jobs and timers do not check')
+    assert "proved=True" in Path("dist/app/till.py").read_text()
+    found = json.loads(Path("dist/app/certificate.json").read_text())["verify"]
+    assert [one["verdict"] for one in found["rules"]] == ["proved", "violated"]
+    line = proofs_line(SimpleNamespace(folder=Path("dist/app")))
+    assert line["level"] == "bad"
+    assert line["text"].endswith("1 proved, 1 violated. `soma verify` fails: small")
+    assert "is proved" not in soma(till(TAKE, "enforced"), "build", "-o", "dist")[1]
+    assert "proved=True" not in Path("dist/app/till.py").read_text()
+
+
+def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypatch):
+    pretend(monkeypatch, obstacle=Obstacle("induction", "", None, 'give("a")', ('cash["a"] = 1',)))
+    found = rule_in_json(soma, till())
+    assert re.fullmatch(r"holds in .* steps? reach.*, with ids .*sampled values", found["message"])
+    assert '`give("a")` breaks it from a state where cash["a"] = 1' in found["hint"]
+    assert soma(till(), "verify", settings="require_proof = true")[0] == 1
+
+
+def test_a_violation_wins_over_a_proof(soma, monkeypatch):
+    soma(till(TAKE), "check")
+    pretend(monkeypatch)
+    monkeypatch.setattr("somac.explore.explore", explore)
+    manifest, deep = load_manifest("app.cell")[0], replace(SMALL, thorough=True)
+    [found] = verdicts.with_verdicts(
+        VerifyReport(), load("app.cell").program, manifest, deep
+    ).findings
+    assert (found.verdict, found.remarks[0][0]) == ("violated", "bug")
+
+
+def test_a_rule_in_the_manifest_cannot_be_enforced(soma):
+    assert soma(till(), "verify", settings='rules = { few = "[enforced] cash.len < 9" }')[0] == 1
+
+
+def test_equal_problems_have_one_number(soma):
+    rules = 'rule "b" (cash.get(_id) ?? 0) > -1  rule "c" (cash.get(_id) ?? 0) < 1'
+    page = soma(till(f"{HIDDEN} {rules}"), "page")[1]
+    assert re.findall(r"^ +(\d) [⚠✗]", page, re.MULTILINE) == ["1", "2"]
+    assert page.count("(inconclusive, see 2)") == 2
+
+
+def test_a_blocked_entity_makes_liveness_inconclusive_in_a_pipe_too(soma):
+    source = (Path(__file__).parent / "elusive/release-never-succeeds/app.cell").read_text()
+    run = partial(soma, source, settings='after.held.eventually = ["free"]')
+    assert re.search("⚠ after.* — a stays 'held'", run("verify")[1])
+    assert "free sooner or later (inconclusive, see 1)" in run("page")[1]
+    assert (run("verify")[0], run("verify", "--strict")[0]) == (0, 1)
+
+
+SEATS = """cell Seats {
+    memory { taken: Map<String, Bool> [persistent] }
+    scale { replicas: 3, consistency: LEVEL }
+    rule "r" RULE
+    on take(id: String) { require taken.len < 1 else 409 "full"  taken.set(id, true) }
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("level", "rule", "wanted", "has_note"),
+    [
+        ("eventual", "taken.len <= 1", "does not survive `consistency: eventual`", False),
+        ("causal", "taken.get(_id) != false", "survives `consistency: causal`", False),
+        ("strong", "taken.len <= 1", "survives `consistency: strong`", False),
+        ("strong", "taken.get(_id) != false", "survives `consistency: strong`, and would", True),
+    ],
+)
+def test_a_rule_is_checked_against_the_consistency_level(soma, level, rule, wanted, has_note):
+    source = SEATS.replace("LEVEL", level).replace("RULE", rule)
+    report = json.loads(soma(source, "verify", "--json")[1])
+    found = report["rules"][0]
+    assert found["replicas"].startswith(wanted)
+    assert any("# on n2" in call for call in found.get("calls", ())) == ("not" in wanted)
+    assert any("would also survive" in note for note in report.get("notes", ())) == has_note
+
+
+@pytest.mark.slow
+def test_a_cached_result_does_not_load_the_solver(soma):
+    soma(till(), "check")
+    code = (
+        "import sys; from somac.cli.commands import invoke; invoke(['verify', 'app.cell']);"
+        " print('z3' in sys.modules)"
+    )
+    root = {"PYTHONPATH": str(EXAMPLES.parent), "SOMA_CACHE_DIR": "cache"}
+    run = partial(subprocess.check_output, [sys.executable, "-c", code], env=root, text=True)
+    assert [run().split()[-1] for _ in range(2)] == ["True", "False"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["orders", "inventory", "jobqueue"])
+def test_the_business_rules_of_the_examples_are_proved(name):
+    path = EXAMPLES / name / "app.cell"
+    manifest = load_manifest(path)[0]
+    report = verdicts.with_verdicts(VerifyReport(), load(path).program, manifest, SMALL)
+    assert {found.verdict for found in report.findings if found.demand} == {"proved"}
