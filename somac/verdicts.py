@@ -54,8 +54,12 @@ def with_verdicts(
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     proofs = _proofs(ruled, manifest)
-    proved = [name for name, proof in proofs.items() if proof.proved]
-    prior = PriorResults(proved=() if budget is not None and budget.thorough else proved)
+    trusted = {} if budget is not None and budget.thorough else proofs
+    obstacles = {name: proof.obstacle and proof.obstacle.kind for name, proof in trusted.items()}
+    prior = PriorResults(
+        proved=[name for name, kind in obstacles.items() if kind is None],
+        proved_alone=[name for name, kind in obstacles.items() if kind == "consistency"],
+    )
     found = explore(program, manifest, budget, prior)
     judge = _Judge(ruled, manifest, proofs)
     findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
