@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 
 Remark = tuple[str, str]
 
+CHECK_DROPPED = "`soma build` drops the check for requests, jobs and timers"
+"""The remark on an enforced rule whose proof makes the check redundant."""
+
 _LIVENESS = ("deadlock_free", "eventually", "after_eventually")
 _WEAK = ("eventual", "causal")
 _BY_STATUS = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
@@ -222,13 +225,17 @@ class _Judge:
 
 
 def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
+    from .prove.assumptions import RESERVED_KEYS
+
     used = (*proof.lemmas, *(f'rule "{name}"' for name in proof.rules))
     if used:
         yield "lemmas", "; ".join(used)
     if proof.assumptions:
         yield "assumptions", "; ".join(proof.assumptions)
-    if is_enforced:
-        yield "enforcement", "`soma build` drops the check for requests, jobs and timers"
+    if is_enforced and RESERVED_KEYS in proof.assumptions:
+        yield "enforcement", "the check stays, because a client can send a key that begins with `__`"
+    elif is_enforced:
+        yield "enforcement", CHECK_DROPPED
 
 
 def _hint(obstacle: Obstacle) -> str:

@@ -12,14 +12,12 @@ from somart.model.program_spec import PYTHON_FOLDER
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..resolve.python_modules import folder_of, own_files, python_calls
-from ..resolve.rule_reads import enforced_rules
-from ..verify.findings import PROVED
 from .compile_pipeline import CompilationUnit, read_runnable, static_folder
 from .result_cache import (
+    certificate_key,
     digests_read,
     load_cached,
     model_cache,
-    solver_fingerprint,
     store_with_digests,
 )
 from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
@@ -56,7 +54,7 @@ def build_package(
         except UnicodeEncodeError:
             print_error(f"cannot build '{path}': its name is not valid UTF-8; rename it")
             return 1
-    for rule in sorted(_proved_rules(unit.program, verified)):
+    for rule in sorted(_proved_rules(verified)):
         print_stdout(f'rule "{rule}" is proved, so requests, jobs and timers do not check it')
     print_stdout(f"built {out.rstrip('/')}/{name}: {len(files)} files, {changed} changed")
     return 0
@@ -87,7 +85,7 @@ def _files(
     from ..codegen.package import PackageOptions, package_files, package_name, project_name
 
     runtime = "somart" if shared else "._somart"
-    proved = _proved_rules(unit.program, verified)
+    proved = _proved_rules(verified)
     generated = generate(unit.program, unit.manifest, runtime=runtime, proved_rules=proved)
     names = source_names(unit.program)
     modules, source_map = _formatted(generated, names)
@@ -119,7 +117,7 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     from ..verify import verify
     from ..verify.json_report import summary
 
-    path, key = str(unit.path), f"certificate {solver_fingerprint()}"
+    path, key = str(unit.path), certificate_key()
     found = load_cached(path, key, whole=True)
     if isinstance(found, dict):
         return found
@@ -136,12 +134,13 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     return found
 
 
-def _proved_rules(program: Program, verified: dict[str, Any]) -> frozenset[str]:
-    """Return the names of the enforced rules that are proved."""
-    names = {rule.name for cell in program.all_cells for rule in enforced_rules(cell)}
-    results = [one for one in verified.get("rules", ()) if one["demand"] in names]
-    unproved = {one["demand"] for one in results if one["verdict"] != PROVED}
-    return frozenset({one["demand"] for one in results} - unproved)
+def _proved_rules(verified: dict[str, Any]) -> frozenset[str]:
+    """Return the names of the enforced rules whose check is redundant."""
+    from ..verdicts import CHECK_DROPPED
+
+    results = verified.get("rules", ())
+    needed = {one["demand"] for one in results if one.get("enforcement") != CHECK_DROPPED}
+    return frozenset({one["demand"] for one in results} - needed)
 
 
 def source_names(program: Program) -> dict[str, str]:

@@ -15,7 +15,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .process_setup import INTERRUPTED, with_deep_stack
-from .result_cache import load_cached, model_cache, solver_fingerprint, store_cached
+from .result_cache import (
+    certificate_key,
+    load_cached,
+    model_cache,
+    solver_fingerprint,
+    store_cached,
+)
 from .terminal import print_error as report_error
 from .terminal import print_stderr, progress, report_diagnostics, use_colour
 
@@ -164,6 +170,7 @@ class _VerifyRun:
         from ..manifest import load_manifest
         from ..verdicts import with_verdicts, without_verdicts
         from ..verify import verify
+        from ..verify.json_report import summary
 
         programs = []
         for path in self.paths:
@@ -197,6 +204,8 @@ class _VerifyRun:
         if self.wrong(report.diagnostics):
             return None
         self.sources = _sources(programs)
+        if len(programs) == len(runnable) == 1 and self.sources is not None and not self.night:
+            store_cached(self.paths[0], certificate_key(), self.sources, summary(report), True)
         return replace(report, diagnostics=(*about_manifest, *report.diagnostics))
 
     def say(self, text: str) -> None:

@@ -45,7 +45,7 @@ class Inventory(Cell):
 
     @handler("receive", "item: String", "quantity: Int", returns="Map", answers=("409",))
     def receive(self, item: str, quantity: int) -> Value:
-        """on receive(item: String, quantity: Int) — app.cell:29"""
+        """on receive(item: String, quantity: Int) — app.cell:32"""
         if not ops.gt(quantity, 0):
             raise require_failed("receive at least one: constraint violated")
         self.stock.set(
@@ -62,7 +62,7 @@ class Inventory(Cell):
         answers=("404", "409"),
     )
     def reserve(self, order: str, item: str, quantity: int) -> Value:
-        """on reserve(order: String, item: String, quantity: Int) — app.cell:36"""
+        """on reserve(order: String, item: String, quantity: Int) — app.cell:39"""
         if not ops.gt(quantity, 0):
             raise require_failed("reserve at least one: constraint violated")
         self.transition(order, "reserved")
@@ -74,13 +74,13 @@ class Inventory(Cell):
 
     @handler("ship", "order: String", returns="Map", answers=("404", "409"))
     def ship(self, order: str) -> Value:
-        """on ship(order: String) — app.cell:44"""
+        """on ship(order: String) — app.cell:47"""
         self.transition(order, "shipped")
         return self.order_of(order)
 
     @handler("release", "order: String", returns="Map", answers=("404", "409"))
     def release(self, order: str) -> Value:
-        """on release(order: String) — app.cell:49"""
+        """on release(order: String) — app.cell:52"""
         self.transition(order, "released")
         reserved = self.orders.get(order)
         self.stock.set(
@@ -98,7 +98,7 @@ class Inventory(Cell):
 
     @handler("order_of", "order: String", returns="Map", answers=("404",), changes=False)
     def order_of(self, order: str) -> Value:
-        """on order_of(order: String) — app.cell:56"""
+        """on order_of(order: String) — app.cell:59"""
         found = self.orders.get(order)
         if found is None:
             return std.response(404, {"error": f"unknown order {ops.text(order)}"})
@@ -106,7 +106,7 @@ class Inventory(Cell):
 
     @handler("stock_of", "item: String", returns="Map", changes=False)
     def stock_of(self, item: str) -> Value:
-        """on stock_of(item: String) — app.cell:62"""
+        """on stock_of(item: String) — app.cell:65"""
         return {
             "item": item,
             "stock": _value if (_value := self.stock.get(item)) is not None else 0,
@@ -114,5 +114,5 @@ class Inventory(Cell):
 
     @handler("report", returns="List", changes=False)
     def report(self) -> Value:
-        """on report() — app.cell:64"""
+        """on report() — app.cell:67"""
         return [self.stock_of(item) for item in preempt.paced(self.stock.keys())]

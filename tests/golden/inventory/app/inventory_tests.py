@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class InventoryTests(Cell):
-    """cell InventoryTests — app.cell:67"""
+    """cell InventoryTests — app.cell:70"""
 
     soma_name = "InventoryTests"
     soma_kind = "test"

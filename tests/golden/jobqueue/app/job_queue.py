@@ -62,7 +62,7 @@ class JobQueue(Cell):
 
     @handler("submit", "data: Map", returns="Map", answers=("404", "409"), memory_only=True)
     async def submit(self, data: dict[str, Value]) -> Value:
-        """on submit(data: Map) — app.cell:30"""
+        """on submit(data: Map) — app.cell:31"""
         id_ = ops.text(
             _value
             if (_value := ops.entry(data, "id")) is not None
@@ -81,7 +81,7 @@ class JobQueue(Cell):
 
     @handler("claim", "worker: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def claim(self, worker: str) -> Value:
-        """on claim(worker: String) — app.cell:41"""
+        """on claim(worker: String) — app.cell:42"""
         if type(worker) is str:
             return await self._claim_checked(worker)
         self.workers.set(worker, std.now_ms())
@@ -134,7 +134,7 @@ class JobQueue(Cell):
         memory_only=True,
     )
     async def complete(self, id_: str, result: str) -> Value:
-        """on complete(id: String, result: String) — app.cell:54"""
+        """on complete(id: String, result: String) — app.cell:55"""
         await self.transition_async(id_, "completed")
         return await self._note(id_, "result", result)
 
@@ -147,7 +147,7 @@ class JobQueue(Cell):
         memory_only=True,
     )
     async def fail_(self, id_: str, reason: str) -> Value:
-        """on fail(id: String, reason: String) — app.cell:60"""
+        """on fail(id: String, reason: String) — app.cell:61"""
         await self.transition_async(id_, "failed")
         if ops.lt(ops.entry(await self.jobs.get(id_), "attempts"), 3):
             await self.transition_async(id_, "queued")
@@ -155,7 +155,7 @@ class JobQueue(Cell):
 
     @handler("cancel", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def cancel(self, id_: str) -> Value:
-        """on cancel(id: String) — app.cell:66"""
+        """on cancel(id: String) — app.cell:67"""
         await self.transition_async(id_, "cancelled")
         return await self._note(id_, "reason", "cancelled by the client")
 

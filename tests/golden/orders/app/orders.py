@@ -28,7 +28,7 @@ class Orders(Cell):
 
     @handler("register", "name: String", "password: String", returns="Map", answers=("409", "422"))
     async def register(self, name: str, password: str) -> Value:
-        """on register(name: String, password: String) — app.cell:16"""
+        """on register(name: String, password: String) — app.cell:18"""
         if std.len(password) < 8:
             raise ops.refused(422, "a password has 8 characters or more")
         hash_ = await std.hash_password(password)
@@ -39,7 +39,7 @@ class Orders(Cell):
 
     @handler("login", "name: String", "password: String", returns="Map", answers=("401",))
     async def login(self, name: str, password: str) -> Value:
-        """on login(name: String, password: String) — app.cell:24"""
+        """on login(name: String, password: String) — app.cell:26"""
         known = _value if (_value := self.customers.get(name)) is not None else {}
         if not await std.check_password(password, ops.entry(known, "hash")):
             raise ops.refused(401, "wrong name or password")
@@ -48,7 +48,7 @@ class Orders(Cell):
 
     @handler("logout")
     def logout(self) -> Value:
-        """on logout() — app.cell:31"""
+        """on logout() — app.cell:33"""
         std.sign_out()
         return None
 
@@ -56,7 +56,7 @@ class Orders(Cell):
         "appoint", "name: String", "role: String", returns="Map", answers=("404",), roles=("admin",)
     )
     def appoint(self, name: str, role: str) -> Value:
-        """on appoint(name: String, role: String) — app.cell:34"""
+        """on appoint(name: String, role: String) — app.cell:36"""
         known = self.customers.get(name)
         if known is None:
             raise ops.refused(404, f"no customer {ops.text(name)}")
@@ -75,7 +75,7 @@ class Orders(Cell):
         requests=("req",),
     )
     def buy(self, item: str, cents: int, req: Value) -> Value:
-        """on buy(item: String, cents: Int, req: Request) — app.cell:42"""
+        """on buy(item: String, cents: Int, req: Request) — app.cell:44"""
         if not ops.gt(cents, 0):
             raise ops.refused(422, "a price is above 0")
         id_ = f"o{self.next_id()}"
@@ -86,7 +86,7 @@ class Orders(Cell):
 
     @handler("mine", "req: Request", returns="List", user=True, requests=("req",), changes=False)
     def mine(self, req: Value) -> Value:
-        """on mine(req: Request) — app.cell:49"""
+        """on mine(req: Request) — app.cell:51"""
         return [
             self._shown(ops.entry(o, "id"))
             for o in preempt.paced(
@@ -110,7 +110,7 @@ class Orders(Cell):
         requests=("req",),
     )
     def cancel(self, id_: str, req: Value) -> Value:
-        """on cancel(id: String, req: Request) — app.cell:53"""
+        """on cancel(id: String, req: Request) — app.cell:55"""
         found = _value if (_value := self.orders.get(id_)) is not None else {}
         if ops.ne(ops.entry(found, "customer"), ops.entry(req, "user")):
             raise ops.refused(404, f"no order {ops.text(id_)} of yours")
@@ -118,7 +118,7 @@ class Orders(Cell):
 
     @handler("paid", "event: Map", returns="Map", answers=("404", "409"), signed=("payments",))
     def paid(self, event: dict[str, Value]) -> Value:
-        """on paid(event: Map) — app.cell:60"""
+        """on paid(event: Map) — app.cell:62"""
         if (
             ops.eq(ops.entry(event, "type"), "payment.succeeded")
             and self.get_status(ops.entry(event, "order")) == "open"
@@ -128,7 +128,7 @@ class Orders(Cell):
 
     @handler("refund", "id: String", returns="Map", answers=("404", "409"), roles=("refunds",))
     def refund(self, id_: str) -> Value:
-        """on refund(id: String) — app.cell:67"""
+        """on refund(id: String) — app.cell:69"""
         return self._move(id_, "refunded")
 
     @handler(
@@ -139,12 +139,12 @@ class Orders(Cell):
         changes=False,
     )
     def changes(self) -> Value:
-        """on changes() — app.cell:69"""
+        """on changes() — app.cell:71"""
         return std.sse("order_changed")
 
     @handler("_move", "id: String", "state: String", returns="Map", answers=("404", "409"))
     def _move(self, id_: str, state: str) -> Value:
-        """on _move(id: String, state: String) — app.cell:71"""
+        """on _move(id: String, state: String) — app.cell:73"""
         if not self.orders.has(id_):
             raise ops.refused(404, f"no order {ops.text(id_)}")
         self.transition(id_, state)
@@ -153,5 +153,5 @@ class Orders(Cell):
 
     @handler("_shown", "id: String", returns="Map", changes=False)
     def _shown(self, id_: str) -> Value:
-        """on _shown(id: String) — app.cell:78"""
+        """on _shown(id: String) — app.cell:80"""
         return std.with_(self.orders.get(id_), "status", self.get_status(id_))

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class OrdersTests(Cell):
-    """cell OrdersTests — app.cell:82"""
+    """cell OrdersTests — app.cell:84"""
 
     soma_name = "OrdersTests"
     soma_kind = "test"
