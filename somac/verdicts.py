@@ -233,7 +233,7 @@ def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
     if proof.assumptions:
         yield "assumptions", "; ".join(proof.assumptions)
     if is_enforced and RESERVED_KEYS in proof.assumptions:
-        yield "enforcement", "the check stays, because a client can send a key that begins with `__`"
+        yield "enforcement", "the check stays, because a client can send a key with `__`"
     elif is_enforced:
         yield "enforcement", CHECK_DROPPED
 

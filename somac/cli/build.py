@@ -11,15 +11,10 @@ from somart.model.program_spec import PYTHON_FOLDER
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
-from ..resolve.python_modules import folder_of, own_files, python_calls
+from ..resolve.python_modules import folder_of, own_files
+from .certificate_cache import cached_verdicts, store_verdicts
 from .compile_pipeline import CompilationUnit, read_runnable, static_folder
-from .result_cache import (
-    certificate_key,
-    digests_read,
-    load_cached,
-    model_cache,
-    store_with_digests,
-)
+from .result_cache import model_cache
 from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 
 if TYPE_CHECKING:
@@ -117,20 +112,14 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     from ..verify import verify
     from ..verify.json_report import summary
 
-    path, key = str(unit.path), certificate_key()
-    found = load_cached(path, key, whole=True)
-    if isinstance(found, dict):
+    if (found := cached_verdicts(str(unit.path))) is not None:
         return found
     with model_cache() as memory:
         report = verify([unit.program], unit.manifest, delivers, memory)
     if not any(d.severity is Severity.ERROR for d in report.diagnostics):
         report = with_verdicts(report, unit.program, unit.manifest)
     found = summary(report)
-    if not any(True for _ in python_calls(unit.program)):  # their modules are not tracked
-        read = [*unit.program.sources, *filter(None, [unit.manifest.source])]
-        files = {str(unit.path.parent / "soma.toml"): None}
-        texts = {source.path: source.text for source in read}
-        store_with_digests(path, key, files | digests_read(texts), found, whole=True)
+    store_verdicts(str(unit.path), unit.program, unit.manifest, found)
     return found
 
 

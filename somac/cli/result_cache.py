@@ -215,11 +215,6 @@ def _full_fingerprint() -> str:
     return _fingerprint(roots, below=True)
 
 
-def certificate_key() -> str:
-    """Return the form under which `verify` and `build` share the verdicts for a certificate."""
-    return f"certificate {solver_fingerprint()}"
-
-
 def solver_fingerprint() -> str:
     """Return a fingerprint of the installed z3, which takes too long to import for a cache hit."""
     spec = find_spec("z3")

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .process_setup import INTERRUPTED, with_deep_stack
 from .result_cache import (
-    certificate_key,
     load_cached,
     model_cache,
     solver_fingerprint,
@@ -171,6 +170,7 @@ class _VerifyRun:
         from ..verdicts import with_verdicts, without_verdicts
         from ..verify import verify
         from ..verify.json_report import summary
+        from .certificate_cache import store_verdicts
 
         programs = []
         for path in self.paths:
@@ -204,8 +204,8 @@ class _VerifyRun:
         if self.wrong(report.diagnostics):
             return None
         self.sources = _sources(programs)
-        if len(programs) == len(runnable) == 1 and self.sources is not None and not self.night:
-            store_cached(self.paths[0], certificate_key(), self.sources, summary(report), True)
+        if len(programs) == len(runnable) == 1 and not self.night:
+            store_verdicts(self.paths[0], programs[0], manifest, summary(report))
         return replace(report, diagnostics=(*about_manifest, *report.diagnostics))
 
     def say(self, text: str) -> None:
