@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import dataclass
 from decimal import Decimal
 from random import Random
 from typing import Any
@@ -10,7 +12,7 @@ from typing import Any
 from somart.validation.declared_types import TypeMismatch
 
 from .actions import ActionGenerator, EntryPoint
-from .input_values import TEXTS, ValueGenerator
+from .input_values import MANY_IDS, TEXTS, ValueGenerator
 from .program_state import Action, State, is_bookkeeping
 
 ACTIONS_MAX = 50_000
@@ -22,8 +24,28 @@ REUSED, ORDINARY, EDGE, LITERAL = 0.25, 0.45, 0.65, 0.8
 value, an edge case and a literal. The remaining values come from stored data.
 """
 SMALL = 8
-STORED_ID, RESPELLED = 0.25, 0.1
+"""The largest number that a few calls with small arguments can add up to."""
+STORED_ID = 0.15
+"""The odds of a stored id against a usual one, if both succeed equally often."""
+RESPELLED = 0.1
+"""The probability of another spelling, in a program that normalizes strings."""
 _NUMBERS = (int, float, Decimal)
+
+
+@dataclass(eq=False, repr=False, slots=True)
+class SuccessRate:
+    """How often something was tried, and how often it changed the state."""
+
+    tried: int = 1
+    done: int = 1
+
+    @property
+    def share(self) -> float:
+        return self.done / self.tried
+
+    def add(self, succeeded: bool) -> None:
+        self.tried += 1
+        self.done += succeeded
 
 
 def has_large_number(value: object) -> bool:
@@ -49,6 +71,7 @@ class ArgumentSampler:
             for at, name in enumerate(entry.info.params)
         }
         self._accepted: dict[EntryPoint, list[tuple[object, ...]]] = {}
+        self._rates: dict[tuple[EntryPoint, int, bool], SuccessRate] = defaultdict(SuccessRate)
         self._calls: dict[tuple[EntryPoint, str], Action] = {}
 
     def arguments(self, entry: EntryPoint, state: State) -> tuple[object, ...]:
@@ -72,19 +95,24 @@ class ArgumentSampler:
             action = self._calls[key] = entry.make_action(self._world, args)
         return action
 
-    def accept(self, entry: EntryPoint, args: tuple[object, ...]) -> None:
-        """Remember arguments that led to something new."""
-        known = self._accepted.setdefault(entry, [])
-        known.append(args)
-        del known[:-ACCEPTED_MAX]
+    def learn(
+        self, entry: EntryPoint, args: tuple[object, ...], succeeded: bool, is_new: bool
+    ) -> None:
+        """Record whether a call has changed the state, and whether it has shown a new feature."""
+        for at, values in enumerate(entry.values):
+            if values is None:
+                self._rates[entry, at, args[at] in MANY_IDS].add(succeeded)
+        if is_new:
+            known = self._accepted.setdefault(entry, [])
+            known.append(args)
+            del known[:-ACCEPTED_MAX]
 
     def _value(self, entry: EntryPoint, at: int, state: State, others: list[object]) -> object:
         rng, values, name = self._rng, entry.values[at], entry.info.params[at]
         chance = rng.random()
         if values is None:
-            found = self._stored_string(state) if chance < STORED_ID else None
             sized = self._actions.values.sized_strings(name) if chance > LITERAL else ()
-            return self._respelled(found or rng.choice(sized or self.ids))
+            return self._respelled(rng.choice(sized) if sized else self._id(entry, at, state))
         if name in entry.info.requests or chance > EDGE:
             value = rng.choice(values)
         else:
@@ -98,6 +126,18 @@ class ArgumentSampler:
             except TypeMismatch:
                 return value
         return self._respelled(value) if isinstance(value, str) else value
+
+    def _id(self, entry: EntryPoint, at: int, state: State) -> str:
+        """Return a usual id or a stored one, whichever has succeeded more often here."""
+        rng = self._rng
+        usual, stored = (self._rates[entry, at, is_usual] for is_usual in (True, False))
+        weight = STORED_ID * stored.share
+        if rng.random() * (weight + usual.share) > weight:
+            return rng.choice(self.ids)
+        keys = [key for key in self._world.keys(state) if key not in MANY_IDS]
+        own = [key for key in keys if not self._actions.is_composite_key(key)]
+        found = rng.choice(own) if own and rng.random() < LITERAL else self._stored_string(state)
+        return found or rng.choice(self.ids)
 
     def _mutated(self, value: Any, state: State, others: list[object]) -> object:
         """Return `value` with one string or number replaced, usually by one that is stored."""

@@ -77,10 +77,12 @@ class FaultInjector(ActionGenerator):
         self._stepping = {one.info.name for one in self.entry_points if one.info.steps}
         self._stepping |= {""} if has_each_loop(program) else set()  # Timers have no name.
         times = self.times
-        self.restarts_matter = world.app.persistent and bool(
+        self._restarts_matter = world.app.persistent and bool(
             self.hook or times.once_per_start or times.pauses()
         )
         """Whether a restart that loses nothing can have an effect."""
+        pauses = (0, *times.pauses())
+        self._restarts = [[self._restart(one, lost) for one in pauses] for lost in (False, True)]
 
     def events(self, state: State) -> Iterator[Action]:
         """Yield the timers, jobs and waits, then the interruptions and restarts."""
@@ -91,8 +93,8 @@ class FaultInjector(ActionGenerator):
                 yield from (self._interrupted_action(action, after) for after in STOPS)
         facts = (self.world.facts[number] for number in state if self._forgotten)
         forgets = any(fact.table in self._forgotten for fact in facts)
-        if self._faulty if forgets else self.restarts_matter:
-            yield from (self.restart(pause, forgets) for pause in (0, *self.times.pauses()))
+        if self._faulty if forgets else self._restarts_matter:
+            yield from self._restarts[forgets]
 
     def call_of(self, call: TraceEvent) -> Action | None:
         action = super().call_of(call)
@@ -108,7 +110,7 @@ class FaultInjector(ActionGenerator):
 
         return Action(replace(action.happening, stopped=after), do)
 
-    def restart(self, pause: int = 0, forgets: bool = True) -> Action:
+    def _restart(self, pause: int, forgets: bool) -> Action:
         """Return the action that stops the node for `pause` milliseconds and starts it again."""
         world, once = self.world, self.times.once_per_start
         lost = (*once, STARTED)

@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 from .actions import EntryPoint
-from .argument_sampler import ArgumentSampler, has_large_number
+from .argument_sampler import ArgumentSampler, SuccessRate, has_large_number
 from .input_values import IDS, LIMIT_MAX, MANY_IDS
 from .minimization import Minimizer
 from .program_state import ENDLESS, Action
@@ -23,7 +23,7 @@ from .search import FailedCall, SearchBudget, SearchResult, Violation, failure_o
 from .slicing import Slice
 from .state_features import FeatureMap, bits_of
 from .trace_runner import NodeModel, Step, Trace
-from .trace_step import FAILURE, Script, TraceEvent
+from .trace_step import FAILURE, RESTART, Script, TraceEvent
 
 WALK = 24
 """Maximum number of attempted steps in a walk."""
@@ -41,6 +41,8 @@ STEP_COST, SAMPLE_COST = 60, 20
 """The nominal microseconds of the bookkeeping for a step, and for sampling a call."""
 BATCHES, SWEEPS = 0.04, 0.1
 """The shares of the walks that call handlers for many ids, or one handler with all values."""
+RESTARTS = 0.25
+"""The probability that a restart is among the events from which one is chosen."""
 EPOCH = 15_000
 """Minimum number of attempts after which the search starts again from the initial state."""
 RARITY = 6
@@ -104,8 +106,7 @@ class GuidedSearch:
 
         All of them are listed under 0.
         """
-        self._rates = {entry: [1, 1] for entry in model.actions.entry_points}
-        """How often each handler was tried, and how often that changed something."""
+        self._rates = {entry: SuccessRate() for entry in model.actions.entry_points}
         self._seeds: list[Trace] = []
         self._attempts = self._last_progress = self._epoch_end = 0
         self._width, self._large = 1, False
@@ -131,7 +132,7 @@ class GuidedSearch:
         model.demands = [one for one in model.demands if one.name in names]
         found = self._found = SearchResult(passed=self._world.passed)
         end = self._world.meter.seconds() + budget.seconds
-        most = self._attempts + budget.states * ATTEMPTS_PER_STATE
+        most = budget.states * ATTEMPTS_PER_STATE
         patience = STALE * (LIMIT_MAX if budget.thorough else 1)
         self._seeds += seeds
         while (model.demands or not names) and self._attempts < most:
@@ -205,11 +206,12 @@ class GuidedSearch:
         rng = self._rng
         eventful, connected = rng.choice((0.05, 0.2, 0.5)), rng.choice((0, 0.5, 1))
         rates = (self._rates[entry] for entry in entries)
-        weights = list(accumulate(min(tried / done, WEIGHT_MAX) for tried, done in rates))
+        weights = list(accumulate(min(1 / rate.share, WEIGHT_MAX) for rate in rates))
         for _ in range(rng.randint(1, WALK)):
             node = rng.randrange(len(self._model.nodes))
             wanted = not entries or rng.random() < eventful
             if events := self._model.events(visit.state, node) if wanted else []:
+                self._attempts += 1
                 visit = self._take(visit, node, self._event_among(events)) or visit
             elif entries:
                 visit = self._call(visit, node, *rng.choices(entries, cum_weights=weights)) or visit
@@ -233,9 +235,9 @@ class GuidedSearch:
     def _event_among(self, events: list[Action]) -> Action:
         """Choose the kind of event first, so that the many waits do not crowd out a job."""
         kinds: dict[object, list[Action]] = {}
-        for action in events:
-            event = action.happening
-            kinds.setdefault(bool(event.wait) or event.told.split(" ")[:2][-1], []).append(action)
+        usual = [action for action in events if not action.happening.is_restart]
+        for action in usual if usual and self._rng.random() > RESTARTS else events:
+            kinds.setdefault(_kind_of(action.happening), []).append(action)
         return self._rng.choice(self._rng.choice(list(kinds.values())))
 
     def _deliver_all(self, visit: Visit) -> Visit:
@@ -263,19 +265,23 @@ class GuidedSearch:
 
     def _call(self, visit: Visit, node: int, entry: EntryPoint) -> Visit | None:
         facts = self._model.facts(visit.state, node)
-        self._rates[entry][0] += 1
         for left in reversed(range(TRIES if entry.values else 1)):
             args = self._sampler.arguments(entry, facts)
-            while left and not self._large and has_large_number(args) and self._rng.random() < 0.9:
+            while (
+                left
+                and not self._large
+                and has_large_number(args)
+                and self._rng.random() > LARGE / 2
+            ):
                 args = self._sampler.arguments(entry, facts)
             self._world.meter.work += SAMPLE_COST
             known = len(self._starts)
-            if reached := self._try_call(visit, node, self._sampler.call(entry, args)):
-                self._rates[entry][1] += 1
-                if len(self._starts) > known:
-                    self._sampler.accept(entry, args)
-                return reached
-        return None
+            reached = self._try_call(visit, node, self._sampler.call(entry, args))
+            self._sampler.learn(entry, args, reached is not None, len(self._starts) > known)
+            if reached is not None:
+                break
+        self._rates[entry].add(reached is not None)
+        return reached
 
     def _take(self, visit: Visit, node: int, action: Action) -> Visit | None:
         if action.happening.handler in self._endless:
@@ -300,8 +306,7 @@ class GuidedSearch:
             return None
         world.meter.work += STEP_COST
         outcomes = tuple(min(draw.index, FAILURE + 1) for draw in event.draws[:2])
-        kind = event.handler or event.told.partition("(")[0] * (not event.wait)
-        change = self._features.bit((kind, frozenset(world.luck.passed), outcomes))
+        change = self._features.bit((_kind_of(event), frozenset(world.luck.passed), outcomes))
         features = 0
         for node in range(len(model.nodes)):
             features |= self._features.of(model.facts(step.state, node))
@@ -358,6 +363,13 @@ class GuidedSearch:
     def _is_failure(self, key: object, step: Step) -> bool:
         failure = self._failure(step)
         return failure is not None and failure.key == key
+
+
+def _kind_of(event: TraceEvent) -> str:
+    """Return what a step does, without its arguments and durations."""
+    if event.wait or event.is_restart:
+        return RESTART * event.is_restart
+    return event.handler or event.told.partition("(")[0].partition(" runs for ")[0]
 
 
 def minimal_violation(model: NodeModel, demand: StateProperty, trace: Trace) -> Violation | None:

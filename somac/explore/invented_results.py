@@ -27,16 +27,13 @@ def invented_results(
     found: dict[str, list[object]] = {}
     for cell in program.all_cells:
         for name, handler in handlers_of(cell).items():
-            info = infos.get((cell.name, name))
-            if info is None or not info.python:
-                continue
-            kind = type_of(info.returns, records_of(spec.records, spec.decimals))
-            is_open = info.returns in ("", "Any") or isinstance(required(kind), MapType)
             for node in resolve(program).written(handler.body):
-                if isinstance(node, n.PythonCall) and not node.pure:
-                    bodies = shape.bodies(None) if is_open else []
-                    maps: list[object] = [one for one in bodies if isinstance(one, dict)]
-                    found[node.target] = maps + values.of(name, kind)
+                if isinstance(node, n.PythonCall) and not node.pure and (cell.name, name) in infos:
+                    returns = infos[cell.name, name].returns
+                    kind = type_of(returns, records_of(spec.records, spec.decimals))
+                    is_open = returns in ("", "Any") or isinstance(required(kind), MapType)
+                    maps = [one for one in shape.bodies(None) if is_open and isinstance(one, dict)]
+                    found[node.target] = [*maps, *values.of(name, kind)]
     return found
 
 

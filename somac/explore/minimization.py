@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 
 from .input_values import MANY_IDS
+from .timer_actions import LONG
 from .trace_runner import NodeModel, Step, Trace
 from .trace_step import FAILURE, PYTHON, TraceEvent
 
@@ -16,6 +18,10 @@ SIMPLER_MAX = 12
 """Maximum number of simpler values that are tried in place of an argument."""
 SECONDS_MAX = 2.0
 """The nominal time after which a trace is reported as it is."""
+_GENERATED = re.compile(r"\D*\d+")
+"""The form of the ids that are built from `next_id` or `uuid`."""
+_IDS_IN_EVENT = re.compile(r"(?:(?<=\()|(?<=, )|(?<=runs for ))[^,()]+")
+"""The arguments of a job, or the entity of a state timeout, in the text of a step."""
 
 
 class Minimizer:
@@ -67,11 +73,26 @@ class Minimizer:
         size = len(self._steps) // 2
         while size:
             for at in reversed(range(0, len(self._steps), size)):
-                trace = self._trace
-                self._adopt(trace[:at] + trace[at + size :])
+                trace, renamed = self._trace, self._renumbering(at, at + size)
+                rest = trace[at + size :]
+                if not self._adopt(trace[:at] + rest) and renamed:
+                    self._adopt(trace[:at] + _substituted(rest, renamed))
             size //= 2
         while len(self._steps) <= PAIRS_MAX and any(map(self._adopt, _without_pairs(self._trace))):
             pass
+
+    def _renumbering(self, begin: int, end: int) -> dict[object, object]:
+        """Return the ids that the program would generate instead without the steps in a range."""
+        model = self._model
+        created: dict[str, int] = {}
+        for at, step in enumerate(self._steps):
+            for key in model.world.keys(model.facts(step.state, step.node)):
+                if _GENERATED.fullmatch(key) and key not in map(str, step.event.args):
+                    created.setdefault(key, at)
+        kept = [key for key, at in created.items() if not begin <= at < end]
+        names = {old: new for old, new in zip(kept, created, strict=False) if old != new}
+        numbers = {int(k): int(v) for k, v in names.items() if k.isdecimal() and v.isdecimal()}
+        return dict([*names.items(), *numbers.items()])
 
     def _simpler_values(self, trace: Trace) -> Iterator[Trace]:
         """Yield `trace` with one value replaced in all calls, which may have to agree."""
@@ -93,6 +114,8 @@ class Minimizer:
                 yield (*trace[:at], other, *trace[at + 1 :])
 
     def _variations(self, event: TraceEvent) -> Iterator[TraceEvent]:
+        if event.is_restart:
+            yield TraceEvent(wait=LONG)
         for at in range(len(event.args) if event.handler else 0):
             for value in self._simpler(event, at):
                 yield replace(event, args=(*event.args[:at], value, *event.args[at + 1 :]))
@@ -129,7 +152,10 @@ def _substituted(trace: Trace, names: Mapping[object, object]) -> Trace:
     def other(arg: object) -> object:
         return names.get(arg, arg) if type(arg) in (str, int) else arg
 
-    return tuple(
-        replace(event, args=tuple(map(other, event.args))) if event.handler else event
-        for event in trace
-    )
+    def renamed(event: TraceEvent) -> TraceEvent:
+        if event.handler:
+            return replace(event, args=tuple(map(other, event.args)))
+        told = _IDS_IN_EVENT.sub(lambda found: str(other(found[0])), event.told)
+        return replace(event, told=told)
+
+    return tuple(map(renamed, trace))

@@ -33,7 +33,7 @@ from somart.backends.exploration import (
     eviction_order_after,
     set_eviction_order,
 )
-from somart.errors import INTERNAL, SomaError, as_soma_error
+from somart.errors import FINAL, INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
 from somart.storage.rows import Key, TableEntry, is_reserved_key
 from somart.txn.transaction import CURRENT, Transaction, drive
@@ -334,6 +334,8 @@ class ModelWorld:
                 result = drive(result, "what is explored")
             if type(result) is Steps:
                 self._run_batches(result)
+            if transaction.final:  # A `try` has hidden that an effect was not performed.
+                raise SomaError("it has an effect that cannot be explored", FINAL)
             if (check := self.app.loop.rules) is not None:
                 drive(check(transaction), "a rule")
             self.passed.update(self.luck.passed)

@@ -18,8 +18,8 @@ AGAIN = "again"
 ALONE, NODES, FAULTS = "alone", "nodes", "faults"
 """The environments: one node, two nodes, and one node that loses memory or is interrupted."""
 
-SMALL = 10
-"""The number of handlers that can influence a property for which the usual budget suffices."""
+DOUBLED = 10
+"""The number of handlers that can influence a property at which its budget is doubled."""
 GROWTH_MAX = 7.0
 """The largest multiple of the usual budget that a large program gets in addition."""
 
@@ -36,15 +36,15 @@ class SearchRound(NamedTuple):
 
 FOR_DEMANDS = (
     SearchRound(NEAR, 0.15),
-    SearchRound(GUIDED, 0.2),
+    SearchRound(GUIDED, 0.35),
     SearchRound(NEAR, 0.15, 1, environment=NODES),
     SearchRound(AGAIN, 0.05),
     SearchRound(NEAR, 0.1, environment=FAULTS),
     SearchRound(NEAR, 0.2, environment=NODES),
-    SearchRound(GUIDED, 0.4, environment=NODES),
-    SearchRound(GUIDED, 0.1, environment=FAULTS),
-    SearchRound(GUIDED, 0.25),
-    SearchRound(NEAR, 0.35, edges=True),
+    SearchRound(GUIDED, 0.6, environment=NODES),
+    SearchRound(GUIDED, 0.15, environment=FAULTS),
+    SearchRound(GUIDED, 0.4),
+    SearchRound(NEAR, 0.25, edges=True),
     SearchRound(NEAR, 0, 3, edges=True),
     SearchRound(NEAR, 0, 4, edges=True),
     SearchRound(GUIDED, 0),
@@ -64,4 +64,4 @@ def plan_rounds(environments: Collection[str]) -> list[SearchRound]:
 
 def growth(handlers: int) -> float:
     """Return the multiple of the budget that is added for a property with so many handlers."""
-    return min(max(handlers - SMALL, 0) / 2, GROWTH_MAX)
+    return min((handlers / DOUBLED) ** 2, GROWTH_MAX)

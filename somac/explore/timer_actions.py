@@ -28,6 +28,8 @@ from .trace_step import JOB, TraceEvent
 if TYPE_CHECKING:
     from somart.txn.cell import Cell
 
+EVENTS_COST = 40
+"""The nominal microseconds that it takes to list the events of a state."""
 WAITS_MAX = 3
 SECONDS_MIN = 30
 """Numbers from this one on may be durations in seconds or milliseconds."""
@@ -91,7 +93,9 @@ class TimeActions:
         if sampling and reads_clock:
             numbers = (one for one in world.luck.numbers if 1 < one <= LONG)
             guesses = (one * unit for one in numbers for unit in (1, 1000) if one >= SECONDS_MIN)
-            self._spans = sorted({*self._spans, 0, DAY, LONG, *(s for s in guesses if s <= LONG)})
+            self._spans = sorted(
+                {*self._spans, 0, DAY - 1000, LONG, *(s for s in guesses if s <= LONG)}
+            )
         self.counts = _depends_on_time(nodes) or bool(self._stays)
         """Whether the program's behavior depends on the time."""
 
@@ -120,6 +124,7 @@ class TimeActions:
 
         A job may end at any later time. `runs` selects the cells whose timers this node runs.
         """
+        self._world.meter.work += EVENTS_COST
         blocks = [block for block in self._blocks if runs(block.cell)]
         yield from self.stored()
         if not self.counts:

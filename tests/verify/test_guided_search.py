@@ -1,0 +1,153 @@
+"""The guided search finds long counterexamples, and reports them without unnecessary steps."""
+
+import pytest
+
+from somac.explore import SearchBudget, explore
+from somac.explore.slicing import Slicer
+from somac.frontend import nodes as n
+from somac.frontend.load import load_text
+from somac.frontend.program import sections
+from somac.manifest import Manifest
+
+CLINIC = """cell Clinic {
+    memory {
+        doctors: Map<String, Map> [persistent]
+        patients: Map<String, Map> [persistent]
+        visits: Map<String, Map> [persistent]
+        bills: Map<String, Map> [persistent]
+        notes: Map<String, String> [persistent]
+    }
+    state visit { initial: none  none -> booked -> seen -> billed -> paid -> disputed }
+    rule "within the fee" !bills.has(_id) || bills.get(_id).credit <= bills.get(_id).fee
+    on hire(doctor: String, fee: Int) {
+        require fee > 0 && !doctors.has(doctor) else 409 "no"
+        doctors.set(doctor, map("fee", fee, "hours", 0))
+    }
+    on schedule(doctor: String, hours: Int) {
+        require doctors.has(doctor) && hours >= 0 else 404 "no"
+        doctors.set(doctor, doctors.get(doctor) |> with("hours", hours))
+    }
+    on admit(patient: String) { patients.set(patient, map("insured", false)) }
+    on insure(patient: String, insured: Bool) {
+        require patients.has(patient) else 404 "no"
+        patients.set(patient, map("insured", insured))
+    }
+    on book(patient: String, doctor: String) {
+        require patients.get(patient).insured == true else 409 "no"
+        require (doctors.get(doctor).hours ?? 0) > 0 else 409 "no"
+        let id = "v{next_id()}"
+        transition(id, "booked")
+        visits.set(id, map("fee", doctors.get(doctor).fee))
+    }
+    on see(id: String) { transition(id, "seen") }
+    on bill(id: String) {
+        transition(id, "billed")
+        bills.set(id, map("fee", visits.get(id).fee, "credit", 0))
+    }
+    on pay(id: String, amount: Int) {
+        require amount == bills.get(id).fee else 402 "no"
+        transition(id, "paid")
+    }
+    on credit(id: String, amount: Int) {
+        let bill = bills.get(id)
+        require get_status(id) == "paid" else 409 "no"
+        require amount > 0 && bill.credit + amount <= bill.fee else 409 "no"
+        bills.set(id, bill |> with("credit", bill.credit + amount))
+    }
+    on dispute(id: String) {
+        transition(id, "disputed")
+        let bill = bills.get(id)
+        bills.set(id, bill |> with("credit", bill.credit + bill.fee))
+    }
+    on annotate(id: String, note: String) { notes.set(id, note) }
+}"""
+
+
+def first_finding(text, states=200):
+    program = load_text(text).program
+    return explore(program, Manifest(), SearchBudget(600, 0, states=states, depth=2)).findings[0]
+
+
+def test_a_bug_behind_ten_calls_is_found_and_minimized():
+    found = first_finding(CLINIC, 20_000)
+    handlers = [step.handler for step in found.way]
+    assert sorted(handlers[:4]) == ["admit", "hire", "insure", "schedule"]
+    assert handlers[4:] == ["book", "see", "bill", "pay", "credit", "dispute"]
+    assert found.way[-2].args == ("v1", 1)
+
+
+def test_the_search_is_reproducible():
+    text = """cell Tally {
+        memory { sums: Map<String, Int> [persistent] }
+        rule "positive" (sums.get(_id) ?? 1) > 0
+        on add(id: String, n: Int) { if n > 0 { sums.set(id, (sums.get(id) ?? 0) + n) } }
+    }"""
+    one, other = (first_finding(text, 30).sentence for _ in range(2))
+    assert one == other
+    assert "in samples of up to" in one
+
+
+def test_a_slice_has_only_the_handlers_that_can_influence_the_rule():
+    program = load_text(CLINIC).program
+    [rule] = sections(program.cells[0], n.DataRule)
+    found = Slicer(program).slice(rule)
+    assert {name for _, name in found.writers} == {"bill", "credit", "dispute"}
+    assert ("Clinic", "insure") in found.handlers
+    assert ("Clinic", "annotate") not in found.handlers
+
+
+def test_two_handlers_are_each_repeated_beyond_a_limit():
+    found = first_finding(
+        """cell Ferry {
+        memory { tickets: Map<String, Bool> [persistent]  aboard: Map<String, Bool> [persistent] }
+        rule "six fit" aboard.len <= 6
+        on sell(id: String) { if aboard.len < 6 { tickets.set(id, true) } }
+        on board(id: String) { if tickets.delete(id) { aboard.set(id, true) } }
+    }""",
+        2_000,
+    )
+    assert (found.status, len(found.way)) == ("fail", 14)
+
+
+@pytest.mark.parametrize(
+    ("condition", "argument"),
+    [("len(word) == 11", "x" * 11), ("word.len > 40", "x" * 41), ("lowercase(word) != word", "X")],
+)
+def test_strings_have_the_lengths_and_spellings_that_matter(condition, argument):
+    found = first_finding(f"""cell Words {{
+        memory {{ seen: Map<String, Bool> [persistent] }}
+        rule "none" seen.len == 0
+        on say(word: String) {{ if {condition} {{ seen.set("one", true) }} }}
+    }}""")
+    [step] = found.way
+    assert (len(step.args[0]), step.args[0].isupper()) == (len(argument), argument.isupper())
+
+
+SAFE = """cell Safe {
+    memory { coins: Map<String, Int> [persistent] }
+    rule "no debt" (coins.get(_id) ?? 0) >= 0
+    on open(id: String, word: String) {
+        require substring(sha256(word), 0, 8) == "2cf24dba" else 403 "wrong"
+        coins.set(id, 1)
+        id
+    }
+    on take(id: String) { if coins.has(id) { coins.set(id, coins.get(id) - 1) } }
+    on _plant(id: String) { coins.set(id, 0) }
+}
+"""
+
+
+@pytest.mark.parametrize(
+    ("tests", "status"),
+    [
+        ("", "warning"),
+        (
+            'test "t" { let id = open("k", "hello")  advance_clock(1h)  assert coins[id] == 1 }',
+            "fail",
+        ),
+        ('cell test T { rules { assert open("k", "hello") == "k" } }', "fail"),
+        ('test "t" { _plant("k")  coins.set("m", 0)  take("k")  take("m") }', "warning"),
+    ],
+)
+def test_the_public_calls_of_tests_lead_to_starting_points(tests, status):
+    assert first_finding(SAFE + tests, 100).status == status

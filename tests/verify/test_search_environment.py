@@ -1,0 +1,197 @@
+"""The explorer lets time, servers, Python functions, restarts and other nodes do all they can."""
+
+import pytest
+
+from somac.explore import PriorResults, SearchBudget, explore
+from somac.explore.replay import broken_after
+from somac.frontend.load import load
+from somac.manifest import Manifest
+from somac.verify.data_rules import ClientCall
+
+SLOTS = "memory { n: Map<String, Int> [persistent]  s: Map<String, String> [persistent] }"
+AT_MOST_ONE = 'rule "r" (n.get(_id) ?? 0) <= 1'
+ADD = "n.set(id, (n.get(id) ?? 0) + 1)"
+URL = '"http://127.0.0.1:9/"'
+EVENTUAL = "scale { replicas: 2  consistency: eventual }"
+
+
+@pytest.fixture
+def search(tmp_path):
+    def run(body, prior=None, states=150):
+        (tmp_path / "app.cell").write_text(f"cell App {{\n{SLOTS}\n{body}\n}}")
+        program = load(tmp_path / "app.cell").program
+        return explore(program, Manifest(), SearchBudget(600, 0, states=states), prior).findings
+
+    return run
+
+
+VIOLATIONS = {
+    "a lock expires while its job is pending": (
+        f"""memory {{ lock: Map<String, Bool> [persistent, ttl(5s)] }}  {AT_MOST_ONE}
+        on pay(id: String) {{
+            if !lock.has(id) && !n.has(id) {{ lock.set(id, true)  later send(id) }}
+        }}
+        on send(id: String) [outside] {{ http_post({URL}, id) }}
+        on send_done(id: String, answer: Any) {{ {ADD} }}""",
+        "# 5 s pass",
+    ),
+    "a stored Int is an id": (
+        """rule "r" (n.values |> count(v => to_string(v) == _id)) <= 1
+        on put(id: String) { n.set(id, 77) }""",
+        "put b",
+    ),
+    "a stored string changes": (
+        f"""{AT_MOST_ONE}
+        on name(id: String, label: String) {{
+            let before = s.get(id)
+            s.set(id, label)
+            if s.get(id) != before {{ {ADD} }}
+        }}""",
+        "name a y",
+    ),
+    "the second request alone fails": (
+        f"""{AT_MOST_ONE}
+        on go(id: String) {{
+            if http_get({URL}).error == () && http_get({URL}).error != () {{ n.set(id, 2) }}
+        }}""",
+        "responds with {} and the request to http://127.0.0.1:9/ fails",
+    ),
+    "two random numbers differ": (
+        f"{AT_MOST_ONE}  on go(id: String) {{ n.set(id, random(4) - random(4)) }}",
+        "`random` returns 3 and `random` returns 0",
+    ),
+    "a random number is one that the program names": (
+        f"{AT_MOST_ONE}  on go(id: String) {{ if random(10) == 5 {{ n.set(id, 2) }} }}",
+        "`random` returns 5",
+    ),
+    "a response differs from the request": (
+        f"""{AT_MOST_ONE}
+        on go(id: String) {{ n.set(id, http_post({URL}, map("sum", 1)).sum ?? 0) }}""",
+        'responds with {"sum": 2}',
+    ),
+    "a nested field is missing": (
+        f"""{AT_MOST_ONE}
+        on go(id: String) {{
+            let r = http_request("GET", {URL})
+            if r.status == 200 && r.body.card.id == () {{ n.set(id, 2) }}
+        }}""",
+        'responds with {"status": 200, "body": {"card": {}}}',
+    ),
+    "the date changes": (
+        f"""{AT_MOST_ONE}
+        on go(id: String) {{
+            if !s.has("{{id}}/{{today()}}") {{ s.set("{{id}}/{{today()}}", "")  {ADD} }}
+        }}""",
+        "# 1 d pass",
+    ),
+    "a restart runs `init` again": (
+        f'{AT_MOST_ONE}  on init() {{ let id = "k"  {ADD} }}',
+        "# the program is restarted",
+    ),
+    "a restart runs `after` again": (
+        f'{AT_MOST_ONE}  after 2s {{ let id = "k"  {ADD} }}',
+        "# the program is restarted",
+    ),
+    "a pause outlasts a lease": (
+        """memory { lease: Map<String, Bool> [persistent, ttl(9s)] }
+        rule "r" !n.has(_id) || lease.has(_id)
+        on take(id: String) { n.set(id, 1)  lease.set(id, true) }
+        every 2s { for id in lease.keys { lease.set(id, true) } }""",
+        "restarted after a pause of 10 s",
+    ),
+    "both sides of a partition run a timer": (
+        f'{EVENTUAL}  {AT_MOST_ONE}  every 1h {{ let id = "k"  if !n.has(id) {{ {ADD} }} }}',
+        "runs  # on n2",
+    ),
+    "the ids of two nodes are out of order": (
+        f"""{EVENTUAL}  rule "r" !s.has("late")
+        on go() {{
+            let id = next_id()
+            if id < (n.get("last") ?? 0) {{ s.set("late", "") }} else {{ n.set("last", id) }}
+        }}""",
+        "go  # on n2",
+    ),
+    "floats round": (
+        f"""{AT_MOST_ONE}
+        on go(id: String, part: Float) {{ if part + 0.2 - 0.2 != part {{ n.set(id, 2) }} }}""",
+        "go a ",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", VIOLATIONS)
+def test_the_environment_violates_a_rule(name, search, tmp_path):
+    body, shown = VIOLATIONS[name]
+    found = search(body)[0]
+    assert found.status == "fail"
+    assert shown in "\n".join(found.calls)
+    assert broken_after(tmp_path / "app.cell", "r", [step.title for step in found.way])
+
+
+def test_the_start_hook_runs_first_and_clients_cannot_call_it(search):
+    [found] = search("""memory { runs: Map<String, Int> [ephemeral] }
+        rule "r" runs.get("init") == 1
+        on init() { runs.set("init", (runs.get("init") ?? 0) + 1) }""")
+    assert found.status == "pass"
+
+
+PYTHON = f'{AT_MOST_ONE}  on _quote(id: String) -> Int [python("absent:quote")]\n'
+
+
+@pytest.mark.parametrize(
+    ("statements", "status", "reason"),
+    [
+        ("n.set(id, try { _quote(id) }.value ?? 0)", "warning", "with invented results of"),
+        ("n.set(id, min(_quote(id), 1))", "warning", "it depends on the Python function"),
+        ("if try { _quote(id) }.error != () { n.set(id, 2) }", "fail", "after one step"),
+        (f"_quote(id)\n{ADD}", "fail", "after two steps"),
+        ("_quote(id)\nn.set(id, 1)", "pass", "stand-ins for Python results"),
+    ],
+)
+def test_only_results_that_matter_make_python_inconclusive(statements, status, reason, search):
+    [found] = search(f"{PYTHON} on go(id: String) {{ {statements} }}", states=30)
+    assert (found.status, reason in found.sentence) == (status, True), found
+
+
+def test_try_does_not_hide_an_effect_that_was_not_performed(search):
+    [found] = search(f"""{AT_MOST_ONE}
+        on go(id: String) {{
+            n.set(id, to_int(try {{ write_file("never", id) }}.error == ()) * 2)
+        }}""")
+    assert found.status == "warning"
+
+
+@pytest.mark.parametrize(
+    ("statement", "is_lost"),
+    [
+        ("n.set(id, (n.get(id) ?? 1) * 2)", True),
+        (ADD, False),
+        ("n.set(id, amount)", False),
+    ],
+)
+def test_only_an_overwritten_read_modify_write_is_a_lost_update(statement, is_lost, search):
+    found = search(f"{EVENTUAL}  on go(id: String, amount: Int) {{ {statement} }}")
+    assert [one.sentence.startswith("lost update") for one in found] == [True] * is_lost
+    assert not any(one.refused for one in found)
+
+
+SECRET = f"""{AT_MOST_ONE}
+    on go(id: String, code: Int) {{ if code * code == 769129 {{ later finish(id) [in 1h] }} }}
+    on finish(id: String) [outside] {{ http_get({URL}) }}
+    on finish_failed(id: String, error: Map) {{ n.set(id, 2) }}"""
+
+
+@pytest.mark.parametrize(("code", "status"), [(877, "fail"), (876, "warning"), ("x", "warning")])
+def test_suggested_calls_count_only_if_the_handlers_confirm_them(code, status, search):
+    calls = [ClientCall("App", "go", ("k", 5)), ClientCall("App", "go", ("k", code))]
+    [found] = search(SECRET, PriorResults(candidates=[("r", calls)]), states=20)
+    assert found.status == status
+    assert [step.args for step in found.way if step.handler] == [("a", 877)] * (status == "fail")
+
+
+def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):
+    body = f"{EVENTUAL}  {AT_MOST_ONE}  on go(id: String) {{ {ADD} }}"
+    assert not search(body, PriorResults(proved=["r"]))[0].way
+    found = search(body, PriorResults(proved_alone=["r"]))[0]
+    assert all(step.node for step in found.way)
+    assert found.status == "fail"
