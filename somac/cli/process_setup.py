@@ -12,6 +12,7 @@ from typing import NoReturn
 from somart.base.standard_streams import replace_closed_streams
 
 INTERRUPTED = 130
+SIGNAL_POLL_SECONDS = 0.2
 BROKEN_PIPE = 141
 
 
@@ -71,7 +72,8 @@ def with_deep_stack(work: Callable[[], int]) -> int:
     thread = threading.Thread(target=body, name="soma", daemon=True)
     start_deep(thread)
     try:
-        thread.join()
+        while thread.is_alive():  # z3 leaves SIGINT set up so that it interrupts no endless wait
+            thread.join(SIGNAL_POLL_SECONDS)
     except KeyboardInterrupt:
         return INTERRUPTED
     if failure:

@@ -12,11 +12,13 @@ from itertools import product
 from ..frontend.lazy_dataclass import Frozen
 from .program_state import Action, Place, State, is_bookkeeping
 from .replicas import ClusterState, ReplicaModel
+from .state_features import FeatureMap
 from .trace_runner import Step, Trace
 from .trace_step import TraceEvent
 
 STATES_MAX = 200
-"""Maximum number of states, each of another shape, from which pairs of calls are tried."""
+"""Maximum number of states, each with other features, from which pairs of calls are tried."""
+REPORTED_MAX = 8
 CALLS_MAX = 2
 """Maximum number of calls of one handler that are tried for a key in a state."""
 
@@ -39,27 +41,29 @@ class LostUpdateSearch:
         self._world = model.world
 
     def run(self, seconds: float) -> list[LostUpdate]:
-        """Return a lost update for each slot that has one, as far as `seconds` allow."""
+        """Return a lost update for each slot and handler that have one, as far as `seconds` allow."""
         model, world = self._model, self._world
         end = world.meter.seconds() + seconds
-        found: dict[str, LostUpdate] = {}
+        found: dict[tuple[str, str], LostUpdate] = {}
         todo: list[tuple[ClusterState, Trace]] = [(model.start, ())]
-        shapes = {world.shape(model.facts(model.start, 0))}
+        features = FeatureMap(world, model.actions.values.hints.literals)
+        seen = {features.of(model.facts(model.start, 0))}
         for state, trace in todo:
             writers: dict[Place, list[Action]] = {}
             for step in self._calls(state, writers):
-                shape = world.shape(model.facts(step.state, 0))
-                if shape not in shapes and len(todo) < STATES_MAX:
-                    shapes.add(shape)
+                shape = features.of(model.facts(step.state, 0))
+                if shape not in seen and len(todo) < STATES_MAX:
+                    seen.add(shape)
                     reached, events = model.converge(step.state)
                     todo.append((reached, (*trace, step.event, *events)))
             for place, actions in writers.items():
                 for one, other in product(actions, repeat=2):
-                    if place[0].name not in found and self._is_lost(state, place, one, other):
-                        found[place[0].name] = self._describe(state, trace, place, one, other)
+                    key = place[0].name, one.happening.handler
+                    if key not in found and self._is_lost(state, place, one, other):
+                        found[key] = self._describe(state, trace, place, one, other)
             if world.meter.seconds() > end:
                 break
-        return list(found.values())
+        return list(found.values())[:REPORTED_MAX]
 
     def _calls(self, state: ClusterState, writers: dict[Place, list[Action]]) -> Iterator[Step]:
         """Yield the calls that change `state`, and add them to the `writers` of their keys."""
@@ -82,7 +86,9 @@ class LostUpdateSearch:
         """Return whether `other` on the second node discards the effect of `one` on the first."""
         model, facts = self._model, self._model.facts(state, 0)
         alone, serial = self._value(facts, place, other), self._value(facts, place, one, other)
-        if serial in (None, alone) or self._value(facts, place, other, one) == alone:
+        if alone in (serial, self._value(facts, place, other, one)):
+            return False
+        if serial is None and alone == self._value(facts, place, one):  # They agree on the value.
             return False
         both = model.step(model.step(state, 0, one).state, 1, other)
         return (

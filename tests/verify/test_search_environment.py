@@ -165,6 +165,7 @@ def test_try_does_not_hide_an_effect_that_was_not_performed(search):
     ("statement", "is_lost"),
     [
         ("n.set(id, (n.get(id) ?? 1) * 2)", True),
+        ('require !n.has(id) else 409 "taken"  n.set(id, amount)', True),
         (ADD, False),
         ("n.set(id, amount)", False),
     ],
