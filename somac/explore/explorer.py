@@ -158,7 +158,7 @@ class ProgramExplorer:
         usual = replace(budget, seconds=min(budget.seconds, SearchBudget.seconds), thorough=False)
         done = list(self._replay_candidates(prior, demands))
         done += self._rounds(usual if budget.thorough else budget, _undecided(demands, done), prior)
-        done += self._extension(usual, _undecided(demands, done), prior)
+        self._extend(done, usual, demands, prior)
         open_ = _undecided(demands, done)
         if budget.thorough and (open_ or not demands) and not budget.pace.stopped:
             done += self._rounds(budget, open_, prior)
@@ -221,19 +221,25 @@ class ProgramExplorer:
             if budget.pace.stopped:
                 break
 
-    def _extension(
-        self, budget: SearchBudget, open_: list[StateProperty], prior: PriorResults
-    ) -> Iterator[tuple[SearchRound, SearchResult]]:
-        """Continue the guided searches of a large program, for as long as they make progress."""
+    def _extend(
+        self, done: Done, budget: SearchBudget, demands: list[StateProperty], prior: PriorResults
+    ) -> None:
+        """Continue the guided searches of a large program until they find a violation.
+
+        The user then has something to fix, and should not wait for the other properties.
+        """
         searches = {key: one for key, one in self._guided.items() if key != FAULTS}
         for environment, search in searches.items():
-            demands = _applicable(open_, environment, prior)
-            seconds = budget.seconds * growth(search.size(demands)) / len(searches)
-            if seconds:
-                one = SearchRound(GUIDED, 0, environment=environment)
-                found = self._run_round(one, replace(budget, seconds=seconds), demands)
-                yield one, found
-                open_ = _undecided(open_, [(one, found)])
+            wanted = _applicable(_undecided(demands, done), environment, prior)
+            left = budget.seconds * growth(search.size(wanted)) / len(searches)
+            one = SearchRound(GUIDED, 0, environment=environment)
+            while left > 0 and wanted:
+                part = replace(budget, seconds=min(left, budget.seconds))
+                done.append((one, self._run_round(one, part, wanted)))
+                open_ = _undecided(demands, done)
+                wanted = _applicable(open_, environment, prior)
+                is_violated = any(not (demand.wish or demand in open_) for demand in demands)
+                left = 0 if is_violated else left - part.seconds
 
     def _environments(self, demands: Sequence[StateProperty]) -> list[str]:
         """Return the environments in which this program can behave differently."""

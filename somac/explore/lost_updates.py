@@ -41,7 +41,7 @@ class LostUpdateSearch:
         self._world = model.world
 
     def run(self, seconds: float) -> list[LostUpdate]:
-        """Return a lost update for each slot and handler that have one, as far as `seconds` allow."""
+        """Return a lost update for each slot and handler, as far as `seconds` allow."""
         model, world = self._model, self._world
         end = world.meter.seconds() + seconds
         found: dict[tuple[str, str], LostUpdate] = {}
