@@ -55,8 +55,12 @@ def finding_lines(findings: Sequence[Finding], marks: dict[str, str]) -> list[st
     for found in findings:
         lines.append(f"  {marks[found.status]} {found.demand or found.sentence}")
         lines[-1] += f" — {found.sentence}" if found.demand else ""
-        lines[-1] += f" ({found.verdict})" if found.verdict else ""
+        remarks = list(found.remarks)
+        if found.verdict and found.status == "pass":
+            lines[-1] += f" ({found.verdict})"
+        elif found.verdict:  # scripts compare the lines of the other marks
+            remarks.insert(0, ("verdict", found.verdict))
         lines += [f"    call: {call}" for call in found.calls]
         lines += [f"    {step}" for step in found.steps]
-        lines += [f"    {label}: {text}" for label, text in found.remarks]
+        lines += [f"    {label}: {text}" for label, text in remarks]
     return lines

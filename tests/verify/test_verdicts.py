@@ -86,7 +86,7 @@ def test_all_formats_agree(soma, source, mark, verdict, codes):
     code, piped = soma(source, "verify")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
-    assert line.endswith(f"({verdict})")
+    assert line.endswith(f"({verdict})") if mark == "✓" else f"  verdict: {verdict}\n" in piped
     assert ("proved" in line) == (verdict == "proved")
     assert (code, soma(source, "verify", "--strict")[0]) == codes
     assert rule_in_json(soma, source)["verdict"] == verdict
