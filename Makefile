@@ -64,6 +64,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/fuzz_http.py $(SECONDS)
 	$(BIN)/python tests/soak/fuzz_bus.py $(SECONDS)
 	$(BIN)/python tests/soak/rules_campaign.py 10000
+	$(BIN)/python tests/soak/proof_campaign.py 10000
 	$(BIN)/python tests/soak/kill_campaign.py $(KILLS)
 	$(BIN)/python tests/soak/simulate_campaign.py $(SEEDS)
 	$(BIN)/python tests/soak/simulate_campaign.py ring 1000

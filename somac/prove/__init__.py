@@ -22,10 +22,11 @@ def prove(program: Program, manifest: Manifest) -> dict[str, Proof]:
     has_rules = any(sections(cell, n.DataRule) for cell in program.all_cells)
     if not has_rules and manifest.verify.keys().isdisjoint(("together", "at_most_one", "once")):
         return {}
+    from .solver import Solver
     from .verdicts import ProgramModel, Verdicts
 
     found: dict[str, Proof] = {}
-    for proof in Verdicts(ProgramModel(program, manifest)).proofs():
+    for proof in Verdicts(ProgramModel(program, manifest), Solver()).proofs():
         if proof.name not in found or found[proof.name].proved:
             found[proof.name] = proof
     return found

@@ -1,7 +1,7 @@
 """What a proof takes for granted, in the words of the report."""
 
 OWN_WRITES = "only this version's public handlers, timers and jobs have written the data"
-MIGRATED = "the data satisfy the rule and its lemmas when a migration has finished"
+MIGRATED = "each migration has finished, and left data that this version could have written"
 START_HOOK = "`{hook}` succeeds before the first call"
 RESERVED_KEYS = "no key begins with `__`, which would hide it from `keys`, `values` and `len`"
 REENTRANT = "no transaction sends an HTTP request to its own server"

@@ -90,7 +90,7 @@ class Builtins:
             return v.NOTHING
         types = (builtin.result,) if builtin.result in v.ANY else v.ANY
         if builtin.effect != "pure":
-            self._run.may_fail(used if builtin.effect not in ("print", "clock") else t.FALSE)
+            self._run.may_fail(t.FALSE if builtin.name in _NEVER_FAIL else used)
             return self._run.unknown(types)
         if any(tuple(arg.cases) not in ((INT,), (STRING,)) for arg in args):
             return self._ops.opaque(used, f"`{builtin.name}`", node, types)
@@ -279,6 +279,7 @@ class Builtins:
         return self._run.unknown((MAP,)).size
 
 
+_NEVER_FAIL = frozenset({"now", "now_ms", "today", "print", "uuid"})
 _COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
 """The builtins that take a List and an Int."""
 

@@ -79,7 +79,7 @@ class LemmaPrinter:
             case "constant":
                 return literal(term.data), _ATOM
             case "variable":
-                return term.data.replace("bound ", "k"), _ATOM
+                return term.data, _ATOM
             case "to_real" | "to_int" | "text":
                 return self._leveled(args[0])
             case "+":

@@ -42,6 +42,7 @@ class Prover:
         self._usable = usable
         self._rules: dict[Fact, Property] = {}
         self._outcomes: dict[Property, Outcome] = {}
+        self._hopeless: set[Property] = set()
 
     @cached_property
     def _finder(self) -> FactFinder:
@@ -70,7 +71,8 @@ class Prover:
         return self._outcomes
 
     def _unproved(self) -> list[Fact]:
-        return [fact for fact, one in self._rules.items() if self._outcomes[one].obstacle]
+        rules = ((fact, one) for fact, one in self._rules.items() if one not in self._hopeless)
+        return [fact for fact, one in rules if self._outcomes[one].obstacle]
 
     def _with_pairs(self, rule: Fact, singles: list[Fact], guessed: list[Fact]) -> None:
         pairable = [fact for fact in guessed if fact.pairable][:FACTS]
@@ -103,6 +105,8 @@ class Prover:
             one, ground = open_rules.pop(at), induction.last_checked(query)
             obstacle = _gap(one, step, query.after[at]) or self._hint(one, step, ground, at)
             self._outcomes[one] = Outcome(obstacle)
+            if not ground.assumed:  # No lemma can help at the first start.
+                self._hopeless.add(one)
 
         try:
             lemmas = induction.weaken(mask_of(open_rules), refuted)

@@ -209,3 +209,13 @@ def _follows_goal(key: Term) -> bool:
 def _at(terms: dict[int, Term], key: Term) -> dict[int, Term]:
     done: dict[Term, Term] = {}
     return {at: t.substitute(term, KEY, key, done) for at, term in terms.items()}
+
+
+def script_of(formula: Term, tables: Mapping[str, Table]) -> Script:
+    """Return a script that asserts a closed formula."""
+    sums = Sums([formula], [])
+    required = [sums.ground(formula), *sums.comparisons(0), *sums.bounds()]
+    script = Script()
+    for term in (*required, *axioms(required, tables)):
+        script.require(term)
+    return script

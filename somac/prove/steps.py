@@ -9,7 +9,7 @@ from functools import partial
 from ..check.start_hooks import served_cell
 from ..frontend import nodes as n
 from ..frontend.program import handlers_of, sections
-from ..resolve.access_control import access_of
+from ..resolve.access_control import PUBLIC, access_of
 from ..resolve.bodies import Body, statement_bodies
 from ..resolve.jobs import JobCall, internal_handlers, is_outside
 from ..resolve.routes import ERROR_HANDLER
@@ -82,7 +82,10 @@ def translate_steps(context: Context, validates: bool) -> list[Step]:
 
 
 def _transactions(context: Context, validates: bool) -> Iterator[Step]:
-    internal = internal_handlers(context.program)
+    internal, hook = internal_handlers(context.program), _start_hook(context)
+    # In a cluster, a node runs the hook when it joins, while the others keep their memory.
+    if hook and hook.handler and not (context.tables.is_clustered or _is_exposed(hook.handler)):
+        internal |= {id(hook.root)}
     for cell in (cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")):
         for body in statement_bodies(cell):
             handler = body.handler
@@ -98,7 +101,11 @@ def _transactions(context: Context, validates: bool) -> Iterator[Step]:
 
 
 def _is_public(handler: n.Handler) -> bool:
-    return not handler.name.startswith("_") or bool(handler.routes or access_of(handler))
+    return not handler.name.startswith("_") or _is_exposed(handler)
+
+
+def _is_exposed(handler: n.Handler) -> bool:
+    return bool(handler.routes or access_of(handler) or PUBLIC in handler.annotations)
 
 
 def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
@@ -161,11 +168,15 @@ def _finish(call: JobCall, body: Body, code: Interpreter) -> list[Value]:
 # --- The environment ------------------------------------------------------------------------------
 
 
-def _environment(context: Context) -> Iterator[Step]:
+def _start_hook(context: Context) -> Body | None:
     cell = served_cell(context.program)
     handlers = {} if cell is None else handlers_of(cell)
     name = next((name for name in _HOOKS if name in handlers and not handlers[name].params), "")
-    hook = None if cell is None else context.resolution.own_handler(cell, name)
+    return None if cell is None else context.resolution.own_handler(cell, name)
+
+
+def _environment(context: Context) -> Iterator[Step]:
+    hook = _start_hook(context)
     yield Step("the first start", partial(_start, hook, True))
     yield Step("a restart", partial(_start, hook, False))
     yield Step("the passage of time", _expire)

@@ -62,7 +62,7 @@ class Tables:
         self._persistent = any(
             self.routines.is_persistent(slot) for cell in cells for slot in slots_of(cell).values()
         )
-        for cell in cells:
+        for cell in program.all_cells:
             self._add_cell(cell)
         for job in jobs:
             if ("jobs", id(job.root)) not in self._by_owner:

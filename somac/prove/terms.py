@@ -35,7 +35,10 @@ class Symbol(NamedTuple):
 
 
 class Term:
-    """A node of a formula. `free` are its free variables, and `height` is the nesting of sums."""
+    """A node of a formula. `free` are its free variables.
+
+    `height` is zero without sums, and otherwise exceeds the number of each variable that they bind.
+    """
 
     __slots__ = ("__weakref__", "args", "data", "free", "height", "op", "sort")
     op: str
@@ -48,6 +51,7 @@ class Term:
 
 _TERMS: WeakValueDictionary[tuple[object, ...], Term] = WeakValueDictionary()
 _CLOSED: frozenset[Term] = frozenset()
+_BOUND = "k"
 
 
 def _term(op: str, sort: Sort, args: tuple[Term, ...] = (), data: Any = None) -> Term:
@@ -64,7 +68,7 @@ def _term(op: str, sort: Sort, args: tuple[Term, ...] = (), data: Any = None) ->
         if op == "variable":
             free = frozenset((term,))
         elif op == "sum":
-            free, height = free - {args[0]}, height + 1
+            free, height = free - {args[0]}, max(height, int(args[0].data[len(_BOUND) :])) + 1
         term.op, term.sort, term.args, term.data = key
         term.free, term.height = free, height
     return term
@@ -259,7 +263,7 @@ def total(position: Term, body: Term) -> Term:
     """Return the sum of `body` over all values of a variable. Almost all summands must be zero."""
     if body.op == "constant" and body.data == 0:
         return body
-    bound = variable(f"bound {body.height}")  # No sum inside `body` binds this name.
+    bound = variable(f"{_BOUND}{body.height}")  # No sum inside `body` binds this name.
     return _term("sum", body.sort, (bound, substitute(body, position, bound)))
 
 

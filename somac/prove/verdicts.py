@@ -21,6 +21,8 @@ from .solver import Solver
 from .steps import translate_steps
 from .tables import Table
 
+_OF_JOBS = ("jobs", "pending")
+
 
 class ProgramModel:
     """A program and its properties as formulas."""
@@ -35,12 +37,13 @@ class ProgramModel:
 
 
 class Verdicts:
-    """The proofs of one program."""
+    """The proofs of one program. Only a `thorough` search tries large sets of lemmas."""
 
-    def __init__(self, model: ProgramModel) -> None:
+    def __init__(self, model: ProgramModel, solver: Solver, thorough: bool = True) -> None:
+        self._thorough = thorough
         self._model = model
         self._tables = model.context.tables
-        self._solver = Solver()
+        self._solver = solver
 
     @cached_property
     def _merges(self) -> Merges:
@@ -49,11 +52,10 @@ class Verdicts:
     def proofs(self) -> Iterator[Proof]:
         properties = [one for one in self._model.properties if one.gap is None]
         duties = [(step, one) for step in self._model.steps for one in step.obligations]
-        has_weak = any(table.is_weak for table in self._tables)
-        # A job of a weak cell may end on both sides of a partition.
-        tables = [
-            one for one in self._tables if not has_weak or one.kind not in ("jobs", "pending")
-        ]
+        # Otherwise a job may end on another node than the one that enqueued it, or on two.
+        levels = {consistency_of(cell) for cell in self._model.context.program.live}
+        is_one_order = levels in ({None}, {"strong"})
+        tables = [one for one in self._tables if is_one_order or one.kind not in _OF_JOBS]
         serial: dict[Property, Outcome] = {}
         for level in (None, "strong", "causal", "eventual"):
             usable = {one.name for one in tables if _level(one, self._tables.is_clustered) == level}
@@ -84,7 +86,9 @@ class Verdicts:
     ) -> dict[Property, Outcome]:
         """Attempt the properties that read only `usable` tables."""
         chosen = [one for one in properties if all(t.name in usable for t in self._read_by(one))]
-        return Prover(self._model.context, self._solver, duties, usable).prove(chosen, thorough)
+        return Prover(self._model.context, self._solver, duties, usable).prove(
+            chosen, thorough and self._thorough
+        )
 
     def _proof(self, one: Property, serial: Outcome | None, merged: Outcome | None) -> Proof:
         if one.gap is not None:

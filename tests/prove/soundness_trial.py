@@ -1,0 +1,227 @@
+"""Compares the prover with the real runtime on one generated program."""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from decimal import Decimal
+from fractions import Fraction
+from functools import lru_cache
+from itertools import count
+from typing import NamedTuple
+
+from rule_programs import KEYS, PARAMETERS, generate_program
+
+from somac.codegen import generate, load_in_memory
+from somac.explore import SearchBudget
+from somac.explore.explorer import ProgramExplorer
+from somac.frontend.load import load_text
+from somac.frontend.printer import param_text
+from somac.manifest import Manifest
+from somac.prove import terms as t
+from somac.prove import values as v
+from somac.prove.execution import stored_row
+from somac.prove.properties import KEY
+from somac.prove.queries import script_of
+from somac.prove.solver import Solver
+from somac.prove.state import BEFORE, State, written
+from somac.prove.steps import Step
+from somac.prove.verdicts import ProgramModel, Verdicts
+from somac.verify.data_rules import as_handlers
+from somart import App, SomaError, StandaloneEngine
+
+CALLS = 16
+Rows = dict[str, dict[str, object]]
+
+
+class Trial(NamedTuple):
+    """The disagreements on one program, and how much was compared."""
+
+    errors: list[str]
+    steps: int
+    proved: int
+    broken: int
+
+
+def run_trial(seed: int) -> Trial:
+    """Check that the formulas admit a random run, and that nothing breaks a proved rule."""
+    generated = generate_program(seed)
+    loaded = load_text(generated.text, edition=generated.edition)
+    assert loaded.program is not None, (generated.text, loaded.diagnostics)
+    model = ProgramModel(loaded.program, Manifest())
+    verdicts = Verdicts(model, _solver(seed // 100), thorough=seed % 8 == 0)
+    proved = {proof.name for proof in verdicts.proofs() if proof.proved}
+    run = _Run(model, _solver(seed // 100), random.Random(seed))
+    errors = list(run.errors())
+    if proved and generated.eventful:
+        explorer = ProgramExplorer(loaded.program, Manifest())
+        with closing(explorer.world):
+            run.broken |= explorer.search(SearchBudget(seconds=0.1, states=300)).broken.keys()
+    errors += (f"`{name}` is proved, but broken" for name in sorted(proved & run.broken))
+    errors = [f"seed {seed}: {error}\n{generated.text}" for error in errors[:1]]
+    return Trial(errors, run.steps, len(proved), len(run.broken))
+
+
+@lru_cache(maxsize=1)
+def _solver(_generation: int) -> Solver:
+    """Return a solver. Starting one takes longer than most proofs, but its memory grows."""
+    return Solver()
+
+
+class _Run:
+    """Random calls on the real runtime."""
+
+    def __init__(self, model: ProgramModel, solver: Solver, rng: random.Random) -> None:
+        self._model, self._solver, self._rng = model, solver, rng
+        program, self._rules = as_handlers(model.context.program)
+        self._engine = StandaloneEngine()
+        self._app = App(
+            load_in_memory(generate(program, Manifest(), runtime="somart")), self._engine
+        )
+        self._real = [one for one in model.context.tables if one.kind in ("slot", "log", "machine")]
+        self.broken: set[str] = set()
+        self.steps = 0
+
+    def errors(self) -> Iterator[str]:
+        steps = [one for one in self._model.steps if one.is_call or one.name.startswith("every")]
+        cell = self._app.cells["Random"]
+        with self._app:
+            with suppress(SomaError):
+                if "init" in cell.soma_handlers:
+                    self._app.call("Random", "init")
+            rows = self._rows()
+            yield from self._judge_rules(rows)
+            for step in self._rng.choices(steps, k=CALLS):
+                params = step.body.handler.params if step.body.handler else ()
+                args = {p.name: self._rng.choice(PARAMETERS[param_text(p)]) for p in params}
+                commits = self._call(step, list(args.values()))
+                before, rows = rows, self._rows()
+                self.steps += commits
+                if commits and not self._admits(step, args, before, rows):
+                    yield f"{step.name}{args} leads from {before} to {rows}"
+                if rows != before:
+                    yield from self._judge_rules(rows)
+
+    def _call(self, step: Step, args: list[object]) -> bool:
+        cell = self._app.cells["Random"]
+        try:
+            if step.is_call:
+                self._app.call("Random", step.name, args)
+            else:
+                timer = next(one for one in cell.soma_timers if one.kind == "every")
+                self._app.run_sync(getattr(cell, timer.method))
+        except SomaError:
+            return False
+        return True
+
+    def _rows(self) -> Rows:
+        stored = {table.name: table for table in self._engine.tables}
+        found: Rows = {}
+        for table in self._real:
+            name = table.name.replace(".list", "#log").replace("state ", "#machine.")
+            found[table.name] = {str(k): row.value for k, row in stored[f"Random.{name}"].items()}
+        return found
+
+    def _judge_rules(self, rows: Rows) -> Iterator[str]:
+        state = _state(rows)
+        for (handler, rule), one in zip(self._rules.items(), self._model.properties, strict=True):
+            outcomes = {key: self._holds(handler, key) for key in (*KEYS, "ka", "0")}
+            if not all(outcomes.values()):
+                self.broken.add(rule.name)
+            instances = (
+                t.eq(t.substitute(state.resolve(one.holds), KEY, t.string(key)), t.boolean(holds))
+                for key, holds in outcomes.items()
+            )
+            if one.gap is None and not self._is_possible(t.and_(*instances)):
+                yield f"`{rule.name}` is {outcomes} for {rows}"
+
+    def _holds(self, handler: str, key: str) -> bool:
+        try:
+            return self._app.call("Random", handler, [key]) is True
+        except SomaError:
+            return False
+
+    def _admits(self, step: Step, args: dict[str, object], before: Rows, after: Rows) -> bool:
+        result, types = step.result, self._model.context.types
+        claims = [result.condition]
+        for table in self._real:
+            old, new = before[table.name], after[table.name]
+            if table.kind == "log":  # The keys of records are arbitrary.
+                added = {
+                    t.apply(t.Symbol("unknown", f"record {key}"), "String"): new[key]
+                    for key in new
+                    if key not in old
+                }
+                keys = {t.string(key): new[key] for key in old} | added
+            else:
+                keys = {t.string(key): new[key] for key in new}
+                missing = (key for key in (*old, *KEYS) if key not in new)
+                claims += (t.not_(result.state.has(table.name, t.string(key))) for key in missing)
+            for key, value in keys.items():
+                row = stored_row(types, result.state, table, key)
+                claims += (result.state.has(table.name, key), _matches(row, value))
+        inputs = {f"{step.run.name} {name}": _value(value) for name, value in args.items()}
+
+        def given(term: t.Term, at: tuple[t.Term, ...]) -> t.Term | None:
+            is_input = t.has_role(term, "input")
+            return v.project(inputs[term.data.name], *term.data[2:4], at) if is_input else None
+
+        return self._is_possible(_state(before).resolve(t.rewriter(given)(t.and_(*claims))))
+
+    def _is_possible(self, formula: t.Term) -> bool:
+        if formula.op == "constant":
+            return formula is t.TRUE
+        self._solver.load(script_of(formula, self._model.context.tables.by_name), [])
+        return self._solver.check("true") != "unsat"
+
+
+def _state(rows: Rows) -> State:
+    state = BEFORE.emptied(rows)
+    for name, table in rows.items():
+        for key, value in table.items():
+            layer = written(state.layer(name), t.TRUE, t.string(key), _value(value))
+            state = state.with_layer(name, layer)
+    return state
+
+
+def _value(real: object) -> v.Value:
+    match real:
+        case None:
+            return v.NULL
+        case bool():
+            return v.of_bool(t.boolean(real))
+        case int():
+            return v.of_int(real)
+        case Decimal():
+            return v.of_fraction(v.DECIMAL, Fraction(real))
+        case float() if math.isnan(real):
+            return v.Value({v.FLOAT: t.TRUE}, t.real(t.ZERO), nan=t.TRUE)
+        case float():
+            return v.of_fraction(v.FLOAT, Fraction(max(-1e308, min(real, 1e308))))
+        case str():
+            return v.of_string(real)
+        case list():
+            return v.of_elements([_value(item) for item in real])
+        case dict():
+            return v.of_map({k: _value(item) for k, item in real.items()}, t.number(len(real)))
+    raise AssertionError(real)
+
+
+def _matches(value: v.Value, real: object) -> t.Term:
+    """Return the condition that a symbolic value is a real one."""
+    known = _value(real)
+    (name,) = known.cases
+    parts = {v.BOOL: ["truth"], v.STRING: ["atom"], v.LIST: ["size"], v.MAP: ["size"]}
+    parts |= {v.INT: ["number"], v.DECIMAL: ["number"], v.FLOAT: ["number", "nan"], v.UNIT: []}
+    claims = [t.eq(getattr(value, part), getattr(known, part)) for part in parts[name]]
+    if isinstance(real, dict):
+        claims += (_matches(v.field_of(value, key), real.get(key)) for key in (*real, "n", "s"))
+    for item in real if isinstance(real, list) else ():
+        position = t.apply(t.Symbol("unknown", f"position {next(_POSITIONS)}"), "String")
+        claims += (value.member(position), _matches(v.item_of(value, position), item))
+    return t.and_(value.is_(name), *claims)
+
+
+_POSITIONS = count()

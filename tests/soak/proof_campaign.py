@@ -1,0 +1,36 @@
+"""Check the prover against the runtime: `python tests/soak/proof_campaign.py COUNT [SEED]`.
+
+On each generated program, the formulas must admit every step of a random run, and neither that run
+nor the explorer may break a rule that is proved.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "prove"))
+
+from soundness_trial import run_trial
+
+
+def main(count: int, first: int = 0) -> int:
+    """Run the trials, and return the number of disagreements."""
+    begin, steps, proved, broken, wrong = time.perf_counter(), 0, 0, 0, 0
+    for done, seed in enumerate(range(first, first + count), 1):
+        trial = run_trial(seed)
+        steps, proved, broken = steps + trial.steps, proved + trial.proved, broken + trial.broken
+        wrong += len(trial.errors)
+        for error in trial.errors:
+            print(error, flush=True)
+        if done % 100 == 0 or done == count:
+            rules = f"{proved:,} rules proved, {broken:,} broken"
+            seconds = time.perf_counter() - begin
+            totals = f"{done:,} programs, {steps:,} steps, {rules}, {wrong} disagreements"
+            print(f"{totals}, {seconds:.0f} s", flush=True)
+    return wrong
+
+
+if __name__ == "__main__":
+    sys.exit(bool(main(*map(int, sys.argv[1:]))))
