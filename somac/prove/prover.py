@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from enum import IntEnum
 from functools import cached_property
 
 from . import terms as t
@@ -19,6 +20,14 @@ from .results import Obstacle
 from .solver import Solver
 from .steps import Step
 from .terms import Term
+
+
+class Effort(IntEnum):
+    """How far the search for lemmas goes."""
+
+    NO_LEMMAS = 0
+    FEW_LEMMAS = 1
+    FULL = 2
 
 
 @dataclass
@@ -48,16 +57,18 @@ class Prover:
     def _finder(self) -> FactFinder:
         return FactFinder(self._context, list(dict.fromkeys(step for step, _ in self._duties)))
 
-    def prove(self, properties: Sequence[Property], thorough: bool) -> dict[Property, Outcome]:
-        """Try ever larger sets of facts on the open properties, if the search is `thorough`."""
+    def prove(self, properties: Sequence[Property], effort: Effort) -> dict[Property, Outcome]:
+        """Try ever larger sets of facts on the open properties."""
         self._rules = {Fact(t.not_(one.holds), is_property=True): one for one in properties}
         for rule in self._rules:
             self._attempt([rule], [rule])
+        if effort == Effort.NO_LEMMAS:
+            return self._outcomes
         start = self._solver.spent
         for rule in self._unproved():
             guessed = self._guess([rule], self._cone([rule], 0))
             self._with_pairs(rule, [], [fact for fact in guessed if fact.pairable][:FEW_FACTS])
-        if not thorough:
+        if effort == Effort.FEW_LEMMAS:
             return self._outcomes
         known: list[Fact] = []
         if open_rules := self._unproved():

@@ -15,7 +15,7 @@ from .confluence import Merges
 from .context import Context
 from .induction import Duty
 from .properties import Property, properties_of
-from .prover import Outcome, Prover
+from .prover import Effort, Outcome, Prover
 from .results import Obstacle, Proof
 from .solver import Solver
 from .steps import translate_steps
@@ -37,10 +37,10 @@ class ProgramModel:
 
 
 class Verdicts:
-    """The proofs of one program. Only a `thorough` search tries large sets of lemmas."""
+    """The proofs of one program."""
 
-    def __init__(self, model: ProgramModel, solver: Solver, thorough: bool = True) -> None:
-        self._thorough = thorough
+    def __init__(self, model: ProgramModel, solver: Solver, effort: Effort = Effort.FULL) -> None:
+        self._effort = effort
         self._model = model
         self._tables = model.context.tables
         self._solver = solver
@@ -70,7 +70,8 @@ class Verdicts:
             usable = {name for name, one in self._merges.tables.items() if id(one.cell) == cell}
             # For a strong cell this only yields advice, which is not worth a long search.
             is_weak = any(self._tables.by_name[name].is_weak for name in usable)
-            merged |= self._prove(replicated, list(self._merges.duties()), usable, is_weak)
+            effort = Effort.FULL if is_weak else Effort.FEW_LEMMAS
+            merged |= self._prove(replicated, list(self._merges.duties()), usable, effort)
         for one in self._model.properties:
             yield self._proof(one, serial.get(one), merged.get(one))
 
@@ -82,12 +83,12 @@ class Verdicts:
         properties: list[Property],
         duties: list[Duty],
         usable: Collection[str],
-        thorough: bool = True,
+        effort: Effort = Effort.FULL,
     ) -> dict[Property, Outcome]:
         """Attempt the properties that read only `usable` tables."""
         chosen = [one for one in properties if all(t.name in usable for t in self._read_by(one))]
         return Prover(self._model.context, self._solver, duties, usable).prove(
-            chosen, thorough and self._thorough
+            chosen, min(effort, self._effort)
         )
 
     def _proof(self, one: Property, serial: Outcome | None, merged: Outcome | None) -> Proof:

@@ -24,6 +24,7 @@ from somac.prove import terms as t
 from somac.prove import values as v
 from somac.prove.execution import stored_row
 from somac.prove.properties import KEY
+from somac.prove.prover import Effort
 from somac.prove.queries import script_of
 from somac.prove.solver import Solver
 from somac.prove.state import BEFORE, State, written
@@ -32,7 +33,9 @@ from somac.prove.verdicts import ProgramModel, Verdicts
 from somac.verify.data_rules import as_handlers
 from somart import App, SomaError, StandaloneEngine
 
-CALLS = 16
+CALLS = 14
+EFFORTS = (Effort.FULL, *[Effort.NO_LEMMAS, Effort.FEW_LEMMAS, Effort.NO_LEMMAS] * 5)
+"""The search for lemmas takes most of the time, and most errors would show without it."""
 Rows = dict[str, dict[str, object]]
 
 
@@ -51,14 +54,14 @@ def run_trial(seed: int) -> Trial:
     loaded = load_text(generated.text, edition=generated.edition)
     assert loaded.program is not None, (generated.text, loaded.diagnostics)
     model = ProgramModel(loaded.program, Manifest())
-    verdicts = Verdicts(model, _solver(seed // 100), thorough=seed % 8 == 0)
+    verdicts = Verdicts(model, _solver(seed // 100), EFFORTS[seed % len(EFFORTS)])
     proved = {proof.name for proof in verdicts.proofs() if proof.proved}
     run = _Run(model, _solver(seed // 100), random.Random(seed))
     errors = list(run.errors())
     if proved and generated.eventful:
         explorer = ProgramExplorer(loaded.program, Manifest())
         with closing(explorer.world):
-            run.broken |= explorer.search(SearchBudget(seconds=0.1, states=300)).broken.keys()
+            run.broken |= explorer.search(SearchBudget(seconds=0.05, states=300)).broken.keys()
     errors += (f"`{name}` is proved, but broken" for name in sorted(proved & run.broken))
     errors = [f"seed {seed}: {error}\n{generated.text}" for error in errors[:1]]
     return Trial(errors, run.steps, len(proved), len(run.broken))

@@ -6,20 +6,26 @@ nor the explorer may break a rule that is proved.
 
 from __future__ import annotations
 
+import gc
 import sys
 import time
+import traceback
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "prove"))
 
-from soundness_trial import run_trial
+from soundness_trial import Trial, run_trial
 
 
 def main(count: int, first: int = 0) -> int:
     """Run the trials, and return the number of disagreements."""
+    gc.set_threshold(100_000)  # Terms are many, small and free of cycles.
     begin, steps, proved, broken, wrong = time.perf_counter(), 0, 0, 0, 0
     for done, seed in enumerate(range(first, first + count), 1):
-        trial = run_trial(seed)
+        try:
+            trial = run_trial(seed)
+        except Exception:
+            trial = Trial([f"seed {seed}: {traceback.format_exc()}"], 0, 0, 0)
         steps, proved, broken = steps + trial.steps, proved + trial.proved, broken + trial.broken
         wrong += len(trial.errors)
         for error in trial.errors:
@@ -27,7 +33,7 @@ def main(count: int, first: int = 0) -> int:
         if done % 100 == 0 or done == count:
             rules = f"{proved:,} rules proved, {broken:,} broken"
             seconds = time.perf_counter() - begin
-            totals = f"{done:,} programs, {steps:,} steps, {rules}, {wrong} disagreements"
+            totals = f"seeds {first} to {seed}: {done:,} programs, {steps:,} steps, {rules}, {wrong} disagreements"
             print(f"{totals}, {seconds:.0f} s", flush=True)
     return wrong
 
