@@ -15,7 +15,7 @@ from .frontend.program import Program, sections
 from .manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
 from .resolve.rule_reads import rule_reads
 from .resolve.scale_settings import consistency_of
-from .verify.data_rules import manifest_line, with_rules
+from .verify.data_rules import ClientCall, manifest_line, with_rules
 from .verify.declared_properties import final_states_of, has_properties
 from .verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
 from .verify.report import PropertyVerdict, VerifyReport
@@ -64,6 +64,8 @@ def with_verdicts(
         proved_alone=[name for name, kind in obstacles.items() if kind == "consistency"],
     )
     found = explore(program, manifest, budget, prior)
+    if calls := _candidates(ruled, manifest, proofs, found.findings):
+        found = explore(program, manifest, budget, replace(prior, candidates=calls))
     judge = _Judge(ruled, manifest, proofs)
     findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
     return with_blocked_entities(
@@ -82,6 +84,19 @@ def _proofs(program: Program, manifest: Manifest) -> Mapping[str, Proof]:
     from .prove import prove
 
     return prove(program, manifest)
+
+
+def _candidates(
+    program: Program, manifest: Manifest, proofs: Mapping[str, Proof], found: Sequence[Finding]
+) -> list[tuple[str, list[ClientCall]]]:
+    """Return the calls that a symbolic search proposes for the properties that are still open."""
+    failed = {name for name, proof in proofs.items() if proof.obstacle is not None}
+    names = failed - {one.demand for one in found if one.status == "fail" or one.steps}
+    if not names:
+        return []
+    from .prove import candidates
+
+    return candidates(program, manifest, names)
 
 
 def _has_liveness(report: VerifyReport, manifest: Manifest) -> bool:

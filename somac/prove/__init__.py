@@ -5,12 +5,16 @@ z3 and the translation are imported only for a program that has such properties.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from contextlib import suppress
+
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
-from .results import CandidateCall, Obstacle, Proof
+from ..verify.data_rules import ClientCall
+from .results import Obstacle, Proof
 
-__all__ = ["CandidateCall", "Obstacle", "Proof", "prove"]
+__all__ = ["Obstacle", "Proof", "candidates", "prove"]
 
 
 def prove(program: Program, manifest: Manifest) -> dict[str, Proof]:
@@ -25,8 +29,29 @@ def prove(program: Program, manifest: Manifest) -> dict[str, Proof]:
     from .solver import Solver
     from .verdicts import ProgramModel, Verdicts
 
-    found: dict[str, Proof] = {}
-    for proof in Verdicts(ProgramModel(program, manifest), Solver()).proofs():
+    model, found = ProgramModel(program, manifest), dict[str, Proof]()
+    try:
+        proofs = list(Verdicts(model, Solver()).proofs())
+    except RecursionError:
+        obstacle = Obstacle("limit", "the formulas are nested too deeply")
+        proofs = [Proof(one.kind, one.name, obstacle) for one in model.properties]
+    for proof in proofs:
         if proof.name not in found or found[proof.name].proved:
             found[proof.name] = proof
+    return found
+
+
+def candidates(
+    program: Program, manifest: Manifest, names: Collection[str]
+) -> list[tuple[str, list[ClientCall]]]:
+    """Return calls that may violate the named properties. Only a replay can tell if they do."""
+    from .bounded_search import find_calls
+    from .solver import Solver
+    from .verdicts import ProgramModel
+
+    model, solver, found = ProgramModel(program, manifest), Solver(), []
+    for one in (one for one in model.properties if one.name in names and one.gap is None):
+        with suppress(RecursionError):
+            if calls := find_calls(model, solver, one):
+                found.append((one.name, calls))
     return found

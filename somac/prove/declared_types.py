@@ -22,10 +22,10 @@ def argument(program: Program, name: str, declared: n.TypeRef | None) -> Value:
     def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
         return t.apply(Symbol("input", name, path, part), sort, *at)
 
-    return v.symbolic(read, lambda path: _validated(program, declared, path))
+    return v.symbolic(read, lambda path: validated_types(program, declared, path))
 
 
-def _validated(program: Program, declared: n.TypeRef | None, path: Path) -> Types:
+def validated_types(program: Program, declared: n.TypeRef | None, path: Path) -> Types:
     """Return the types at `path` inside a validated value."""
     kind = None if declared is None else _type_name(program, declared)
     if declared is None or kind is None:
@@ -33,14 +33,14 @@ def _validated(program: Program, declared: n.TypeRef | None, path: Path) -> Type
     if not path:
         return v.union((kind,), (UNIT,) if declared.optional else ())
     if declared.name in _PLAIN:
-        inner = _validated(program, declared.args[-1] if declared.args else None, path[1:])
+        inner = validated_types(program, declared.args[-1] if declared.args else None, path[1:])
         return inner if path[0] == ITEM or path[1:] else v.union(inner, (UNIT,))
     record = program.records.get(declared.name)
     field = next((f for f in (record.fields if record else ()) if f.name == path[0][1:]), None)
     if field is None:
         return (UNIT,)
     if field.default is None or n.SCALAR_LITERAL_TYPES.get(type(field.default)) == field.type.name:
-        return _validated(program, field.type, path[1:])
+        return validated_types(program, field.type, path[1:])
     return ANY
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from fractions import Fraction
 
 from . import terms as t
-from .limits import HINT_FACTS
+from .limits import HINT_FACTS, LONGEST_INPUT
 from .queries import GOAL
 from .solver import Script, Solver
 from .state import HAS
@@ -154,6 +154,18 @@ class Model:
             self._invented += 1
             self._strings[found] = f"id{self._invented}"
         return self._strings[found]
+
+    def spell_out(self, terms: Iterable[Term]) -> None:
+        """Choose Strings that fit the lengths, numbers and concatenations among these terms."""
+        for term in terms:
+            if term.op == "apply" and term.data == t.Symbol("pure", "len"):
+                atom, length = term.args[0], min(int(str(self.value(term))), LONGEST_INPUT)
+                text = f"{len(self._strings):x}".ljust(length, "x")[:length]
+            elif term.op == "text" or t.is_concat(term):
+                atom, text = term, "".join(str(self.value(part)) for part in term.args)
+            else:
+                continue
+            self._strings.setdefault(self._solver.values([self._script.name(atom)])[0], text)
 
     def knows(self, term: Term) -> bool:
         return term.op == "constant" or term in self._script

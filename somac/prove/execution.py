@@ -89,12 +89,14 @@ class Execution:
     """One step or rule in execution. `name` distinguishes its symbols from those of others.
 
     Nothing expires while an `instant` execution runs. `gaps` explains unknown symbols by name.
+    With `counts_ids`, which no proof may use, `next_id` returns 1, 2, 3 as it does on one node.
     """
 
     name: str
     types: RowTypes
     instant: bool = False
     is_job: bool = False
+    counts_ids: bool = False
     now: Progress = field(default_factory=Progress)
     gaps: dict[str, Gap] = field(default_factory=dict)
     tables_read: dict[str, None] = field(default_factory=dict)

@@ -28,3 +28,9 @@ SINGLE_FACTS = 240
 """The facts that are tried as lemmas of their own."""
 HINT_FACTS = 8
 """The facts about the state before a failed step that a hint shows."""
+SEARCH_DEPTH = 8
+"""The steps of the symbolic search for a counterexample."""
+UNROLLING_RESOURCES = 600_000
+"""The resources after which that search tries no further step."""
+LONGEST_INPUT = 200
+"""The length of a String or List that it proposes as an argument."""

@@ -18,7 +18,7 @@ from .properties import Property
 from .queries import Fact, GroundQuery, Query, bits, mask_of
 from .results import Obstacle
 from .solver import Solver
-from .steps import Step
+from .steps import Step, cone_of
 from .terms import Term
 
 
@@ -48,6 +48,7 @@ class Prover:
     ) -> None:
         self._context, self._solver, self._duties = context, solver, duties
         self._tables = context.tables.by_name
+        self._steps = list(dict.fromkeys(step for step, _ in duties))
         self._usable = usable
         self._rules: dict[Fact, Property] = {}
         self._outcomes: dict[Property, Outcome] = {}
@@ -55,7 +56,7 @@ class Prover:
 
     @cached_property
     def _finder(self) -> FactFinder:
-        return FactFinder(self._context, list(dict.fromkeys(step for step, _ in self._duties)))
+        return FactFinder(self._context, self._steps)
 
     def prove(self, properties: Sequence[Property], effort: Effort) -> dict[Property, Outcome]:
         """Try ever larger sets of facts on the open properties."""
@@ -96,15 +97,7 @@ class Prover:
         return self._finder.facts(tables, [rule.term for rule in rules])
 
     def _cone(self, rules: list[Fact], depth: int) -> list[str]:
-        """Return the tables of the rules, and those that their writers use, and so on."""
-        found = dict.fromkeys(name for rule in rules for name in t.tables_of(rule.term))
-        for _ in range(depth):
-            writers = [
-                step.run
-                for step, _ in self._duties
-                if step.body and any(write.table.name in found for write in step.run.now.writes)
-            ]
-            found |= {name: None for run in writers for name in run.tables_read}
+        found = cone_of(self._steps, t.tables_of(*(rule.term for rule in rules)), depth)
         return [name for name in found if name in self._usable]
 
     def _attempt(self, rules: list[Fact], facts: list[Fact]) -> list[Fact]:

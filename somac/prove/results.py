@@ -47,11 +47,3 @@ class Proof(Frozen):
     @property
     def proved(self) -> bool:
         return self.obstacle is None
-
-
-class CandidateCall(Frozen):
-    """A call of a public handler in a candidate counterexample. Arguments are Soma values."""
-
-    cell: str
-    handler: str
-    args: tuple[object, ...]

@@ -56,6 +56,11 @@ class Script:
     def require(self, term: Term) -> None:
         self.lines.append(f"(assert {self.name(term)})")
 
+    @property
+    def terms(self) -> list[Term]:
+        """The terms that have a name, each after its arguments."""
+        return list(self._names)
+
     def __contains__(self, term: Term) -> bool:
         return term in self._names
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -64,7 +64,7 @@ class Step:
 
 
 def translate_steps(context: Context, validates: bool) -> list[Step]:
-    """Return the steps of a program, and infer the types of its tables on the way."""
+    """Return the steps of a program, its first start first, and infer the types of its tables."""
     steps = [*_environment(context), *_transactions(context, validates), *_jobs(context)]
     stale = set(steps)
     while stale:
@@ -76,6 +76,16 @@ def translate_steps(context: Context, validates: bool) -> list[Step]:
         stale = {step for step in steps if not changed.isdisjoint(step.run.tables_read)}
     context.types.freeze(writes)
     return steps
+
+
+def cone_of(steps: Sequence[Step], tables: Iterable[str], depth: int) -> list[str]:
+    """Return these tables, those that their writers read, and so on for `depth` rounds."""
+    found = dict.fromkeys(tables)
+    for _ in range(depth):
+        runs = (step.run for step in steps if step.body is not None)
+        writers = [run for run in runs if any(w.table.name in found for w in run.now.writes)]
+        found |= {name: None for run in writers for name in run.tables_read}
+    return list(found)
 
 
 # --- Transactions ---------------------------------------------------------------------------------

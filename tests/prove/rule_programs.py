@@ -227,7 +227,7 @@ class _Writer:
             [lambda: names[0], lambda: self._pick(*names), lambda: self._pick(*names, '"b"')],
             keys=[
                 lambda: self._name("n", "1"),
-                lambda: f'"k{{{self._pick(*(name for name in (*names, "1") if name[0] != chr(34)))}}}"',
+                lambda: '"k{' + self._pick(*(name for name in names if name != '"a"'), "1") + '}"',
                 lambda: "next_id()" if "id" in self._names else '"1"',
                 lambda: f"lowercase({names[0]})",
             ],
@@ -289,7 +289,8 @@ class _Writer:
                 lambda: f"{number()} {self._pick('<', '<=', '>', '>=', '==', '!=')} {number()}",
                 lambda: f"{self._pick('', '!')}{slot}.has({self._key()})",
                 lambda: f"{self._name('n', '1')} > 0",
-                lambda: f'get_status({self._key()}) {self._pick("==", "!=")} "{self._pick(*STATES)}"',
+                lambda: f"get_status({self._key()}) {self._pick('==', '!=')} "
+                + f'"{self._pick(*STATES)}"',
                 lambda: f"(({condition()}) {self._pick('&&', '||')} ({condition()}))",
             ],
             sums=[lambda: f"({slot}.values |> {self._pick('any', 'all')}(e => e > 0))"],

@@ -33,8 +33,8 @@ def main(count: int, first: int = 0) -> int:
         if done % 100 == 0 or done == count:
             rules = f"{proved:,} rules proved, {broken:,} broken"
             seconds = time.perf_counter() - begin
-            totals = f"seeds {first} to {seed}: {done:,} programs, {steps:,} steps, {rules}, {wrong} disagreements"
-            print(f"{totals}, {seconds:.0f} s", flush=True)
+            totals = f"seeds {first} to {seed}: {done:,} programs, {steps:,} steps, {rules}"
+            print(f"{totals}, {wrong} disagreements, {seconds:.0f} s", flush=True)
     return wrong
 
 

@@ -1,0 +1,307 @@
+"""What the prover proves, and what it must not."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from textwrap import dedent
+
+import pytest
+
+from somac.cli.compile_pipeline import read
+from somac.frontend.load import load_text
+from somac.manifest import Manifest, load_manifest
+from somac.prove import assumptions, candidates, induction, prove
+from somac.verify.data_rules import with_rules
+
+RULES = Path(__file__).parents[1] / "verify" / "rules"
+SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent] }"
+POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
+
+
+def program_of(body, edition=None, before=""):
+    loaded = load_text(f"{before} cell C {{ {body} }}", edition=edition)
+    assert loaded.program is not None, loaded.diagnostics
+    return loaded.program
+
+
+def proof_of(body, edition=None, before=""):
+    return prove(program_of(body, edition, before), Manifest())["r"]
+
+
+def proofs_of(path):
+    unit = read(str(path))
+    return prove(with_rules(unit.program, unit.manifest)[0], unit.manifest)
+
+
+# Each program is correct with the first text in place of `?`, and wrong with the second.
+PAIRS = {
+    "try rolls back": (
+        f"{SLOTS} {POSITIVE} on f(id: String) {{ try {{ _g(id) }} }}"
+        "on _g(id: String) { n.set(id, 0 - 1)  ? }",
+        "require false else no",
+        "()",
+    ),
+    "an Int key is its String": (
+        f'{SLOTS} rule "r" !n.has("7") on f(id: Int) {{ require id > ? else no  n.set(id, 1) }}',
+        "7",
+        "6",
+    ),
+    "the remainder has the sign of its left operand": (
+        f"{SLOTS} {POSITIVE} on f(id: String, x: Int) {{ n.set(id, ? % 3) }}",
+        "abs(x)",
+        "x",
+    ),
+    "declared types are not trusted": (
+        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
+        "on f(id: String, x: ?) { n.set(id, x) }",
+        "Int",
+        "Any",
+    ),
+    "a rule must not fail": (
+        f'{SLOTS} rule "r" ? on f(id: String) {{ n.set(id, 1) }}',
+        "(n.get(_id) ?? 0) + 1 > 0",
+        "n.get(_id) + 1 > 0",
+    ),
+    "decimals": (
+        'memory { d: Map<String, Decimal> } rule "r" (d.get(_id) ?? 0) >= 0 on f(id: String, '
+        "x: Decimal) { require x > decimal(?) else no  d.set(id, x - decimal(0.5)) }",
+        "0.5",
+        "0.49",
+    ),
+    "an invariant rejects writes": (
+        f"memory {{ n: Map<String, Int> invariant (n.get(_key) ?? 0) >= ? }} {POSITIVE}"
+        "on f(id: String, x: Int) { n.set(id, x) }",
+        "0",
+        "-1",
+    ),
+    "a unique field": (
+        'memory { u: Map<String, Map> [?] } rule "r" (u.values |> count(e => e.mail == _id)) <= 1 '
+        "on f(id: String, mail: String) { u.set(id, { mail: mail }) }",
+        "unique(mail)",
+        "indexed(mail)",
+    ),
+    "guards and effects": (
+        f'{SLOTS} {POSITIVE} on f(id: String) {{ transition(id, "b") }} state s {{ initial: a '
+        "a -> b { guard { (n.get(_id) ?? 0) > ? } effect { n.set(_id, (n.get(_id) ?? 0) - 1) } } }",
+        "0",
+        "-1",
+    ),
+    "forget returns to the initial state": (
+        f'{SLOTS} state s {{ initial: a  a -> b }} rule "r" !n.has(_id) || get_status(_id) == "b" '
+        'on f(id: String) { transition(id, "b")  n.set(id, 1) } on g(id: String) { forget(id)  ? }',
+        "n.delete(id)",
+        "()",
+    ),
+    "rows expire": (
+        "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent, ttl(1s)] } "
+        'rule "r" ? on f(id: String) { n.set(id, 1)  m.set(id, 1) }',
+        "n.has(_id) || !m.has(_id)",
+        "m.has(_id) || !n.has(_id)",
+    ),
+    "a restart loses volatile memory": (
+        "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [?] } "
+        'rule "r" m.has(_id) || !n.has(_id) on f(id: String) { n.set(id, 1)  m.set(id, 1) }',
+        "persistent",
+        "ephemeral",
+    ),
+    "init runs at each start": (
+        f'{SLOTS} rule "r" (n.get("a") ?? 0) + (m.get("a") ?? 0) == 1 '
+        'on init() { if ? { n.set("a", 1) } } on f() { n.set("a", 0)  m.set("a", 1) }',
+        '!n.has("a")',
+        "true",
+    ),
+    "the clock advances": (
+        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) > ? '
+        "on f(id: String, at: Int) { require at > 0 && at > now() else no  n.set(id, at) }",
+        "0",
+        "now()",
+    ),
+    "a job keeps its arguments": (
+        f"{SLOTS} {POSITIVE} on f(id: String, x: Int) {{ require x >= ? else no  later _g(id, x) }}"
+        "on _g(id: String, x: Int) { n.set(id, x) }",
+        "0",
+        "-1",
+    ),
+    "a response is arbitrary": (
+        f"{SLOTS} {POSITIVE} on f(id: String) {{ later g(id) }} on g(id: String) [outside] {{ 1 }}"
+        "on g_done(id: String, response: Int) { n.set(id, ?) }",
+        "1",
+        "response",
+    ),
+    "ids are new": (
+        f'{SLOTS} rule "r" (n.get(_id) ?? 0) <= 1 '
+        'on f() { let id = "o-{?}"  n.set(id, (n.get(id) ?? 0) + 1) }',
+        "next_id()",
+        "random(100)",
+    ),
+    "a loop over an argument": (
+        f"{SLOTS} {POSITIVE} on add(id: String) {{ n.set(id, 5) }} on f(ids: List<String>) {{ "
+        "for id in ids { require (n.get(id) ?? 0) > ? else no  n.set(id, (n.get(id) ?? 0) - 1) } }",
+        "0",
+        "-1",
+    ),
+    "a loop that searches": (
+        f"{SLOTS} {POSITIVE} on g(id: String, x: Int) {{ m.set(id, x) }} "
+        "on _low() { for x in m.values { if x < ? { return true } } false }"
+        "on f(id: String) { if !_low() { n.set(id, m.get(id) ?? 0) } }",
+        "0",
+        "-1",
+    ),
+    "a loop that adds": (
+        f"{SLOTS} {POSITIVE} on f(id: String, xs: List<Int>) {{ let sum = 0 "
+        "for x in xs { require x >= ? else no  sum += x }  n.set(id, sum) }",
+        "0",
+        "-1",
+    ),
+    "each commits between its items": (
+        f'{SLOTS} rule "r" n.has(_id) == m.has(_id) '
+        'on f(ids: List<String>) { n.set("a", 1)  ? '
+        "each 1 id in ids { n.set(id, 1)  m.set(id, 1) } }",
+        'm.set("a", 1)',
+        "",
+    ),
+    "emit runs other cells": (
+        f"{SLOTS} {POSITIVE} on f(id: String) {{ emit _told(id, ?) }} }} "
+        "cell D { on _told(id: String, x: Int) { n.set(id, x) }",
+        "1",
+        "-1",
+    ),
+    "recursion writes anything": (
+        f"{SLOTS} {POSITIVE} on f(x: Int) {{ _g(x, 2) }} "
+        'on _g(x: Int, y: Int) { ?.set("a", y)  if x > 0 { _g(x - 1, y - 1) } }',
+        "m",
+        "n",
+    ),
+    "a request handler is not validated": (
+        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
+        "on ?(a: String, b: String, c: Int) { n.set(a, c) }",
+        "plain",
+        "request",
+    ),
+    "concurrent decrements": (
+        f"{SLOTS} {POSITIVE} scale {{ replicas: 2  consistency: eventual }} "
+        "on add(id: String) { n.set(id, (n.get(id) ?? 0) + 2) }"
+        "on f(id: String) { require (n.get(id) ?? 0) > 0 else no "
+        "n.set(id, (n.get(id) ?? 0) ? 1) }",
+        "+",
+        "-",
+    ),
+    "a local slot of a replicated cell": (
+        "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent, ?] } "
+        'scale { replicas: 2  consistency: strong } rule "r" n.has(_id) == m.has(_id) '
+        "on f(id: String) { n.set(id, 1)  m.set(id, 1) }",
+        "consistent",
+        "local",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", PAIRS)
+def test_only_the_correct_program_is_proved(name):
+    template, right, wrong = PAIRS[name]
+    template = template.replace("??", "\0")
+    proofs = [proof_of(template.replace("?", text).replace("\0", "??")) for text in (right, wrong)]
+    assert proofs[0].obstacle is None
+    assert not proofs[1].proved
+
+
+def test_a_default_fills_a_missing_field():
+    body = 'memory { u: Map<String, U> } rule "r" !u.has(_id) || u.get(_id).n == () '
+    body += 'on f(id: String) { u.set(id, map("a", 1)) }'
+    assert proof_of(body, before="cell type U { a: Int, n: Int? }").proved
+    assert not proof_of(body, before="cell type U { a: Int, n: Int = 1 }").proved
+
+
+def test_checked_writes_and_validated_input_are_guarantees(tmp_path):
+    body = f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
+    assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }", edition="2027").proved
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n[serve]\ntypes = "loose"\n')
+    manifest, _ = load_manifest(str(tmp_path / "app.cell"))
+    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }"), manifest)["r"].proved
+
+
+def test_a_proof_names_its_lemmas_and_assumptions():
+    body = f"{SLOTS} {POSITIVE} on f(id: String) {{ n.set(id, m.get(id) ?? 0) }}"
+    body += "on g(id: String, x: Int) { require x >= 0 else no  m.set(id, x) }"
+    proof = proof_of(body)
+    assert proof.lemmas == ("!m.has(_id) || m.get(_id) >= 0",)
+    assert proof.assumptions == (assumptions.OWN_WRITES,)
+
+
+def test_a_rule_that_is_not_proved_is_no_lemma():
+    body = f'{SLOTS} {POSITIVE} rule "other" (m.get(_id) ?? 0) >= 0'
+    body += "on f(id: String) { n.set(id, m.get(id) ?? 0) } on g(x: Int) { m.set(1, x) }"
+    assert not any(proof.proved for proof in prove(program_of(body), Manifest()).values())
+
+
+def test_a_failed_induction_shows_the_step_and_its_state():
+    body = f'{SLOTS} rule "r" n.get("a") != 8 on f(x: Int) {{ require x == 3 else no '
+    obstacle = proof_of(body + 'n.set("a", (n.get("a") ?? 2) + x) }').obstacle
+    assert (obstacle.kind, obstacle.step) == ("induction", "f(3)")
+    assert 'n.get("a") = 5' in obstacle.state
+
+
+def test_a_construct_that_is_not_modelled_is_named():
+    obstacle = proof_of(f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}").obstacle
+    assert obstacle.kind == "unmodelled"
+    assert obstacle.span.source.text[obstacle.span.start : obstacle.span.end] == "x * x"
+
+
+def test_a_resource_limit_is_no_proof(monkeypatch):
+    monkeypatch.setattr(induction, "ATTEMPT_RESOURCES", 0)
+    assert proof_of(f"{SLOTS} {POSITIVE} on f() {{ n.set(1, 1) }}").obstacle.kind == "limit"
+
+
+@pytest.mark.parametrize(("change", "confluent"), [("+", True), ("-", False)])
+def test_a_strong_cell_learns_whether_a_weaker_level_would_do(change, confluent):
+    template = PAIRS["concurrent decrements"][0].replace("eventual", "strong")
+    proof = proof_of(template.replace(" ? ", f" {change} "))
+    assert (proof.proved, proof.confluent) == (True, confluent)
+
+
+def test_the_symbolic_search_finds_an_exact_amount():
+    program = program_of(
+        f"{SLOTS} {POSITIVE} on put(x: Int) {{ require x > 0 else no  m.set(1, x * 3 + 1) }}"
+        "on take(id: String) { if m.get(1) == 21742 { n.set(id, -1) } }"
+    )
+    ((name, calls),) = candidates(program, Manifest(), {"r"})
+    assert (name, [call.handler for call in calls], calls[0].args) == (
+        "r",
+        ["put", "take"],
+        (7247,),
+    )
+
+
+@pytest.mark.slow
+def test_proofs_need_no_z3_without_properties_and_ignore_the_hash_seed():
+    script = dedent(f"""
+        import sys
+        from somac.frontend.load import load, load_text
+        from somac.manifest import Manifest
+        from somac.prove import prove
+        assert prove(load_text("cell A {{ on f() {{ 1 }} }}").program, Manifest()) == {{}}
+        assert "z3" not in sys.modules
+        print(prove(load({str(RULES / "deposit" / "right.cell")!r}).program, Manifest()))
+    """)
+    command = [sys.executable, "-c", script]
+    outputs = {
+        subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": seed}, timeout=120)
+        for seed in ("1", "2")
+    }
+    assert len(outputs) == 1
+    assert b"obstacle=None" in outputs.pop()
+
+
+@pytest.mark.parametrize("name", ["claimed-twice", "leaders", "shipped", "refunds", "orphans"])
+def test_each_kind_of_property(name):
+    assert [proof.proved for proof in proofs_of(RULES / name / "right.cell").values()] == [True]
+    assert [proof.proved for proof in proofs_of(RULES / name / "bug.cell").values()] == [False]
+
+
+@pytest.mark.soak
+def test_most_correct_programs_are_proved_and_no_wrong_one():
+    right = [proofs_of(path) for path in RULES.glob("*/right.cell")]
+    wrong = [proofs_of(path) for path in RULES.glob("*/bug.cell")]
+    assert sum(proof.proved for proofs in right for proof in proofs.values()) >= 0.9 * len(right)
+    assert not any(proof.proved for proofs in wrong for proof in proofs.values())
