@@ -245,8 +245,7 @@ class Interpreter:
             case n.Lambda():
                 return self._lambda(node)
             case n.PythonCall():
-                self.run.may_fail()
-                return self.run.unknown()
+                return self.ops.opaque(TRUE, "the result of a Python function", node)
         return None
 
     def _name(self, node: n.Name) -> Value:

@@ -256,7 +256,10 @@ class Operators:
             holds_map = t.and_(is_json(a.atom), inside.is_(MAP))
             found = first_of((holds_map, self._map_field(inside, name, node)), (TRUE, NULL))
             cases.append((a.is_(STRING), v.of_int(length(a.atom)) if is_length else found))
-        return first_of(*cases, (a.is_(OTHER), self.opaque(a.is_(OTHER), "this field", node)))
+        if a.may_be(OTHER):
+            self._run.may_fail(a.is_(OTHER))
+            cases.append((TRUE, self._run.unknown()))
+        return first_of(*cases)
 
     def _map_field(self, a: Value, name: str, node: n.Node) -> Value:
         if name in ("keys", "values"):

@@ -10,7 +10,6 @@ from functools import cached_property
 from . import terms as t
 from .context import Context
 from .descriptions import LemmaPrinter, Model, describe_failure
-from .execution import Gap
 from .facts import FactFinder
 from .induction import Duty, Induction, Lemma, OutOfResources
 from .limits import FACTS, FEW_FACTS, SEARCH_RESOURCES, SINGLE_FACTS
@@ -145,9 +144,10 @@ class Prover:
 
 def _gap(rule: Property, step: Step, goal: Term) -> Obstacle | None:
     """Return the construct that is not modelled, if the goal of a failed induction has one."""
-    gaps: dict[str, Gap] = rule.run.gaps | step.run.gaps
-    for symbol in (term.data for term in t.subterms([goal]) if term.op == "apply"):
-        gap = gaps.get(symbol.version if symbol.role == "column" else symbol.name)
-        if gap is not None:
-            return Obstacle("unmodelled", f"the prover does not model {gap.what}", gap.span)
-    return None
+    symbols = (term.data for term in t.subterms([goal]) if term.op == "apply")
+    names = {one.version if one.role == "column" else one.name for one in symbols}
+    # Later gaps are often operations on the result of the first.
+    gap = next(
+        (gap for name, gap in (rule.run.gaps | step.run.gaps).items() if name in names), None
+    )
+    return gap and Obstacle("unmodelled", f"the prover does not model {gap.what}", gap.span)

@@ -59,13 +59,17 @@ class Step:
             self.args = self.action(Interpreter(context, self.run))
         except Unmodelled as error:
             self.run = Execution(name, context.types)
-            bodies = None if self.body is None else [self.body]
-            self.run.write_anything(context.may_write(bodies), error.gap)
+            self.run.write_anything(context.may_write(_bodies(self)), error.gap)
+
+
+def _bodies(step: Step) -> list[Body] | None:
+    return None if step.body is None else [step.body]
 
 
 def translate_steps(context: Context, validates: bool) -> list[Step]:
     """Return the steps of a program, its first start first, and infer the types of its tables."""
     steps = [*_environment(context), *_transactions(context, validates), *_jobs(context)]
+    steps = [step for step in steps if not step.is_call or context.may_write(_bodies(step))]
     stale = set(steps)
     while stale:
         for at, step in enumerate(steps):

@@ -38,7 +38,7 @@ MUTANTS = {
     "effects do not run": (memory, "_arrows", _no_effects, 1),
     "try does not roll back": (State, "unless", lambda _: lambda self, *_: self, 1),
     "Int keys are not Strings": (t, "text", lambda _: lambda a: t.string("?"), 1),
-    "a key counts twice in a sum": (sums, "_is_outside", lambda _: lambda *_: t.TRUE, 1),
+    "sums ignore touched keys": (sums, "_is_outside", lambda _: lambda *_: t.FALSE, 1),
     "iterations are independent": (loops, "_is_independent", lambda _: lambda _: True, 1),
     "loop heads are not checked": (Execution, "require_invariant", lambda _: lambda *_: None, 1),
     "jobs never end": (steps, "_jobs", lambda _: lambda _: (), 1),
