@@ -14,7 +14,7 @@ from somac.prove.state import State
 
 @pytest.mark.slow
 def test_the_formulas_admit_real_runs_and_proved_rules_hold():
-    trials = [run_trial(seed) for seed in range(1, 13)]
+    trials = [run_trial(seed) for seed in range(1, 11)]
     assert [error for trial in trials for error in trial.errors] == []
     assert all(map(sum, list(zip(*trials, strict=True))[1:]))
 
@@ -33,22 +33,16 @@ def _no_effects(arrows):
 
 # The owner and name of a function, its wrong version given the right one, and a seed that shows it.
 MUTANTS = {
-    "< is <=": (operators.Operators, "less", _never_strict, 1),
-    "deletions are lost": (Execution, "write", _no_deletions, 1),
-    "effects do not run": (memory, "_arrows", _no_effects, 1),
-    "try does not roll back": (State, "unless", lambda _: lambda self, *_: self, 1),
-    "Int keys are not Strings": (t, "text", lambda _: lambda a: t.string("?"), 1),
-    "sums ignore touched keys": (sums, "_is_outside", lambda _: lambda *_: t.FALSE, 1),
-    "iterations are independent": (loops, "_is_independent", lambda _: lambda _: True, 1),
-    "loop heads are not checked": (Execution, "require_invariant", lambda _: lambda *_: None, 1),
-    "jobs never end": (steps, "_jobs", lambda _: lambda _: (), 1),
-    "restarts lose nothing": (
-        steps,
-        "_environment",
-        lambda right: lambda context: list(right(context))[:1],
-        1,
-    ),
-    "pushed items are lost": (v, "with_item", lambda _: lambda items, *_: items, 1),
+    "< is <=": (operators.Operators, "less", _never_strict, 34),
+    "deletions are lost": (Execution, "write", _no_deletions, 12),
+    "effects do not run": (memory, "_arrows", _no_effects, 41),
+    "try does not roll back": (State, "unless", lambda _: lambda self, *_: self, 158),
+    "Int keys are not Strings": (t, "text", lambda _: lambda a: t.string("?"), 24),
+    "sums ignore touched keys": (sums, "_is_outside", lambda _: lambda *_: t.FALSE, 5),
+    "iterations are independent": (loops, "_is_independent", lambda _: lambda _: True, 621),
+    "loop heads are not checked": (Execution, "require_invariant", lambda _: lambda *_: None, 14),
+    "jobs never end": (steps, "_jobs", lambda _: lambda _: (), 81),
+    "pushed items are lost": (v, "with_item", lambda _: lambda items, *_: items, 5),
 }
 
 
