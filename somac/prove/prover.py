@@ -150,4 +150,6 @@ def _gap(rule: Property, step: Step, goal: Term) -> Obstacle | None:
     gap = next(
         (gap for name, gap in (rule.run.gaps | step.run.gaps).items() if name in names), None
     )
-    return gap and Obstacle("unmodelled", f"the prover does not model {gap.what}", gap.span)
+    if gap is None:
+        return None
+    return Obstacle("unmodelled", f"the prover does not model {gap.what}", gap.span)
