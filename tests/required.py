@@ -1,4 +1,4 @@
-"""Tests that a machine must not leave out: those of cut networks, of etcd and of PostgreSQL.
+"""Tests that a machine must not leave out: of cut networks, servers and other tools.
 
 They are skipped where a machine lacks what they need. Where all can be had, as root under `CI`, a
 skip would hide that nobody has run them: there it is a failure.

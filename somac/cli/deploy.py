@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 from .compile_pipeline import read_runnable
-from .terminal import print_error, print_stdout
+from .terminal import print_error, print_stderr, print_stdout
 
 
 def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = False) -> int:
@@ -25,13 +26,16 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
     unit = read_runnable(path)
     if unit is None:
         return 1
-    facts = deployment_spec(unit.program, unit.manifest, unit.path.stem, unit.path.name)
+    folder = Path(out) if out is not None else unit.path.parent
     try:
+        source = os.path.relpath(unit.path.parent.resolve() / unit.path.name, folder.resolve())
+        facts = deployment_spec(unit.program, unit.manifest, unit.path.stem, source)
         facts = on_postgres(facts, unit.program) if postgres else facts
     except ValueError as error:
         print_error(str(error))
         return 1
-    folder = Path(out) if out is not None else unit.path.parent
+    for warning in facts.warnings:
+        print_stderr(f"warning: {warning}")
     kept = 0
     try:
         folder.mkdir(parents=True, exist_ok=True)

@@ -22,6 +22,8 @@ _ORIGIN = "\0"
 
 _METHOD_BODY_DEPTH = 2
 
+_YAML_KEYWORDS = frozenset({"y", "n", "yes", "no", "on", "off", "true", "false", "null"})
+
 
 def template_folder() -> Path:
     """Return the templates' folder: beside somac in a checkout, inside it when installed."""
@@ -86,8 +88,10 @@ def _environment() -> jinja2.Environment:
         statements=_statements,
         string=string,
         suffixed=lambda text, ending: f"{text}{ending}",
+        systemd=systemd_text,
         toml=toml_string,
         tuple_of=tuple_of,
+        yaml=yaml_name,
     )
     return environment
 
@@ -95,6 +99,17 @@ def _environment() -> jinja2.Environment:
 def toml_string(text: str) -> str:
     """Return a TOML basic string. JSON's escapes are TOML's, except for DEL."""
     return json.dumps(text, ensure_ascii=False).replace("\x7f", "\\u007f")
+
+
+def yaml_name(name: str) -> str:
+    """Return a lowercase host name as a YAML string. YAML 1.1 reads a bare `no` as a Bool."""
+    return f'"{name}"' if name in _YAML_KEYWORDS else name
+
+
+def systemd_text(text: str) -> str:
+    """Return the value of a unit's setting, without specifiers and line continuation."""
+    line = one_line(text).strip().replace("%", "%%")
+    return line + "\\" * ((len(line) - len(line.rstrip("\\"))) % 2)
 
 
 def docstring_text(text: str) -> str:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
+from somart.protocols.wire.cluster_options import BUS_OFFSET
+
 from ..codegen.templates import render
 from .settings import DeploymentSpec
 
@@ -11,6 +13,7 @@ DOCKER, COMPOSE, KUBERNETES, SYSTEMD = "docker", "compose", "kubernetes", "syste
 KINDS = (DOCKER, COMPOSE, KUBERNETES, SYSTEMD)
 
 _IMAGE = {"Dockerfile": "Dockerfile", ".dockerignore": "dockerignore"}
+_FIRST_UNPRIVILEGED_PORT = 1024
 
 
 def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
@@ -26,5 +29,15 @@ def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
 
 
 def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> str:
-    derived = {"stop": facts.stop, "workers": facts.workers, "nodes": nodes}
+    derived = {
+        "stop": facts.stop,
+        "workers": facts.workers,
+        "nodes": nodes,
+        "cache": facts.cache,
+        "memory": facts.memory,
+        "memory_limit": facts.memory.removesuffix("i"),  # for Docker and systemd, M is 2**20
+        "bus_port": facts.port + BUS_OFFSET,
+        "websocket_port": facts.port + 1 if facts.has_websocket else None,
+        "is_privileged": facts.port < _FIRST_UNPRIVILEGED_PORT,
+    }
     return render(f"deploy/{template}.j2", **asdict(facts), **derived)

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import math
 import re
+import shlex
 from dataclasses import dataclass, replace
+
+from somart.base.limits import CACHE_LEAST
+from somart.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
 from ..check.memory_budget import size_in_bytes
 from ..check.slot_properties import implied_properties, property_table
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, handlers_of, sections
 from ..manifest import Manifest
 from ..resolve.scale_settings import is_replicated, scale_of
 
@@ -22,6 +27,12 @@ HANDOVER_SECONDS = 30
 DISK = "10Gi"
 """The disk size if `scale` declares none."""
 
+PORT = 8080
+"""The HTTP port, unless `[serve] port` names one."""
+
+PROCESS_BYTES = 80 << 20
+"""The memory that a node or a supervisor needs besides its cache."""
+
 _NAME_LENGTH = 40  # DNS allows 63 characters, including the suffixes we add
 
 
@@ -29,7 +40,8 @@ _NAME_LENGTH = 40  # DNS allows 63 characters, including the suffixes we add
 class DeploymentSpec:
     """Deployment settings.
 
-    `name` is valid for hosts and images. Sizes are in Kubernetes notation (`512Mi`) or empty.
+    `name` is valid for hosts and images. `source` is a shell word. `disk` is in Kubernetes
+    notation (`10Gi`). `memory_bytes` is the limit for all processes together, or 0.
     """
 
     name: str
@@ -38,9 +50,12 @@ class DeploymentSpec:
     description: str
     replicas: int
     cpu: int
-    memory: str
+    memory_bytes: int
     disk: str
     grace: int
+    port: int
+    has_websocket: bool
+    declared_cache: int | None
     postgres: bool = False
     encrypted: bool = False
     """Whether nodes on PostgreSQL need a key file."""
@@ -53,25 +68,75 @@ class DeploymentSpec:
     @property
     def workers(self) -> int:
         """The processes per machine or pod on PostgreSQL. Each uses one core."""
-        return max(1, self.cpu)
+        return max(1, self.cpu) if self.postgres else 1
+
+    @property
+    def memory(self) -> str:
+        """The memory limit in Kubernetes notation (`512Mi`), or an empty string."""
+        return _size(self.memory_bytes)
+
+    @property
+    def cache(self) -> str:
+        """Each node's `--cache`, or an empty string if the program's own setting stands.
+
+        Half of the spare memory is left for requests, ephemeral slots and the allocator's overhead.
+        A declared cache may take three quarters.
+        """
+        spare, declared = self._spare_bytes, self.declared_cache
+        if not self.memory_bytes or (declared and declared <= max(CACHE_LEAST, spare * 3 // 4)):
+            return ""
+        return f"{max(CACHE_LEAST, spare // 2) >> 20}MiB"
+
+    @property
+    def warnings(self) -> list[str]:
+        """The ways in which the program's settings do not fit its memory limit."""
+        found = []
+        if self.memory_bytes and self._spare_bytes < CACHE_LEAST:
+            found.append(
+                f"the memory limit of {self.memory} may get the node killed: each process needs "
+                f"about {_size(PROCESS_BYTES)} and a cache; raise `memory` in `scale`"
+            )
+        if self.declared_cache and self.cache:
+            found.append(
+                f"`[storage] cache` does not fit the memory limit of {self.memory}, so the files "
+                f"pass --cache={self.cache}; lower it, or raise `memory` in `scale`"
+            )
+        return found
+
+    @property
+    def _spare_bytes(self) -> int:
+        supervisor = PROCESS_BYTES if self.workers > 1 else 0
+        return (self.memory_bytes - supervisor) // self.workers - PROCESS_BYTES
 
 
 def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str) -> DeploymentSpec:
-    """Return a program's settings. Its cells share a process, so memory and disk are summed."""
+    """Return a program's settings. Its cells share a process, so memory and disk are summed.
+
+    Raises ValueError if there is no room for the ports that follow `[serve] port`.
+    """
     scales = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
     about = manifest.package
     name = about.name if about.declared else stem
-    return DeploymentSpec(
+    description = about.description.strip() or f"{project_name(name)}, a Soma program"
+    grace = manifest.serve.grace
+    spec = DeploymentSpec(
         name=host_name(name),
         package=package_name(stem),
-        source=source,
-        description=(about.description or f"{project_name(name)}, a Soma program").split("\n")[0],
+        source=shlex.quote(f"./{source}" if source.startswith("-") else source),
+        description=description.splitlines()[0],
         replicas=max((int(scale.get("replicas", 1)) for scale in scales), default=1),
         cpu=max((int(scale.get("cpu", 0)) for scale in scales), default=0),
-        memory=_size(_memory_bytes(program)),
+        memory_bytes=sum(_bytes(scale.get("memory")) for scale in scales),
         disk=_size(sum(_bytes(scale.get("disk")) for scale in scales)) or DISK,
-        grace=round(manifest.serve.grace or GRACE_SECONDS),
+        grace=GRACE_SECONDS if grace is None else math.ceil(grace),
+        port=manifest.serve.port or PORT,  # 0 picks a free port, which no probe would find
+        has_websocket=any("ws" in handlers_of(cell) for cell in program.live),
+        declared_cache=manifest.cache,
     )
+    highest = MAX_PORT - BUS_OFFSET * spec.replicas  # Compose publishes two ports for each node
+    if spec.port > highest:
+        raise ValueError(f"nodes also use the ports after `[serve] port`: choose {highest} or less")
+    return spec
 
 
 def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
@@ -93,12 +158,8 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
                     f"slot '{cell.name}.{slot.name}' is stored on a node's disk, and stateless "
                     f"nodes have none: {way_out}, or make it [ephemeral]"
                 )
-    memory = _size(facts.workers * _memory_bytes(program))
-    return replace(facts, postgres=True, encrypted=encrypted, memory=memory)
-
-
-def _memory_bytes(program: Program) -> int:
-    return sum(_bytes((scale_of(cell) or {}).get("memory")) for cell in program.all_cells)
+    facts = replace(facts, postgres=True, encrypted=encrypted)
+    return replace(facts, memory_bytes=facts.workers * facts.memory_bytes)
 
 
 def host_name(text: str) -> str:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 import shutil
 import subprocess
 import sys
-from importlib import resources
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +16,7 @@ import jsonschema
 import pytest
 import yaml
 
+from somac.check.memory_budget import size_in_bytes
 from somac.cli import run_command
 from somac.deploy.settings import host_name
 
@@ -63,13 +66,71 @@ def kubernetes(folder: Path, *options: str) -> dict[str, Any]:
     return {f"{o['kind']} {o['metadata']['name']}": o for o in yaml.safe_load_all(text)}
 
 
+def validate(written: dict[str, Any], name: str) -> None:
+    """Unlike `jsonschema.validate`, this does not spend a second on checking the schema itself."""
+    schema = {"$ref": f"#/definitions/{name}", **STRICT}
+    jsonschema.validators.validator_for(schema)(schema).validate(written)
+
+
+def pod_of(objects: dict[str, Any]) -> dict[str, Any]:
+    (template,) = (one["spec"]["template"] for one in objects.values() if "template" in one["spec"])
+    return template["spec"]
+
+
+@cache
+def compose_command() -> list[str]:
+    for command in (["docker", "compose"], ["docker-compose"]):
+        asked = [*command, "version"]
+        if shutil.which(command[0]) and not subprocess.run(asked, capture_output=True).returncode:
+            return command
+    pytest.skip("needs the command `docker compose` or `docker-compose`")
+
+
+def compose(folder: Path, *options: str) -> dict[str, Any]:
+    """Return the services as Compose understands them. It needs no engine for that."""
+    assert deploy("compose", folder, *options) == 0
+    done = subprocess.run(
+        [*compose_command(), "config", "--format=json"],
+        cwd=folder,
+        env={**os.environ, "POSTGRES_PASSWORD": "tea"},
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
+    assert (done.returncode, done.stderr) == (0, "")
+    return json.loads(done.stdout)["services"]
+
+
+def systemd(folder: Path, *options: str) -> dict[str, str]:
+    """Return the settings of the unit, once systemd has accepted it."""
+    if shutil.which("systemd-analyze") is None:
+        pytest.skip("needs the command `systemd-analyze`")
+    assert deploy("systemd", folder, *options) == 0
+    (unit,) = folder.glob("*.service")
+    text = unit.read_text(encoding="utf-8")
+    python = f"/opt/{unit.stem}/bin/python"  # made by the commands in the file
+    assert python in text
+    unit.write_text(text.replace(python, sys.executable), encoding="utf-8")
+    done = subprocess.run(
+        ["systemd-analyze", "verify", str(unit)],
+        env={**os.environ, "SYSTEMD_LOG_LEVEL": "debug"},  # which prints the unit as it was read
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
+    complaints = [line for line in done.stderr.splitlines() if line.startswith(f"{unit}:")]
+    assert (done.returncode, complaints) == (0, [])
+    settings: dict[str, str] = {}
+    for name, value in re.findall(r"^\s+([\w ]+): (.*)$", done.stdout, re.M):
+        settings[name] = f"{settings[name]}\n{value}" if name in settings else value
+    return settings
+
+
 @pytest.mark.slow
 def test_compose_takes_its_file(folder: Path, flags: tuple[str, ...]) -> None:
-    assert deploy("compose", folder, *flags) == 0
-    schemas = resources.files("check_jsonschema") / "builtin_schemas" / "vendor"
-    schema = json.loads((schemas / "compose-spec.json").read_text(encoding="utf-8"))
-    written = yaml.safe_load((folder / "compose.yaml").read_text(encoding="utf-8"))
-    jsonschema.validate(written, schema)
+    nodes = [service for service in compose(folder, *flags).values() if "build" in service]
+    assert {node["image"] for node in nodes} == {"corner-shop"}
+    assert {port["target"] for node in nodes for port in node["ports"]} == {8080}
     assert {"Dockerfile", ".dockerignore"} <= {path.name for path in folder.iterdir()}
 
 
@@ -78,7 +139,7 @@ def test_kubernetes_takes_its_file(folder: Path, flags: tuple[str, ...]) -> None
     for written in kubernetes(folder, *flags).values():
         group, _, version = written["apiVersion"].rpartition("/")
         name = f"io.k8s.api.{group or 'core'}.{version}.{written['kind']}"
-        jsonschema.validate(written, {"$ref": f"#/definitions/{name}", **STRICT})
+        validate(written, name)
 
 
 @pytest.mark.slow
@@ -86,9 +147,7 @@ def test_the_schema_rejects_what_kubernetes_does(folder: Path) -> None:
     wrong = kubernetes(folder)["StatefulSet corner-shop"]
     wrong["spec"]["template"]["spec"]["containers"][0]["livenessProb"] = {}
     with pytest.raises(jsonschema.ValidationError, match="livenessProb"):
-        jsonschema.validate(
-            wrong, {"$ref": "#/definitions/io.k8s.api.apps.v1.StatefulSet", **STRICT}
-        )
+        validate(wrong, "io.k8s.api.apps.v1.StatefulSet")
 
 
 def test_scale_decides(tmp_path: Path) -> None:
@@ -158,20 +217,100 @@ def test_stateless_nodes_cannot_have_a_disk(
     assert not (tmp_path / "Dockerfile").exists()
 
 
+@pytest.mark.slow
 def test_systemd_takes_its_unit(folder: Path, flags: tuple[str, ...]) -> None:
-    if shutil.which("systemd-analyze") is None:
-        pytest.skip("no systemd-analyze on this machine")
-    assert deploy("systemd", folder, *flags) == 0
-    unit = folder / "corner-shop.service"
-    text = unit.read_text(encoding="utf-8")
-    python = "/opt/corner-shop/bin/python"  # made by the commands in the file
-    assert python in text
-    unit.write_text(text.replace(python, sys.executable), encoding="utf-8")
-    done = subprocess.run(
-        ["systemd-analyze", "verify", str(unit)], capture_output=True, text=True, timeout=60
-    )
-    complaints = [line for line in done.stderr.splitlines() if unit.name in line]
-    assert (done.returncode, complaints) == (0, []), done.stderr
+    unit = systemd(folder, *flags)
+    assert (unit["KillMode"], unit["KillSignal"]) == ("mixed", "SIGTERM")
+    assert unit["TimeoutStopSec"] == "1min"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("port", [9000, 80])
+def test_all_files_use_the_programs_port(folder: Path, flags: tuple[str, ...], port: int) -> None:
+    source = folder / "app.cell"
+    source.write_text(source.read_text().replace("on add", "on ws(text: String) { text } on add"))
+    (folder / "soma.toml").write_text(f'[package]\nname = "shop"\n[serve]\nport = {port}\n')
+    mapped = [one for node in compose(folder, *flags).values() for one in node.get("ports", ())]
+    assert {one["target"] for one in mapped} == {port, port + 1}
+    assert len({one["published"] for one in mapped}) == len(mapped)
+    pod = pod_of(kubernetes(folder, *flags))
+    ports = {one["name"]: one["containerPort"] for one in pod["containers"][0]["ports"]}
+    assert ports == {"http": port, "websocket": port + 1, **({} if flags else {"bus": port + 2})}
+    unit = systemd(folder, *flags)
+    assert f"--port {port} " in unit["Command Line"]
+    assert ("sysctls" in pod["securityContext"]) == ("AmbientCapabilities" in unit) == (port == 80)
+    assert re.search(rf"ENTRYPOINT .*--port\W+{port}\b", (folder / "Dockerfile").read_text())
+    assert not [file.name for file in folder.iterdir() if re.search(r"\b808\d", file.read_text())]
+
+
+def test_a_port_without_room_for_the_others_is_rejected(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "app.cell").write_text(ALONE)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n[serve]\nport = 65535\n')
+    assert deploy("docker", tmp_path) == 1
+    assert "choose 65533 or less" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("scale", "options", "limit", "cache"),
+    [
+        ('replicas: 1, memory: "256Mi"', (), 256 << 20, "88MiB"),
+        ('replicas: 3, memory: "500M"', (), 500_000_000, "198MiB"),
+        ('replicas: 3, cpu: 4, memory: "1Gi"', ("--postgres",), 4 << 30, "462MiB"),
+    ],
+)
+def test_the_cache_fits_the_memory_limit(scale, options, limit, cache, tmp_path) -> None:
+    (tmp_path / "app.cell").write_text(f"cell A {{ scale {{ {scale} }} on f() {{ 1 }} }}")
+    for node in (one for one in compose(tmp_path, *options).values() if "build" in one):
+        assert (int(node["mem_limit"]), node["command"][-1]) == (limit, f"--cache={cache}")
+    (container,) = pod_of(kubernetes(tmp_path, *options))["containers"]
+    assert size_in_bytes(container["resources"]["limits"]["memory"]) == limit
+    assert f"--cache={cache}" in container["args"]
+    unit = systemd(tmp_path, *options)
+    assert int(unit["MemoryMax"]) == limit
+    assert f"--cache {cache} " in unit["Command Line"]
+
+
+@pytest.mark.parametrize(
+    ("memory", "declared", "passed", "warning"),
+    [
+        ("256Mi", "100MiB", [], ""),
+        ("256Mi", "1GiB", ["--cache=88MiB"], "`[storage] cache` does not fit"),
+        ("64Mi", "2MiB", ["--cache=1MiB"], "may get the node killed"),
+    ],
+)
+def test_a_declared_cache_stands_if_it_fits(memory, declared, passed, warning, tmp_path, capsys):
+    (tmp_path / "app.cell").write_text(CLUSTER.replace("1Gi", memory))
+    (tmp_path / "soma.toml").write_text(f'[package]\nname = "a"\n[storage]\ncache = "{declared}"\n')
+    (container,) = pod_of(kubernetes(tmp_path))["containers"]
+    assert [word for word in container["args"] if word.startswith("--cache")] == passed
+    said = capsys.readouterr().err
+    assert warning in said if warning else not said
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["no", "x-ray"])
+def test_names_and_descriptions_stay_text(name: str, folder: Path, flags: tuple[str, ...]) -> None:
+    description = "100% of $HOME\tin D:\\"
+    about = f"name = '{name}'\ndescription = {json.dumps(description)}"
+    (folder / "soma.toml").write_text(f"[package]\n{about}\n")
+    assert {one["image"] for one in compose(folder, *flags).values() if "build" in one} == {name}
+    for written in kubernetes(folder, *flags).values():
+        assert written["metadata"]["labels"] == {"app": name}
+        assert not re.search(r'"(app|name)": false', json.dumps(written))
+    unit = systemd(folder, *flags)
+    assert unit["Description"] == "100% of $HOME in D:\\\\"
+    assert "network-online.target" in unit["Wants"]
+
+
+def test_the_build_command_in_a_comment_finds_the_source(tmp_path: Path) -> None:
+    for name, word in (("my $app.cell", "'../my $app.cell'"), ("a\nUSER 0.cell", "'../a USER")):
+        (tmp_path / name).write_text(ALONE)
+        out = tmp_path / "out"
+        assert run_command(["deploy", "docker", str(tmp_path / name), "-o", str(out)]) == 0
+        assert f"#   soma build {word}" in (out / "Dockerfile").read_text()
 
 
 def test_user_edits_are_kept(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

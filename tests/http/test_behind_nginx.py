@@ -8,6 +8,7 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from browsers import CHROMIUM, opened_browser
 from test_node import HANDSHAKE, RunningNode, node, read_until
 
 PAGE = Path(__file__).parents[2] / "docs" / "guides" / "http.md"
@@ -24,7 +26,7 @@ _PAUSE = threading.Event()  # never set
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.skipif(NGINX is None, reason="no `nginx` on this machine"),
+    pytest.mark.skipif(NGINX is None, reason="needs the command `nginx`"),
 ]
 
 AROUND = """
@@ -56,12 +58,15 @@ def configuration(folder: Path, port: int, running: RunningNode) -> str:
     sockets = running.line("websocket:").rpartition(":")[2]
     locations = shown[1].replace(":8080", f":{running.port}").replace(":8081", f":{sockets}")
     text = AROUND.replace("PREFIX", str(folder)).replace("USER", getpass.getuser())
+    if (folder / "tls.pem").exists():
+        locations += f"ssl_certificate {folder}/tls.pem; ssl_certificate_key {folder}/tls.pem;"
+        text = text.replace("PORT", "PORT ssl")
     return text.replace("PORT", str(port)).replace("LOCATIONS", locations)
 
 
 @contextmanager
 def nginx_before(running: RunningNode, folder: Path) -> Iterator[int]:
-    """Run nginx as a subprocess and yield its port."""
+    """Run nginx as a subprocess and yield its port. It uses TLS if `folder` has `tls.pem`."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port: int = probe.getsockname()[1]
     file = folder / "nginx.conf"
@@ -117,3 +122,47 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
             assert read_until(chat, b"}").endswith(b'{"got": "hi"}')
             assert ask("GET", "/put/ink/5")[0] == 200
             assert b'data: ["ink", 5]' in read_until(stream, b"5]")
+
+
+CLUB = """
+cell Club {
+    on page() { html("<!doctype html><title>Club</title>") }
+    on login(name: String) { sign_in(name, list("member")) }
+    on logout() { sign_out() }
+    on me(req: Request) [user] { req.user }
+    on ws(message: String) [user] { "heard {message}" }
+}
+"""
+CALL = "async path => (await fetch(path, {method: 'POST'})).status"
+TALK = """() => new Promise(resolve => {
+    const socket = new WebSocket(`wss://${location.host}/ws`)
+    socket.onopen = () => socket.send("hello")
+    socket.onmessage = message => resolve(message.data)
+    socket.onclose = () => resolve("closed")
+})"""
+
+
+@pytest.mark.skipif(CHROMIUM is None, reason="needs the command `chromium`")
+def test_a_browser_logs_in_and_opens_a_websocket_over_tls(tmp_path: Path) -> None:
+    (tmp_path / "club.cell").write_text(CLUB)
+    trusted = re.search(r"\[serve\]\s+trusted_proxies = .*", PAGE.read_text("utf-8"))
+    assert trusted is not None
+    (tmp_path / "soma.toml").write_text(f'[package]\nname = "club"\n{trusted[0]}\n')
+    certify = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=club"
+    files = ["-keyout", "tls.pem", "-out", "tls.pem"]
+    subprocess.run([*certify.split(), *files], cwd=tmp_path, check=True, capture_output=True)
+    serve = [sys.executable, "-m", "somac", "serve", str(tmp_path / "club.cell")]
+    with (
+        node(tmp_path / "data", program=serve) as running,
+        nginx_before(running, tmp_path) as port,
+        opened_browser() as browser,
+    ):
+        page = browser.new_page(ignore_https_errors=True)
+        page.goto(f"https://127.0.0.1:{port}/page")
+        assert (page.evaluate(CALL, "/me"), page.evaluate(TALK)) == (401, "closed")
+        assert page.evaluate(CALL, "/login/ann") == 200
+        (cookie,) = page.context.cookies()
+        assert (cookie["name"], cookie["secure"]) == ("__Host-club_session", True)
+        assert (page.evaluate(CALL, "/me"), page.evaluate(TALK)) == (200, "heard hello")
+        assert page.evaluate(CALL, "/logout") == 200
+        assert (page.evaluate(CALL, "/me"), page.evaluate(TALK)) == (401, "closed")

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -56,8 +56,10 @@ class RunningNode:
 
 
 @contextmanager
-def node(data: Path, *options: str) -> Iterator[RunningNode]:
-    command = [sys.executable, "-c", RUN, "-p", "0", "--data", str(data), *options]
+def node(
+    data: Path, *options: str, program: Sequence[str] = (sys.executable, "-c", RUN)
+) -> Iterator[RunningNode]:
+    command = [*program, "-p", "0", "--data", str(data), *options]
     process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=HERE)
     assert process.stderr is not None
     try:
