@@ -6,10 +6,12 @@ import os
 import threading
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..backends.postgres.url import VARIABLE
 from ..errors import SomaError
+from .handover import STOPPING, is_stopping, mark, on_sigterm, unmark
 
 if TYPE_CHECKING:
     from ..embedded import EmbeddedApp
@@ -34,6 +36,7 @@ class AsgiApp:
         self._opening = threading.Lock()
         self._app: EmbeddedApp | None = None
         self._site: Site
+        self._stopping = False
 
     @property
     def app(self) -> EmbeddedApp:
@@ -55,13 +58,36 @@ class AsgiApp:
         """
         import anyio.to_thread
 
-        await anyio.to_thread.run_sync(lambda: self.app)
-        try:
-            yield
-        finally:
-            app, self._app = self._app, None
-            if app is not None:
-                await app.aclose()
+        self._stopping, marker = False, Path(_data_of(os.environ), STOPPING)
+        with on_sigterm(lambda: self._begin_to_stop(marker)):
+            await anyio.to_thread.run_sync(self._take_over, marker)
+            if not self._stopping:
+                unmark(marker)  # left by a worker that was killed
+            try:
+                yield
+            finally:
+                app, self._app = self._app, None
+                if app is not None:
+                    await app.aclose()
+                    unmark(marker)
+
+    def _begin_to_stop(self, marker: Path) -> None:
+        """Ask a successor to wait, and end the event streams, which would hold up the server."""
+        self._stopping = True
+        mark(marker)
+        if self._app is not None:
+            self._app.portal.call_soon(self._site.app.events.end_subscriptions)
+
+    def _take_over(self, marker: Path) -> EmbeddedApp | None:
+        """Open the program once a stopping worker has closed it, unless this one stops first."""
+        while not self._stopping:
+            was_stopping = is_stopping(marker)
+            try:
+                return self.app
+            except SomaError as error:
+                if ONE_PROCESS not in str(error) or not (was_stopping or is_stopping(marker)):
+                    raise
+        return None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
@@ -118,9 +144,13 @@ class AsgiApp:
         from ..node.lifespan import app_lifespan, storage_of
         from .site_setup import SiteBuilder
 
-        storage = storage_of(self._spec, environment.get("SOMA_DATA") or ".soma_data")
+        storage = storage_of(self._spec, _data_of(environment))
         builder = SiteBuilder(self._spec, storage, environment)
         async with app_lifespan(self._spec, storage, timers=True) as app:
             self._site = await builder.open(app)
             yield app
             self._site.stop()
+
+
+def _data_of(environment: Mapping[str, str]) -> str:
+    return environment.get("SOMA_DATA") or ".soma_data"

@@ -255,6 +255,9 @@ FAILED_RANGES = 64
 LOCK_WAIT_MS = 2_000
 """How long to wait for another process to release the data directory; covers a quick restart."""
 
+WORKER_HANDOVER_SECONDS = 600
+"""How long a new worker of an ASGI server waits for the data of one that is stopping."""
+
 EVAL_SECONDS = 10.0
 EVAL_COMPILE_SECONDS = 60.0
 EVAL_ROWS = 10_000

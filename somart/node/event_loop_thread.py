@@ -73,6 +73,11 @@ class LoopPortal(Generic[T]):
             self._cancel_call(call)
             raise
 
+    def call_soon(self, function: Callable[[], object]) -> None:
+        """Have the loop call `function`, unless it has ended. Safe in a signal handler."""
+        with suppress(trio.RunFinishedError):
+            self._token.run_sync_soon(function)
+
     def close(self) -> None:
         """Let in-flight calls finish, exit `life`, and wait for the thread to end."""
         if self._process != os.getpid():
@@ -107,13 +112,11 @@ class LoopPortal(Generic[T]):
 
     def _cancel_call(self, call: _PortalCall) -> None:
         if not call.future.done():
-            with suppress(trio.RunFinishedError):
-                self._token.run_sync_soon(call.scope.cancel)
+            self.call_soon(call.scope.cancel)
 
     def _request_stop(self) -> None:
         atexit.unregister(self.close)
-        with suppress(trio.RunFinishedError):
-            self._token.run_sync_soon(self._stop.set)
+        self.call_soon(self._stop.set)
 
     def _closed_error(self) -> SomaError:
         return self._unavailable_error("is closed")

@@ -220,6 +220,10 @@ class EventHub:
             listener.close()
         self._listeners.clear()
         self._carriers.clear()
+        self.end_subscriptions()
+
+    def end_subscriptions(self) -> None:
+        """End the feeds of this node's clients. Events still reach the other nodes."""
         for subscription in list(self._subscribers):
             self._remove(subscription)
 

@@ -31,6 +31,7 @@ cell Shop {
     on nothing() { response(204, "") }
     on fails() { 1 / 0 }
     on ws(message: String) { map("got", message) }
+    on slowly(item: String, ms: Int) { sleep(ms) stock.set(item, ms) ms }
     on _secret() { 1 }
 }
 

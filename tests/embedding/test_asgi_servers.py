@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -17,6 +18,7 @@ from websockets.sync.client import connect
 
 from somac.cli import run_command
 from somart.backends.sqlite.database import Database
+from somart.base.limits import LOCK_WAIT_MS
 
 pytestmark = pytest.mark.slow
 
@@ -185,6 +187,29 @@ def test_a_second_process_on_the_same_data_is_rejected(dist: Path, tmp_path: Pat
     assert done.returncode != 0
     assert "is in use by another process" in done.stderr
     assert "start the server with one worker" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "worker", ["uvicorn.workers.UvicornWorker", pytest.param("asgi", marks=pytest.mark.soak)]
+)
+def test_gunicorn_reloads_with_an_open_stream(worker: str, dist: Path, tmp_path: Path) -> None:
+    """The old worker is busy for longer than a new process normally waits for the data."""
+    command = ["gunicorn", "--bind", "fd://FD", "--worker-class", worker, "--no-control-socket"]
+    busy = LOCK_WAIT_MS + 2_500
+    with serving(dist, tmp_path, command) as server:
+        slow, feed = (http.client.HTTPConnection("127.0.0.1", server.port, 60) for _ in range(2))
+        slow.request("POST", f"/slowly/ink/{busy}")
+        feed.request("GET", "/feed")
+        events = feed.getresponse()
+        server.process.send_signal(signal.SIGHUP)
+        assert events.read().endswith(b'data: {"status":"connected"}\n\n')
+        assert slow.getresponse().read() == b'{"result": %d}' % busy
+        slow.close()
+        feed.close()
+        assert server.ask("GET", "/level/ink").body == b'{"result": %d}' % busy
+        check_events(server)
+    assert server.process.returncode == 0
+    assert not (tmp_path / "soma.stopping").exists()
 
 
 def test_it_can_be_mounted_in_a_framework(dist: Path, tmp_path: Path) -> None:
