@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,11 +14,13 @@ from .terminal import print_error, print_stderr, print_stdout, progress
 if TYPE_CHECKING:
     from somart.backends.postgres.url import DatabaseUrl
     from somart.cluster.bus.channel import Channel
-    from somart.cluster.restore import RestoreSummary
+    from somart.cluster.restore import Meter, RestoreSummary
     from somart.protocols.wire.messages import Message
 
 AHEAD = 8
 """The number of chunk requests kept in flight."""
+
+_VERIFYING = "verifying the backup"
 
 
 def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | None = None) -> int:
@@ -37,7 +39,8 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
             if code := copy_backup(source, file.fileno(), key_file):
                 return code
             sync_file(file.fileno())
-        found = verify(partial)
+        with progress(status := _Progress(_VERIFYING)):
+            found = verify(partial, status.meter(_VERIFYING, partial))
         os.replace(partial, target)
         sync_folder(target.parent)
     except (BackupError, SomaError, OSError) as error:
@@ -61,9 +64,16 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
 
 def copy_backup(source: NodeEndpoint | DatabaseUrl, file: int, key_file: Path | None) -> int:
     """Write a backup to a file descriptor. Return the exit code, or raise the reason."""
-    if isinstance(source, NodeEndpoint):
-        return _copy_node(source, file)
-    _copy_database(source, file, key_file)
+    status = _Progress("backing up")
+
+    def write(data: bytes) -> None:
+        _write_all(file, data)
+        status.done += len(data)
+
+    with progress(status):
+        if isinstance(source, NodeEndpoint):
+            return _copy_node(source, write)
+        _copy_database(source, write, key_file)
     return 0
 
 
@@ -72,7 +82,7 @@ def _revision(found: RestoreSummary) -> str:
     return f" at revision {found.revision}" if found.revision or found.node else ""
 
 
-def _copy_database(url: DatabaseUrl, file: int, key_file: Path | None) -> None:
+def _copy_database(url: DatabaseUrl, write: Callable[[bytes], None], key_file: Path | None) -> None:
     from somart.cluster.backup import file_chunks
     from somart.node.database_checks import require_driver
     from somart.node.options import key_file_of
@@ -80,17 +90,16 @@ def _copy_database(url: DatabaseUrl, file: int, key_file: Path | None) -> None:
     require_driver()
     from somart.backends.sharded.backup import database_snapshot
 
-    status = _Progress("backing up")
-    with progress(status), database_snapshot(url, key_file_of(key_file)) as snapshot:
-        for chunk in status.counted(file_chunks(snapshot.header, snapshot.lines())):
-            _write_all(file, chunk)
+    with database_snapshot(url, key_file_of(key_file)) as snapshot:
+        for chunk in file_chunks(snapshot.header, snapshot.lines()):
+            write(chunk)
 
 
-def _copy_node(endpoint: NodeEndpoint, file: int) -> int:
+def _copy_node(endpoint: NodeEndpoint, write: Callable[[bytes], None]) -> int:
     """Return the exit code of the connection. Raises BackupError if the node rejects it."""
     from somart.cluster.backup import BackupError
 
-    writer = _BackupWriter(file, endpoint.address)
+    writer = _BackupWriter(write, endpoint.address)
     code = with_bus(endpoint, "admin", writer.use)
     if not code and writer.refused:
         raise BackupError(writer.refused)
@@ -98,10 +107,10 @@ def _copy_node(endpoint: NodeEndpoint, file: int) -> int:
 
 
 class _BackupWriter:
-    """Writes backup chunks to a file as they arrive. `refused` holds the reason for a failure."""
+    """Writes backup chunks as they arrive. `refused` holds the reason for a failure."""
 
-    def __init__(self, file: int, address: str) -> None:
-        self._file = file
+    def __init__(self, write: Callable[[bytes], None], address: str) -> None:
+        self._write = write
         self.refused = f"{address} ended the connection"
 
     async def use(self, channel: Channel) -> None:
@@ -114,7 +123,7 @@ class _BackupWriter:
                     channel.finish()
                     return  # the replies to later requests would look like the end of a backup
                 if isinstance(message, Chunk) and message.data:
-                    _write_all(self._file, message.data)
+                    self._write(message.data)
                     channel.send(Command(BACKUP))
                 elif isinstance(message, Chunk):
                     self.refused = ""
@@ -137,8 +146,11 @@ def restore_data(file: str, data: str) -> int:
     from somart.cluster.restore import restore
     from somart.errors import SomaError
 
+    path, status = Path(file), _Progress(_VERIFYING)
+    verifying, writing = status.meter(_VERIFYING, path), status.meter("restoring", path)
     try:
-        found = restore(Path(file), Path(data))
+        with progress(status):
+            found = restore(path, Path(data), verifying=verifying, writing=writing)
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {reason_of(error)}")
         return 1
@@ -163,16 +175,20 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) ->
         require_driver()
         from somart.backends.sharded.backup import restore_databases
 
-        with progress("verifying the backup"):
-            found = verify(Path(file))
-        status = _Progress("restoring", os.path.getsize(file) * len(url.all))
+        path, status = Path(file), _Progress(_VERIFYING)
         with progress(status), open(file, "rb") as lines:
+            found = verify(path, status.meter(_VERIFYING, path))
+            numbers = iter(range(1, len(url.all) + 1))
+
+            def read(action: str) -> BackupReader:
+                lines.seek(0)
+                return BackupReader(status.meter(action, path)(lines), file)
 
             def rows() -> BackupReader:
-                lines.seek(0)
-                return BackupReader(status.counted(lines), file)
+                which = f" database {next(numbers)} of {len(url.all)}" if url.further else ""
+                return read(f"restoring{which}")
 
-            header = BackupReader(lines, file).header
+            header = read("restoring").header
             omitted = restore_databases(url, header, rows, key_file_of(key_file))
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {reason_of(error)}")
@@ -191,21 +207,28 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) ->
 
 
 class _Progress:
-    """The text of a progress line: the bytes so far, or their share of a known `size`."""
+    """The text of a progress line: the bytes of the current pass, and their share of its size."""
 
-    def __init__(self, action: str, size: int = 0) -> None:
+    def __init__(self, action: str) -> None:
         self._action = action
-        self._size = size
-        self._done = 0
+        self._size = 0
+        self.done = 0
 
-    def counted(self, parts: Iterable[bytes]) -> Iterator[bytes]:
-        for part in parts:
-            self._done += len(part)
-            yield part
+    def meter(self, action: str, file: Path) -> Meter:
+        """Return a function that counts the lines of a new pass over `file`."""
+
+        def counted(lines: Iterable[bytes]) -> Iterator[bytes]:
+            self._action, self._size, self.done = action, file.stat().st_size, 0
+            for line in lines:
+                self.done += len(line)
+                yield line
+
+        return counted
 
     def __str__(self) -> str:
-        share = f" ({100 * self._done // self._size}%)" if self._size else ""
-        return f"{self._action}: {self._done >> 20} MiB{share}"
+        size = self._size
+        share = f" ({100 * self.done // size}%)" if size else ""
+        return f"{self._action}: {self.done >> 20} MiB{share}"
 
 
 def reason_of(error: Exception) -> str:

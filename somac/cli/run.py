@@ -19,7 +19,7 @@ from .check import foreign_syntax_warnings
 from .compile_pipeline import compile_in_memory, read_runnable
 from .process_setup import INTERRUPTED, with_deep_stack
 from .source_discovery import log_path_of
-from .terminal import print_error, print_hint, print_stderr
+from .terminal import print_error, print_hint, print_stderr, progress
 
 if TYPE_CHECKING:
     from somart.executor.app import App
@@ -168,7 +168,8 @@ def _call(program: Program, spec: ProgramSpec, entry: EntryCall, log: Path | Non
     tape = Recording()
     try:
         with _open_app(spec) as app, nullcontext() if log is None else tape.running():
-            result = call_at(app, entry.cell, entry.handler, entry.args)
+            with progress(partial(_each_progress, app)):
+                result = call_at(app, entry.cell, entry.handler, entry.args)
             print(text(result), flush=True)
     except SomaError as error:
         code = fail(error, spec)
@@ -179,6 +180,12 @@ def _call(program: Program, spec: ProgramSpec, entry: EntryCall, log: Path | Non
     from .replay import append_entry
 
     return append_entry(log, entry, result, tape)
+
+
+def _each_progress(app: App) -> str:
+    """Return the progress of a bulk import. At other times the terminal is the handler's own."""
+    counts = app.each_progress
+    return "" if counts is None else "each: {:,} of {:,} items stored".format(*counts)
 
 
 def _report_foreign_syntax(program: Program, place: Location | None) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from functools import partial
@@ -80,17 +80,18 @@ def _simulate(wanted: Wanted) -> int:
     if not entries:
         print_error("the program has no handler that clients could call")
         return 1
-    run = partial(_run, spec, entries, state_machine_rules(unit.manifest, spec))
+    run = _Runner(spec, entries, state_machine_rules(unit.manifest, spec))
     failed = 0
-    for seed in range(wanted.seed, wanted.seed + wanted.seeds):
-        outcome = _timed(run, replace(settings, seed=seed))
-        if history is not None:
-            _write_history(outcome, history)
-        if not outcome.passed:
-            failed += 1
-            _explain(wanted, run, outcome)
-        elif wanted.trace:
-            _show_trace(outcome, complete=True)
+    with progress(partial(run.describe, wanted)):
+        for seed in range(wanted.seed, wanted.seed + wanted.seeds):
+            outcome = _timed(run, replace(settings, seed=seed))
+            if history is not None:
+                _write_history(outcome, history)
+            if not outcome.passed:
+                failed += 1
+                _explain(wanted, run, outcome)
+            elif wanted.trace:
+                _show_trace(outcome, complete=True)
     if wanted.seeds > 1:
         print_stdout(f"{wanted.seeds} seeds: {wanted.seeds - failed} passed, {failed} failed")
     return int(failed > 0)
@@ -221,25 +222,37 @@ def _rules(section: Any) -> StateMachineRules:
 # --- runs ----------------------------------------------------------------------------------------
 
 
-def _run(
-    spec: ProgramSpec, entries: Sequence[EntryPoint], rules: AllRules, settings: SimulationSettings
-) -> SimulationResult:
-    from somart.sim.simulation import simulate
-    from somart.sim.workload_selection import build_simulation_target
+class _Runner:
+    """Runs simulations of one program, and knows how far the current one is."""
 
-    factory, workload = build_simulation_target(spec, entries, rules)
-    with redirect_stdout(io.StringIO()):  # discard the output of handlers
-        outcome = simulate(settings, factory, workload)
-    outcome.operations = workload.operations
-    return outcome
+    def __init__(self, spec: ProgramSpec, entries: Sequence[EntryPoint], rules: AllRules) -> None:
+        self._target = spec, entries, rules
+        self._current: tuple[int, Mapping[str, int]] | None = None
+        """The seed, and the finished calls by outcome."""
+
+    def __call__(self, settings: SimulationSettings) -> SimulationResult:
+        from somart.sim.simulation import simulate
+        from somart.sim.workload_selection import build_simulation_target
+
+        factory, workload = build_simulation_target(*self._target)
+        self._current = settings.seed, workload.calls
+        with redirect_stdout(io.StringIO()):  # discard the output of handlers
+            outcome = simulate(settings, factory, workload)
+        outcome.operations = workload.operations
+        return outcome
+
+    def describe(self, wanted: Wanted) -> str:
+        """Return the text of the progress line."""
+        seed, calls = self._current or (wanted.seed, {})
+        which = f" ({seed - wanted.seed + 1} of {wanted.seeds})" if wanted.seeds > 1 else ""
+        return f"simulating seed {seed}{which}: {sum(calls.values()):,} of {wanted.calls:,} calls"
 
 
 def _timed(
     run: Callable[[SimulationSettings], SimulationResult], settings: SimulationSettings
 ) -> SimulationResult:
     began = time.perf_counter()
-    with progress("simulating"):
-        outcome = run(settings)
+    outcome = run(settings)
     seconds = time.perf_counter() - began
     calls = ", ".join(f"{count} {how}" for how, count in outcome.calls.items() if count)
     verdict = "ok" if outcome.passed else "FAILED"
@@ -259,7 +272,7 @@ def _explain(
     from somart.sim.failure_minimizer import Minimiser
 
     minimiser = Minimiser(run, failed)
-    with progress("minimising"):
+    with progress(lambda: f"minimising: run {minimiser.runs}"):
         least = minimiser.minimise()
     calls = least.settings.only_calls
     kept = least.settings.calls if calls is None else len(calls)

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import os
 import sys
-import threading
-import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TextIO
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ..frontend.diagnostics import Diagnostic
+    from .status_line import StatusLine
 
 PROGRESS_AFTER_SECONDS = 1.0
+
+_STATUS_LINES: list[StatusLine] = []
+"""The line of the outermost `progress` block, while one runs on a terminal."""
 
 
 def print_stdout(text: str) -> None:
@@ -62,27 +64,21 @@ def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
 def progress(what: object) -> Iterator[None]:
     """Show a progress line on a terminal once the block has run for a second.
 
-    `what` is converted to a string again for each update.
+    `what` is a function that returns the text, or is converted to a string, again for each update.
+    An empty text hides the line. An inner block replaces the text of an outer one while it runs.
     """
-    if not sys.stderr.isatty():
-        yield
-        return
-    done = threading.Event()
-    thread = threading.Thread(target=_tick, args=(what, done, sys.stderr), daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
+    describe = what if callable(what) else what.__str__
+    if _STATUS_LINES:
+        with _STATUS_LINES[0].showing(describe):
+            yield
+    elif sys.stderr.isatty() and os.environ.get("TERM") != "dumb":
+        from .status_line import StatusLine
 
-
-def _tick(what: object, done: threading.Event, stream: TextIO) -> None:
-    """Update the progress line. `stream` is the real stderr, which exploration redirects."""
-    started = time.monotonic()
-    if done.wait(PROGRESS_AFTER_SECONDS):
-        return
-    while not done.wait(0.2):
-        seconds = f"{time.monotonic() - started:.0f}"
-        print(f"\r\033[K{what} … {seconds} s", end="", file=stream, flush=True)
-    print("\r\033[K", end="", file=stream, flush=True)
+        with StatusLine(PROGRESS_AFTER_SECONDS) as line, line.showing(describe):
+            _STATUS_LINES.append(line)
+            try:
+                yield
+            finally:
+                _STATUS_LINES.clear()
+    else:
+        yield

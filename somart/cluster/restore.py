@@ -11,7 +11,7 @@ import json
 import random
 import shutil
 from base64 import b64decode
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -30,6 +30,9 @@ from .backup import COUNTER, FORMAT, BackupError
 
 BATCH_ROWS = 5_000
 """The number of rows restored per transaction."""
+
+Meter = Callable[[Iterable[bytes]], Iterable[bytes]]
+"""Passes on the lines of a backup as they are read, so that a command can count them."""
 
 NEXT_ID = "next_id"
 _IDS, _TICKS = f"{SYSTEM}{ID_TABLE}", f"{SYSTEM}{RESTORED_TICKS}"
@@ -108,10 +111,10 @@ class BackupReader:
         return BackupError(f"'{self._name}' is damaged: its checksum is not that of its rows")
 
 
-def verify(file: Path) -> RestoreSummary:
+def verify(file: Path, meter: Meter = iter) -> RestoreSummary:
     """Read and verify a whole backup. Raises BackupError if it is invalid, or OSError."""
     with file.open("rb") as lines:
-        reader = BackupReader(lines, str(file))
+        reader = BackupReader(meter(lines), str(file))
         for _ in reader:
             continue
     header = reader.header
@@ -126,7 +129,9 @@ def verify(file: Path) -> RestoreSummary:
     )
 
 
-def restore(file: Path, data: Path, anew: bool = False) -> RestoreSummary:
+def restore(
+    file: Path, data: Path, anew: bool = False, verifying: Meter = iter, writing: Meter = iter
+) -> RestoreSummary:
     """Atomically restore a backup into the directory `data`.
 
     The directory may already exist if it is empty, for example as a mount point. With `anew`, it
@@ -143,14 +148,14 @@ def restore(file: Path, data: Path, anew: bool = False) -> RestoreSummary:
         or any(map(_is_database_file if anew else _is_unexpected_file, data.iterdir()))
     ):
         raise BackupError(f"'{data}' is not empty: choose a fresh folder with --data")
-    found = verify(file)  # never interpret data before its checksum is verified
+    found = verify(file, verifying)  # never interpret data before its checksum is verified
     fresh, work = not data.exists(), data / RESTORING
     make_folder(data)
     try:
         shutil.rmtree(work, ignore_errors=True)  # left by an interrupted restore
         make_folder(work)
         with file.open("rb") as lines:
-            _write(BackupReader(lines, str(file)), work)
+            _write(BackupReader(writing(lines), str(file)), work)
         (work / DATABASE).replace(data / DATABASE)
         sync_folder(data)
     except BaseException:

@@ -29,9 +29,11 @@ async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
     stored = plan.start
     try:
         for items in plan.parts():
+            app.each_progress = stored, len(plan.items)
             await trio.lowlevel.checkpoint()  # an in-memory commit does not yield to other tasks
             await app.run(owner, iscoroutinefunction(plan.step), plan.step, (items,))
             stored += len(items)
+        app.each_progress = None
         if plan.rest is None:
             return None
         return await app.run(owner, iscoroutinefunction(plan.rest), plan.rest)
