@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any
@@ -21,6 +23,9 @@ if TYPE_CHECKING:
 
 STATIC = "static"
 
+_PRIVATE = re.compile(r"\.(git|hg|svn|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])")
+"""The hidden files and folders that are not packaged: secrets, histories and editors' files."""
+
 
 def build_package(
     path: str, out: str, package: str | None, shared: bool, force: bool, with_compiler: bool = False
@@ -28,13 +33,11 @@ def build_package(
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
     from ..codegen.package import UnmanagedFilesError, write_package
 
-    unit = read_runnable(path)
-    if unit is None:
-        return 1
-    findings = _checked(unit)
-    if findings is None:
-        return 1
     with progress("building"):
+        unit = read_runnable(path)
+        findings = None if unit is None else _checked(unit)
+        if unit is None or findings is None:
+            return 1
         name, files = _files(unit, findings, package, shared, with_compiler)
         try:
             changed = write_package(files, Path(out), force=force)
@@ -105,7 +108,7 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     from ..verify import verify
     from ..verify.json_report import summary
 
-    with model_cache() as memory:
+    with progress("building: verifying"), model_cache() as memory:
         return summary(verify([unit.program], unit.manifest, delivers, memory))
 
 
@@ -132,8 +135,10 @@ def _formatted(
 
     modules: dict[str, str] = {}
     lines: dict[str, Any] = {}
-    for module in (*generated.modules, generated.client):
-        text = modules[module.filename] = format_module(module.text)
+    every = (*generated.modules, generated.client)
+    for number, module in enumerate(every, 1):
+        with progress(f"building: formatting module {number} of {len(every)}"):
+            text = modules[module.filename] = format_module(module.text)
         rows = [
             (line, (names[span.source.path], span.line, span.column)) for line, span in module.lines
         ]
@@ -150,7 +155,22 @@ def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
 
 
 def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
-    """Yield the files to serve under `/static/`, skipping links that lead outside `root`."""
-    for path in sorted(root.rglob("*")):
-        if path.is_file() and path.resolve().is_relative_to(root.resolve()):
-            yield f"{STATIC}/{path.relative_to(root).as_posix()}", path.read_bytes()
+    """Yield the files that a node would serve under `/static/`, except for private ones."""
+    from somart.http.static_files import confine
+
+    real_root = os.path.realpath(root)
+
+    def files_in(folder: Path, above: frozenset[str]) -> Iterator[tuple[str, bytes]]:
+        for path in sorted(folder.glob("*")):
+            name = path.relative_to(root).as_posix()
+            real = confine(real_root, name)
+            if real is None or real in above or not os.access(real, os.R_OK):
+                continue
+            if _PRIVATE.fullmatch(path.name) or name.encode(errors="replace").decode() != name:
+                print_stderr(f"warning: {str(path)!r} is left out of the package")
+            elif path.is_dir():
+                yield from files_in(path, above | {real})  # a link may lead to a parent
+            elif path.is_file():
+                yield f"{STATIC}/{name}", path.read_bytes()
+
+    return files_in(root, frozenset())

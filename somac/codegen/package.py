@@ -17,7 +17,6 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from somart.base.build_certificate import CERTIFICATE, seal_certificate
-from somart.model.program_spec import PYTHON_FOLDER
 
 from .. import __version__
 from .runtime_vendoring import VENDORED_NAME, runtime_folder, vendor_runtime
@@ -139,8 +138,8 @@ def _pyproject(
     requirements: tuple[str, ...],
     has_postgres: bool,
 ) -> str:
-    modules = (path for path in files if path.endswith(".py") and "/_compiler/" not in path)
-    folders = {PurePosixPath(path).parent.as_posix() for path in modules}
+    copies = [f"{options.name}/{folder}/" for folder in (VENDORED_NAME, "_compiler")]
+    installed = {next(filter(path.startswith, copies), path) for path in files}
     return render(
         "pyproject.toml.j2",
         compiler=__version__,
@@ -150,12 +149,9 @@ def _pyproject(
         version=options.version,
         description=options.description or f"{options.project}, a Soma program",
         source=options.source,
-        with_compiler=options.with_compiler,
         dependencies=(*requirements, *options.requires),
-        shared=options.shared_runtime,
         has_postgres=has_postgres,
-        own_python=any(path.startswith(f"{options.name}/{PYTHON_FOLDER}/") for path in files),
-        packages=sorted(folder.replace("/", ".") for folder in folders),
+        installed=sorted(installed),
     )
 
 
@@ -184,9 +180,9 @@ def write_package(files: Mapping[str, str | bytes], out: Path, *, force: bool = 
     before = _previous_build_files(out)
     if not force:
         _reject_unmanaged(content, before, out)
-    changed = sum(_write(out / path, data) for path, data in content.items())
-    for path in before.keys() - content.keys():
+    for path in before.keys() - content.keys():  # first, since a folder may take a file's name
         _delete(out, path)
+    changed = sum(_write(out / path, data) for path, data in content.items())
     listing = {path: hashlib.sha256(data).hexdigest() for path, data in sorted(content.items())}
     _write(out / WRITTEN, _bytes(json.dumps({"files": listing}, indent=1) + "\n"))
     return changed
@@ -221,7 +217,8 @@ def _reject_unmanaged(content: Mapping[str, bytes], before: Mapping[str, str], o
     if not before:
         raise UnmanagedFilesError(f"{out} holds files that somac did not write")
     for path in content:
-        if path not in before and (out / path).exists():
+        found = [out / path, *(out / path).rglob("*")] if path not in before else []
+        if any(one.is_file() and one.relative_to(out).as_posix() not in before for one in found):
             raise UnmanagedFilesError(f"{out / path} was not written by somac")
 
 

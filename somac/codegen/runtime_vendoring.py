@@ -24,16 +24,16 @@ ENTRY_POINTS = ("api", "asgi", "client", "embedded", "node", "testing")
 """The runtime modules that the files of a generated package import."""
 
 REQUIREMENTS = {
-    "trio": "trio>=0.26",
+    "trio": "trio>=0.29",
     "apsw": "apsw>=3.45",
     "msgspec": "msgspec>=0.18",
     "httptools": "httptools>=0.6.3",
     "wsproto": "wsproto>=1.2",
     "cryptography": "cryptography>=42",
-    "starlette": "starlette>=0.49",
+    "starlette": "starlette>=1.7",
     "python_multipart": "python-multipart>=0.0.37",
-    "anyio": "anyio>=4",
-    "httpx": "httpx>=0.27",
+    "anyio": "anyio>=4.1",
+    "httpx": "httpx>=0.28",
     "re2": "google-re2>=1.1",
     "jwt": "PyJWT[crypto]>=2.10.1",
     "zoneinfo": "tzdata>=2024.1",
@@ -244,6 +244,7 @@ FEATURES = (
     Feature(
         markers=("in_steps", "SlotRows"),
         boundary={
+            "executor.each_runner": ("run_batches",),
             "txn.slot_rows": ("SlotRows",),
             "values.each_steps": ("Steps", "resumable", "within", "within_async"),
         },

@@ -21,10 +21,17 @@ ROOT = Path(__file__).resolve().parents[2]
 PIP_SECONDS = 400
 
 
-def requirements() -> list[str]:
-    """Return the runtime dependencies listed in `pyproject.toml`."""
+def requirements(*extras: str) -> list[str]:
+    """Return the runtime dependencies listed in `pyproject.toml`, and those of the extras."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
-    return [str(requirement) for requirement in project["dependencies"]]
+    optional = (one for extra in extras for one in project["optional-dependencies"][extra])
+    return [*project["dependencies"], *optional]
+
+
+def lowest(wanted: list[str]) -> list[str]:
+    """Pin each requirement to its lower bound."""
+    assert all(">=" in requirement for requirement in wanted), wanted
+    return [requirement.replace(">=", "==") for requirement in wanted]
 
 
 def interpreter(version: str) -> str | None:

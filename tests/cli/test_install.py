@@ -1,17 +1,23 @@
-"""`pip install dist/`: into an environment that has neither somac nor somart."""
+"""Installs built packages where there is no Soma, and Soma itself outside its checkout."""
 
 from __future__ import annotations
 
+import json
+import re
+import shutil
 import subprocess
 import sys
+import tomllib
 import venv
 from pathlib import Path
 
 import pytest
-from environments import installing
+from environments import installing, lowest, requirements
 from servers import Server
 
 from somac.cli import run_command
+from somac.codegen.package import WRITTEN, PackageOptions, package_files
+from somac.codegen.runtime_vendoring import REQUIREMENTS
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -24,6 +30,11 @@ def run(*command: str | Path, cwd: Path) -> str:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
+
+
+@pytest.fixture(autouse=True)
+def without_the_checkout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PYTHONPATH", raising=False)
 
 
 @pytest.fixture(scope="module")
@@ -68,3 +79,110 @@ def test_two_packages_live_side_by_side(environment: Path, tmp_path: Path) -> No
     gone = "import importlib.util as u; assert u.find_spec('app') is None; import talk"
     run(python, "-c", gone, cwd=tmp_path)
     serves([str(python), "-m", "talk"], tmp_path, "/room_list")
+
+
+def installed_by_pip(dist: Path) -> set[str]:
+    place = dist.with_name("venv")
+    venv.create(place)
+    run(*installing(place / "bin" / "python"), "--no-deps", dist, cwd=place)
+    (site,) = place.glob("lib/*/site-packages")
+    return {str(path.relative_to(site)) for path in (site / "app").rglob("*") if path.is_file()}
+
+
+def listed_for_pip(dist: Path) -> set[str]:
+    build = tomllib.loads((dist / "pyproject.toml").read_text())["tool"]["hatch"]["build"]
+    named = [dist / name for name in build["only-include"]]
+    return {
+        str(p.relative_to(dist)) for one in named for p in (one, *one.rglob("*")) if p.is_file()
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "files_of", [listed_for_pip, pytest.param(installed_by_pip, marks=pytest.mark.soak)]
+)
+def test_pip_installs_exactly_the_last_build(files_of, tmp_path: Path, capsys) -> None:
+    static, dist = tmp_path / "static", tmp_path / "dist"
+    public = [".well-known/security.txt", "v2/.hidden/[a]*.txt", "node_modules/a.pyc"]
+    private = [".env", ".git/config", "v2/.a.txt.swp"]
+    for name in (*public, *private, "withdrawn.txt"):
+        (static / name).parent.mkdir(parents=True, exist_ok=True)
+        (static / name).write_text(name)
+    (static / "latest").symlink_to("v2")
+    (static / "v2" / "loop").symlink_to(".")
+    (static / "outside").symlink_to(tmp_path / "app.cell")
+    (tmp_path / ".gitignore").write_text("dist/\n*.txt\n*.html\n")
+    (tmp_path / "app.cell").write_text("cell A { on f() { 1 } }")
+
+    def installed() -> set[str]:
+        assert run_command(["build", str(tmp_path / "app.cell"), "-o", str(dist)]) == 0
+        (dist / "app" / "static" / "notes.txt~").write_text("left by an editor")
+        return files_of(dist)
+
+    assert "app/static/withdrawn.txt" in installed()
+    (static / "withdrawn.txt").unlink()
+    files = installed()
+    built = json.loads((dist / WRITTEN).read_text())["files"]
+    assert files == built.keys() - {"pyproject.toml", "README.md"}
+    served = {name.removeprefix("app/static/") for name in files if "/static/" in name}
+    assert served == {*public, "latest/.hidden/[a]*.txt"}
+    assert f"warning: '{static}/.env' is left out of the package" in capsys.readouterr().err
+
+
+def test_built_packages_have_the_same_bounds_as_soma() -> None:
+    files = package_files({}, PackageOptions("app", "app", with_compiler=True))
+    built = tomllib.loads(str(files["pyproject.toml"]))
+    own = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
+    assert {*built["project"]["dependencies"], *REQUIREMENTS.values()} <= set(requirements())
+    extras = built["project"]["optional-dependencies"]
+    assert extras == {name: own["project"]["optional-dependencies"][name] for name in extras}
+    assert built["build-system"] == own["build-system"]
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("origin", ["wheel", "git", "lowest versions"])
+def test_an_installed_soma_builds_and_serves_an_example(
+    origin: str, tmp_path: Path, database_url: str
+) -> None:
+    clone, project = tmp_path / "clone", tmp_path / "project"
+    clone.mkdir()
+    for name in ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENSE"):
+        (shutil.copytree if (ROOT / name).is_dir() else shutil.copy)(ROOT / name, clone / name)
+    shutil.copy(ROOT / ".gitignore", clone)
+    pins: list[str | Path] = []
+    if origin == "lowest versions":
+        backend = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]["requires"]
+        wanted = lowest([*requirements("postgres", "otel"), *backend])
+        (tmp_path / "pins").write_text(re.sub(r"\[\w+\]", "", "\n".join(wanted)))
+        pins = ["--constraint", tmp_path / "pins", "--build-constraint", tmp_path / "pins"]
+    source = str(clone)
+    if origin == "wheel":
+        run(sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", clone, cwd=tmp_path)
+        source = str(next(tmp_path.glob("*.whl")))
+    elif origin == "git":
+        git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.org")
+        for words in (["init"], ["add", "."], ["commit", "--message=Soma"]):
+            run(*git, *words, cwd=clone)
+        source = f"git+{clone.as_uri()}"
+    for name in ("compiler", "service"):
+        venv.create(tmp_path / name)
+    soma, python = tmp_path / "compiler" / "bin" / "soma", tmp_path / "service" / "bin" / "python"
+    run(*installing(soma.with_name("python")), *pins, source, cwd=tmp_path)
+    shutil.rmtree(clone)
+
+    shutil.copytree(ROOT / "examples" / "chat", project)
+    (project / "static" / ".well-known").mkdir(parents=True)
+    (project / "static" / ".well-known" / "app.json").write_text('{"name": "chat"}')
+    run(soma, "build", "app.cell", "-o", "dist", cwd=project)
+    run(*installing(python), *pins, "./dist[postgres,otel]", cwd=project)
+    run(python, "-c", "import opentelemetry.exporter.otlp.proto.http.trace_exporter", cwd=tmp_path)
+    package = [str(python.with_name("chat"))]
+    commands = [str(soma), "serve", "app.cell"], package, [*package, "--database", database_url]
+    for number, command in enumerate(commands):
+        server = Server(command, project, tmp_path / f"data-{number}")
+        try:
+            assert server.call("/history/tea") == []
+            assert server.call("/static/.well-known/app.json") == {"name": "chat"}
+        finally:
+            assert server.stop() == 0

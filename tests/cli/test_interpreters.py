@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from environments import ROOT, environment, interpreter, requirements
+from environments import ROOT, environment, interpreter, lowest, requirements
 from servers import Server
 
 VERSIONS = ("3.11", "3.12", "3.13", "3.14")
@@ -118,11 +118,14 @@ class Tour:
         assert out.endswith("replayed 1 entries: 1 ok, 0 diverged\n")
 
     def _build_and_serve(self) -> None:
+        (self.folder / "static").mkdir()
+        (self.folder / "static" / "prices.json").write_text("[2]", "utf-8")
         assert self.soma("build", "shop.cell", "-o", "dist")[0] == 0
         server = Server([self.python, "-m", "shop"], self.folder / "dist", self.folder / "data")
         try:
             assert server.call("/add", {"id": "b", "n": 2}) == {"result": 2}
             assert server.call("/names") == ["b"]
+            assert server.call("/static/prices.json") == [2]
         finally:
             assert server.stop() == 0
 
@@ -146,5 +149,4 @@ def test_the_tour_with_the_lowest_versions(tmp_path: Path) -> None:
     python = interpreter(OLDEST)
     if python is None:
         pytest.skip(f"there is no Python {OLDEST} here")
-    lowest = [requirement.replace(">=", "==") for requirement in requirements()]
-    Tour(str(environment(python, OLDEST, lowest)), tmp_path).take()
+    Tour(str(environment(python, OLDEST, lowest(requirements()))), tmp_path).take()

@@ -47,6 +47,12 @@ def test_files_of_an_earlier_build_go_and_foreign_ones_stay(tmp_path: Path) -> N
     assert (tmp_path / "app/mine.txt").read_text() == "keep"
 
 
+def test_a_file_and_a_folder_can_replace_each_other(tmp_path: Path) -> None:
+    for path in ("app/static/docs", "app/static/docs/index.html", "app/static/docs"):
+        write_package({path: "text"}, tmp_path)
+        assert (tmp_path / path).read_text() == "text"
+
+
 def test_a_foreign_directory_is_rejected_whole(tmp_path: Path) -> None:
     (tmp_path / "thesis.tex").write_text("years")
     with pytest.raises(UnmanagedFilesError, match="holds files that somac did not write"):
@@ -155,6 +161,6 @@ def test_the_runtime_is_vendored_unless_shared() -> None:
     assert "app/_somart/__init__.py" in vendored
     assert not any(name.startswith("app/_somart/sim/") for name in vendored)
     assert not [path for path in shared if "_somart" in path]
-    packages = tomllib.loads(str(vendored["pyproject.toml"]))["tool"]["setuptools"]["packages"]
-    assert {"app", "app._somart"} <= set(packages)
+    build = tomllib.loads(str(vendored["pyproject.toml"]))["tool"]["hatch"]["build"]
+    assert {"app/__init__.py", "app/_somart/"} <= set(build["only-include"])
     assert "from somart.node import" in str(shared["app/__main__.py"])

@@ -130,12 +130,10 @@ def test_a_small_cell_vendors_at_most_35_000_lines(dist):
 
 def test_pip_installs_every_vendored_file(dist):
     """Without its assets, an installed package cannot serve the dashboard."""
-    settings = tomllib.loads((dist / "pyproject.toml").read_text())["tool"]["setuptools"]
-    package = dist / "app"
-    listed = {path for glob in settings["package-data"]["app"] for path in package.glob(glob)}
-    for name in settings["packages"]:
-        listed |= set(dist.joinpath(*name.split(".")).glob("*.py"))
-    assert listed == {path for path in package.rglob("*") if path.is_file()}
+    settings = tomllib.loads((dist / "pyproject.toml").read_text())["tool"]["hatch"]["build"]
+    named = [dist / name for name in settings["only-include"]]
+    listed = {path for one in named for path in (one, *one.rglob("*")) if path.is_file()}
+    assert listed == {path for path in (dist / "app").rglob("*") if path.is_file()}
 
 
 def test_the_smallest_runtime_serves_operators(dist, soma, tmp_path):

@@ -244,7 +244,7 @@ def test_a_package_brings_its_modules(tmp_path: Path) -> None:
     assert run_command(["build", str(tmp_path / "shop.cell"), "-o", str(tmp_path / "out")]) == 0
     project = tomllib.loads((tmp_path / "out" / "pyproject.toml").read_text())
     assert project["project"]["dependencies"][-1] == "six"
-    assert "shop.python" in project["tool"]["setuptools"]["packages"]
+    assert "shop/python/more.py" in project["tool"]["hatch"]["build"]["only-include"]
     (tmp_path / "words.py").unlink()
     script = "import shop\nwith shop.open_app(None) as app: print(app.call('A', 'f', 21))"
     command = [sys.executable, "-c", script]

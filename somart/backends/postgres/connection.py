@@ -152,7 +152,7 @@ class Connection:
         for sql, params in statements:
             types, values = zip(*map(self._dump, params), strict=True) if params else ((), ())
             formats = [pq.Format.BINARY] * len(values)
-            pg.send_query_params(sql.encode(), values, types, formats, pq.Format.BINARY)
+            pg.send_query_params(sql.encode(), list(values), types, formats, pq.Format.BINARY)
         pg.pipeline_sync()
         while pg.flush():
             await trio.lowlevel.wait_writable(pg.socket)
