@@ -72,6 +72,7 @@ FEATURES = (
             "cluster.data_preflight": ("DataPreflight",),
             "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
             "cluster.online_backup": ("member_backup", "recovery_backup"),
+            "cluster.peer_errors": ("fetch_peer_errors",),
             "cluster.quorum_loss_recovery": (
                 *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
             ),

@@ -96,8 +96,7 @@ class App:
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
         self.slicer: TimeSlicer | None = None
         self.signal_log: list[tuple[str, int, int]] | None = None
-        self.each_progress: tuple[int, int] | None = None
-        """The stored items and all items of the latest `each`, while it runs its batches."""
+        self.each_progress: tuple[int, int] | None = None  # stored and all items of an `each`
         self.persistent: bool = any(_persistent(cell) for cell in spec.all_cells)
         self.has_timers = any(cell.soma_timers for cell in spec.all_cells)
         self.top_level: tuple[Cell, ...] = tuple(cell(self) for cell in spec.cells)
