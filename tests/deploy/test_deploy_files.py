@@ -225,7 +225,7 @@ def test_systemd_takes_its_unit(folder: Path, flags: tuple[str, ...]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("port", [9000, 80])
+@pytest.mark.parametrize("port", [9000, pytest.param(80, marks=pytest.mark.soak)])
 def test_all_files_use_the_programs_port(folder: Path, flags: tuple[str, ...], port: int) -> None:
     source = folder / "app.cell"
     source.write_text(source.read_text().replace("on add", "on ws(text: String) { text } on add"))
@@ -291,7 +291,7 @@ def test_a_declared_cache_stands_if_it_fits(memory, declared, passed, warning, t
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["no", "x-ray"])
+@pytest.mark.parametrize("name", ["no", pytest.param("x-ray", marks=pytest.mark.soak)])
 def test_names_and_descriptions_stay_text(name: str, folder: Path, flags: tuple[str, ...]) -> None:
     description = "100% of $HOME\tin D:\\"
     about = f"name = '{name}'\ndescription = {json.dumps(description)}"
