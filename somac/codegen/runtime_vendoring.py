@@ -26,16 +26,16 @@ OPTIONAL_ENTRY_POINTS = {"enforced_rules": "executor.enforced_rules"}
 """The modules that only generated code imports, by the identifier under which it does."""
 
 REQUIREMENTS = {
-    "trio": "trio>=0.26",
+    "trio": "trio>=0.29",
     "apsw": "apsw>=3.45",
     "msgspec": "msgspec>=0.18",
     "httptools": "httptools>=0.6.3",
     "wsproto": "wsproto>=1.2",
     "cryptography": "cryptography>=42",
-    "starlette": "starlette>=0.49",
+    "starlette": "starlette>=1.7",
     "python_multipart": "python-multipart>=0.0.37",
-    "anyio": "anyio>=4",
-    "httpx": "httpx>=0.27",
+    "anyio": "anyio>=4.1",
+    "httpx": "httpx>=0.28",
     "re2": "google-re2>=1.1",
     "jwt": "PyJWT[crypto]>=2.10.1",
     "zoneinfo": "tzdata>=2024.1",
@@ -74,6 +74,7 @@ FEATURES = (
             "cluster.data_preflight": ("DataPreflight",),
             "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
             "cluster.online_backup": ("member_backup", "recovery_backup"),
+            "cluster.peer_errors": ("fetch_peer_errors",),
             "cluster.quorum_loss_recovery": (
                 *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
             ),
@@ -246,6 +247,7 @@ FEATURES = (
     Feature(
         markers=("in_steps", "SlotRows"),
         boundary={
+            "executor.each_runner": ("run_batches",),
             "txn.slot_rows": ("SlotRows",),
             "values.each_steps": ("Steps", "resumable", "within", "within_async"),
         },
