@@ -18,6 +18,7 @@ from .resolve.scale_settings import consistency_of
 from .verify.data_rules import ClientCall, manifest_line, with_rules
 from .verify.declared_properties import final_states_of, has_properties
 from .verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
+from .verify.model_cache import ModelCache
 from .verify.report import PropertyVerdict, VerifyReport
 
 if TYPE_CHECKING:
@@ -42,6 +43,7 @@ def with_verdicts(
     manifest: Manifest,
     budget: SearchBudget | None = None,
     failing_calls: bool = False,
+    cache: ModelCache | None = None,
 ) -> VerifyReport:
     """Return the model checker's report with the verdicts on the data of a program that compiles.
 
@@ -56,7 +58,7 @@ def with_verdicts(
     ruled, errors = with_rules(program, manifest)
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
-    proofs = _proofs(ruled, manifest)
+    proofs = _proofs(ruled, manifest, cache)
     trusted = {} if budget is not None and budget.thorough else proofs
     obstacles = {name: proof.obstacle and proof.obstacle.kind for name, proof in trusted.items()}
     prior = PriorResults(
@@ -78,12 +80,12 @@ def with_verdicts(
     )
 
 
-def _proofs(program: Program, manifest: Manifest) -> Mapping[str, Proof]:
+def _proofs(program: Program, manifest: Manifest, cache: ModelCache | None) -> Mapping[str, Proof]:
     if not has_properties(program, manifest):
         return {}
     from .prove import prove
 
-    return prove(program, manifest)
+    return prove(program, manifest, cache)
 
 
 def _candidates(

@@ -197,8 +197,9 @@ class _VerifyRun:
             # `quiet` keeps the numbering of the summary the same when it is piped
             calls = wanted.strict or wanted.deep or self.quiet or sys.stdout.isatty()
             budget = self.night.begin() if self.night and runnable else None
-            for program in runnable:
-                report = with_verdicts(report, program, manifest, budget, failing_calls=calls)
+            with model_cache() as memory:
+                for program in runnable:
+                    report = with_verdicts(report, program, manifest, budget, calls, memory)
             for program in broken:
                 report = without_verdicts(report, program, manifest)
         if self.wrong(report.diagnostics):

@@ -39,15 +39,18 @@ class Context:
         """Return the tables that these bodies, or any code, may write directly or indirectly."""
         if bodies is None:
             return list(self.tables)
+        found = {table for body in self.reachable(bodies) for table in self._writes(body)}
+        return [table for table in self.tables if table in found]
+
+    def reachable(self, bodies: Sequence[Body]) -> list[Body]:
+        """Return these bodies and those that they may run within their transaction."""
         reached, seen = list(bodies), {id(body.root) for body in bodies}
-        found: set[Table] = set()
         for body in reached:  # The list grows during iteration.
-            found.update(self._writes(body))
             for edge in self.graph.steps(body):
                 if id(edge.callee.root) not in seen:
                     seen.add(id(edge.callee.root))
                     reached.append(edge.callee)
-        return [table for table in self.tables if table in found]
+        return reached
 
     def _writes(self, body: Body) -> Iterator[Table]:
         resolution, nodes = self.resolution, self.resolution.nodes(body)

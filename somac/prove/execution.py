@@ -32,7 +32,11 @@ class Gap:
     """A construct whose effect or result is arbitrary in the model, but not in reality."""
 
     what: str
-    span: Span
+    span: Span | None
+
+
+def gap_of(error: Unmodelled | RecursionError) -> Gap:
+    return error.gap if isinstance(error, Unmodelled) else Gap("such deeply nested code", None)
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,7 @@ from ..resolve.bodies import Body, all_bodies
 from . import terms as t
 from . import values as v
 from .context import Context
-from .execution import Execution, Gap, Unmodelled
+from .execution import Execution, Gap, Unmodelled, gap_of
 from .interpreter import Interpreter
 from .memory import counter, status
 from .tables import Table, states_of
@@ -46,8 +46,8 @@ class Property:
         self.run = Execution(name, context.types, instant=True, bound=(KEY,))
         try:
             self.holds = t.and_(self.formula(Interpreter(context, self.run)), self.run.alive)
-        except Unmodelled as error:
-            self.gap = error.gap
+        except (Unmodelled, RecursionError) as error:
+            self.gap = gap_of(error)
 
 
 def properties_of(context: Context, manifest: Manifest) -> list[Property]:

@@ -18,7 +18,7 @@ from . import terms as t
 from . import values as v
 from .context import Context
 from .declared_types import argument
-from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled
+from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
 from .interpreter import Interpreter
 from .memory import status
 from .state import BEFORE
@@ -27,7 +27,7 @@ from .values import Value
 
 _UNTYPED = frozenset({"request", "ws"})
 """The handlers whose arguments the runtime does not validate."""
-_HOOKS = ("init", "start")
+HOOKS = ("init", "start")
 
 
 @dataclass(eq=False)
@@ -57,9 +57,9 @@ class Step:
         self.run, self.args = Execution(name, context.types), []
         try:
             self.args = self.action(Interpreter(context, self.run))
-        except Unmodelled as error:
+        except (Unmodelled, RecursionError) as error:
             self.run = Execution(name, context.types)
-            self.run.write_anything(context.may_write(_bodies(self)), error.gap)
+            self.run.write_anything(context.may_write(_bodies(self)), gap_of(error))
 
 
 def _bodies(step: Step) -> list[Body] | None:
@@ -185,7 +185,7 @@ def _finish(call: JobCall, body: Body, code: Interpreter) -> list[Value]:
 def _start_hook(context: Context) -> Body | None:
     cell = served_cell(context.program)
     handlers = {} if cell is None else handlers_of(cell)
-    name = next((name for name in _HOOKS if name in handlers and not handlers[name].params), "")
+    name = next((name for name in HOOKS if name in handlers and not handlers[name].params), "")
     return None if cell is None else context.resolution.own_handler(cell, name)
 
 
@@ -213,9 +213,9 @@ def _start(hook: Body | None, is_first: bool, code: Interpreter) -> list[Value]:
         before = run.begin_attempt()
         try:
             code.call(hook, [], hook.root)
-        except Unmodelled as error:
+        except (Unmodelled, RecursionError) as error:
             run.now = Progress(before.state, assumed=before.assumed)
-            run.write_anything(code.context.may_write([hook]), error.gap)
+            run.write_anything(code.context.may_write([hook]), gap_of(error))
         run.end_attempt(before)
         run.assumptions[assumptions.START_HOOK.format(hook=hook.name)] = None
     return []

@@ -13,6 +13,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest, load_manifest
 from somac.prove import assumptions, candidates, induction, prove
 from somac.verify.data_rules import with_rules
+from somac.verify.model_cache import ModelCache
 
 RULES = Path(__file__).parents[1] / "verify" / "rules"
 SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent] }"
@@ -246,6 +247,19 @@ def test_a_construct_that_is_not_modelled_is_named():
     obstacle = proof_of(f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}").obstacle
     assert obstacle.kind == "unmodelled"
     assert obstacle.span.source.text[obstacle.span.start : obstacle.span.end] == "x * x"
+
+
+def test_proofs_are_cached_until_code_changes_that_they_depend_on():
+    def proved(amount, other):
+        body = f"{SLOTS} {POSITIVE} on f() {{ n.set(1, _amount()) }} on _amount() {{ {amount} }}"
+        program = program_of(f"{body} on g() {{ m.set(1, {other}) }}")
+        cache.changed = False
+        return prove(program, Manifest(), cache)["r"].proved, cache.changed
+
+    cache = ModelCache()
+    edits = [(1, 1), (1, -1), (-1, 1), (-1, 1)]
+    expected = [(True, True), (True, False), (False, True), (False, False)]
+    assert [proved(*edit) for edit in edits] == expected
 
 
 def test_a_resource_limit_is_no_proof(monkeypatch):
