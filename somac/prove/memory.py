@@ -312,8 +312,8 @@ class Memory:
         key = code.ops.text(stored[0]) if stored else t.EMPTY
         run.write(pending, key, v.of_int(t.add(counter(run, pending, key), t.ONE)), node)
 
-    def finish_job(self, callee: Body) -> list[Value]:
-        """Remove any unfinished job of a handler, and return its arguments."""
+    def take_job(self, callee: Body, removes: bool) -> list[Value]:
+        """Return the arguments of any unfinished job of a handler."""
         run, position = self._run, self._run.fresh("String")
         jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
             "pending", callee.root
@@ -323,10 +323,11 @@ class Memory:
         key = self._code.ops.text(args[0]) if args else t.EMPTY
         left = t.sub(counter(run, pending, key), t.ONE)
         run.assume(t.le(t.ZERO, left))
-        run.write(jobs, position, None, None)
-        run.write(pending, key, v.of_int(left), None)
-        with run.when(t.eq(left, t.ZERO)):
-            run.write(pending, key, None, None)
+        if removes:
+            run.write(jobs, position, None, None)
+            run.write(pending, key, v.of_int(left), None)
+            with run.when(t.eq(left, t.ZERO)):
+                run.write(pending, key, None, None)
         return args
 
 

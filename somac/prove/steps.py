@@ -170,7 +170,9 @@ def _jobs(context: Context) -> Iterator[Step]:
 def _finish(call: JobCall, body: Body, code: Interpreter) -> list[Value]:
     assert call.callee is not None
     code.run.is_job = True
-    args = code.memory.finish_job(call.callee)
+    # A job with `each` may commit some batches, fail and run again.
+    is_atomic = not any(isinstance(node, n.Each) for node in code.context.resolution.nodes(body))
+    args = code.memory.take_job(call.callee, removes=is_atomic)
     if body is not call.callee:
         args.append(argument(code.context.program, f"{code.run.name} result", None))
     if len(args) != len(body.params):

@@ -124,6 +124,13 @@ PAIRS = {
         "0",
         "-1",
     ),
+    "a job with each may run again": (
+        f'{SLOTS} rule "r" (n.get(_id) ?? 0) <= 1 '
+        "on f(id: String) { require !m.has(id) else no  m.set(id, 1)  later _g(id) }"
+        "on _g(id: String) { n.set(id, (n.get(id) ?? 0) + 1)  ? x in [1] { ensure x == 1 } }",
+        "for",
+        "each 1",
+    ),
     "a response is arbitrary": (
         f"{SLOTS} {POSITIVE} on f(id: String) {{ later g(id) }} on g(id: String) [outside] {{ 1 }}"
         "on g_done(id: String, response: Int) { n.set(id, ?) }",
