@@ -6,6 +6,7 @@ random walks from them. The random generator has a fixed seed, so the results ar
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -41,6 +42,8 @@ STEP_COST, SAMPLE_COST = 60, 20
 """The nominal microseconds of the bookkeeping for a step, and for sampling a call."""
 BATCHES, SWEEPS = 0.04, 0.1
 """The shares of the walks that call handlers for many ids, or one handler with all values."""
+RIVALS = 0.1
+"""The share of the walks from a trace with one id that first add a second client to it."""
 RESTARTS = 0.25
 """The probability that a restart is among the events from which one is chosen."""
 EPOCH = 15_000
@@ -182,6 +185,8 @@ class GuidedSearch:
         if entries and rng.random() < BATCHES:
             self._batch(rng.choice((visit, self._root)), entries)
             return
+        if visit.width == 1 and rng.random() < RIVALS:
+            visit = self._with_rival(visit.trace())
         writers = self._entries(target.writers) if target else []
         if entries and rng.random() < SWEEPS:
             self._sweep(visit, rng.choice(writers or entries))
@@ -218,6 +223,27 @@ class GuidedSearch:
             if rng.random() < connected:
                 visit = self._deliver_all(visit)
         self._deliver_all(visit)
+
+    def _with_rival(self, trace: Trace) -> Visit:
+        """Replay `trace`, and repeat its calls at once with a second id for some parameters.
+
+        Two clients then pass the same checks before either acts, which is how most races begin.
+        """
+        rng, model, visit = self._rng, self._model, self._root
+        self._width = 2
+        self._sampler.ids = IDS[: self._width]
+        renamed: dict[str, bool] = defaultdict(lambda: rng.random() < 1 / 2)
+        for event in trace:
+            events = [event]
+            if entry := model.actions.entry_point_of(event):
+                pairs = zip(entry.info.given.params, event.args, strict=True)
+                args = tuple(IDS[1] if v == IDS[0] and renamed[name] else v for name, v in pairs)
+                events.append(replace(event, args=args))
+            for one in events:
+                self._attempts += 1
+                step = model.repeat(visit.state, one)
+                visit = (step and self._visit(visit, step)) or visit
+        return visit
 
     def _sweep(self, visit: Visit, entry: EntryPoint) -> None:
         """Call a handler with each candidate value of each parameter."""
