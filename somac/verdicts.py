@@ -59,14 +59,16 @@ def with_verdicts(
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     proofs = _proofs(ruled, manifest, cache)
-    trusted = {} if budget is not None and budget.thorough else proofs
+    is_thorough = budget is not None and budget.thorough
+    trusted = {} if is_thorough else proofs
     obstacles = {name: proof.obstacle and proof.obstacle.kind for name, proof in trusted.items()}
     prior = PriorResults(
         proved=[name for name, kind in obstacles.items() if kind is None],
         proved_alone=[name for name, kind in obstacles.items() if kind == "consistency"],
+        candidates=_candidates(ruled, manifest, proofs, ()) if is_thorough else (),
     )
     found = explore(program, manifest, budget, prior)
-    if calls := _candidates(ruled, manifest, proofs, found.findings):
+    if not is_thorough and (calls := _candidates(ruled, manifest, proofs, found.findings)):
         found = explore(program, manifest, budget, replace(prior, candidates=calls))
     judge = _Judge(ruled, manifest, proofs)
     findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
@@ -93,7 +95,8 @@ def _candidates(
 ) -> list[tuple[str, list[ClientCall]]]:
     """Return the calls that a symbolic search proposes for the properties that are still open."""
     failed = {name for name, proof in proofs.items() if proof.obstacle is not None}
-    names = failed - {one.demand for one in found if one.status == "fail" or one.steps}
+    names = failed - {one.demand for one in found if one.status == "fail" or one.calls}
+    names -= {rule.name for _, rule in _rules(program) if rule.enforced}  # they would be rejected
     if not names:
         return []
     from .prove import candidates

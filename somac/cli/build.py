@@ -120,8 +120,8 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
         return found
     with model_cache() as memory:
         report = verify([unit.program], unit.manifest, delivers, memory)
-    if not any(d.severity is Severity.ERROR for d in report.diagnostics):
-        report = with_verdicts(report, unit.program, unit.manifest)
+        if not any(d.severity is Severity.ERROR for d in report.diagnostics):
+            report = with_verdicts(report, unit.program, unit.manifest, None, False, memory)
     found = summary(report)
     store_verdicts(str(unit.path), unit.program, unit.manifest, found)
     return found

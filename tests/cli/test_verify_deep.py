@@ -48,7 +48,8 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
     assert "interrupted after " in shown
     assert "no more than 1000000 — holds in all " in out.decode()
     assert process.returncode == 130
-    assert not list(tmp_path.glob("check-*.json"))  # a partial result must not be cached
+    cached = set(tmp_path.glob("check-*.json")) - set(tmp_path.glob("check-models-*"))  # proofs
+    assert not cached  # a partial result must not be cached
 
 
 def broken(most: int, pace: ExplorationMonitor) -> list[int]:

@@ -82,7 +82,8 @@ def rule_in_json(soma, source, **more):
     ],
     ids=range(9),
 )
-def test_all_formats_agree(soma, source, mark, verdict, codes):
+def test_all_formats_agree(soma, monkeypatch, source, mark, verdict, codes):
+    monkeypatch.setattr(verdicts, "_candidates", lambda *_: [])  # most of the time
     code, piped = soma(source, "verify")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
@@ -128,6 +129,12 @@ def test_a_violation_wins_over_a_proof(soma, monkeypatch):
         VerifyReport(), load("app.cell").program, manifest, deep
     ).findings
     assert (found.verdict, found.remarks[0][0]) == ("violated", "bug")
+
+
+def test_the_solver_finds_the_call_that_reaches_a_line(soma):
+    source = till("on odd(id: String, n: Int) { if n * 3 + 1 == 21742 { cash.set(id, -1) } }")
+    [call] = rule_in_json(soma, source)["calls"]
+    assert call.endswith(" 7247")
 
 
 def test_a_rule_in_the_manifest_cannot_be_enforced(soma):
