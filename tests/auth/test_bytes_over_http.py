@@ -89,8 +89,9 @@ def test_bytes_responses_are_sent_raw() -> None:
 def test_openapi_describes_bytes() -> None:
     paths = Served(PROGRAM).ask("GET", "/openapi.json").json["paths"]
     asked = paths["/maybe"]["post"]["requestBody"]["content"]
-    assert asked["application/octet-stream"] == {}
+    binary = {"schema": {"type": "string", "format": "binary"}}
+    assert asked["application/octet-stream"] == binary
     field = asked["application/json"]["schema"]["properties"]["picture"]
     assert field == {"type": ["string", "null"], "contentEncoding": "base64"}
     answered = paths["/get"]["get"]["responses"]["200"]["content"]
-    assert answered == {"application/octet-stream": {}}
+    assert answered == {"application/octet-stream": binary}
