@@ -291,7 +291,7 @@ _COMMENT = re.compile(r"#.*")
 _ANY_ALLOWED = """
 
 # This copy imports placeholders, whose type is Any.
-# mypy: warn-return-any=False
+# mypy: warn-return-any=False, warn-unused-ignores=False
 """
 
 
