@@ -161,7 +161,9 @@ class ProgramExplorer:
         self._extend(done, usual, demands, prior)
         open_ = _undecided(demands, done)
         if budget.thorough and (open_ or not demands) and not budget.pace.stopped:
-            done += self._rounds(budget, open_, prior)
+            # A guided search never ends by itself, but a program with few states must.
+            is_finite = any(one.kind == NEAR and one.edges and found.whole for one, found in done)
+            done += self._rounds(budget, open_, prior, guided=not is_finite)
         return replace(
             combine_results(done, self._parts, self._stand_ins()),
             unmodeled={d.name: found for d in demands if (found := self._slices[d.name].python)},
@@ -188,7 +190,11 @@ class ProgramExplorer:
                     break
 
     def _rounds(
-        self, budget: SearchBudget, open_: list[StateProperty], prior: PriorResults
+        self,
+        budget: SearchBudget,
+        open_: list[StateProperty],
+        prior: PriorResults,
+        guided: bool = True,
     ) -> Iterator[tuple[SearchRound, SearchResult]]:
         """Yield each round with its result. A round gets its share of time plus any left over."""
         demanding = budget.thorough or bool(_applicable(open_, ALONE, prior))
@@ -199,7 +205,7 @@ class ProgramExplorer:
             rounds = list(FOR_INVARIANTS if limited else FOR_FAILURES)
             rounds += plan_rounds({NODES} if open_ and nodes_differ(self._spec) else ())
         seconds, widens, meter = 0.0, True, self.world.meter
-        for one in rounds:
+        for one in (one for one in rounds if guided or one.kind != GUIDED):
             seconds += budget.seconds * one.share * (demanding or one.environment == NODES)
             demands = _applicable(open_, one.environment, prior)
             for_failures = budget.thorough or one.kind == NEAR or (one.kind == AGAIN and limited)
