@@ -129,13 +129,15 @@ class FactFinder:
             *_of_conditions(conditions),
             *self._of_siblings(places),
         ]
-        single = [
-            *(fact for place in places for fact in self._of_range(place)),
-            *self._of_ids(tables, places),
+        ranges = [fact for place in places for fact in self._of_range(place)]
+        ranges += self._of_ids(tables, places)
+        others = [
             *(fact for table in tables for fact in self._of_items(table)),
             *_of_totals(rules, places, rows),
         ]
-        found = dict.fromkeys(pairable, True) | {s: False for s in single if s not in pairable}
+        in_pairs = dict.fromkeys(pairable, True)
+        found = {term: False for term in ranges if term not in in_pairs} | in_pairs
+        found |= {term: False for term in others if term not in found}
         facts = (Fact(term, pairs) for term, pairs in found.items() if term.op != "constant")
         return [fact for fact in facts if all(name in names for name in fact.tables)]
 
