@@ -281,7 +281,7 @@ def test_a_restore_without_space_leaves_nothing(
     def refuse(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr("somart.cluster.backup._RestoreWriter.end", refuse)
+    monkeypatch.setattr("somart.cluster.restore._RestoreWriter.end", refuse)
     (tmp_path / "there").mkdir()
     for name in ("there", "new"):
         with pytest.raises(OSError, match="No space left"):

@@ -175,7 +175,7 @@ def test_the_command_always_succeeds_on_a_program(
     ("name", "lines"),
     [
         ("pricing", []),
-        ("jobqueue", [62]),
+        ("jobqueue", [63]),
         ("chat", []),
         ("kv", []),
         ("inventory", []),
