@@ -18,6 +18,7 @@ from somart.executor.admin.entity_view import describe_entity
 from somart.executor.admin.node_overview import state_of
 from somart.sim.remote_database import RemoteDatabase
 from somart.sim.remote_store import Network, RemoteStore
+from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.txn.transaction import fetched
 
 SOURCE = """cell Bank {
@@ -68,7 +69,8 @@ def run(test, nodes=1, seed=1):
         network = Network(Random(seed), latency=0.01)
         await test(network, *(App(spec(), RemoteStore(database, network)) for _ in range(nodes)))
 
-    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+    with deterministic_scheduling(seed):
+        trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
 def reruns(*apps):

@@ -16,6 +16,7 @@ import trio.testing
 
 from somart.backends.sharded import two_phase
 from somart.errors import UNAVAILABLE, UNKNOWN, SomaError
+from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.storage.interface import Conflict
 
 NAMES, KEYS, BALANCE, PATIENCE, SECONDS = "123", 2, 100, 0.3, 8
@@ -234,7 +235,8 @@ class World:
 
 def simulate(seed, protocol=two_phase):
     world = World(seed, protocol)
-    trio.run(world.run, clock=trio.testing.MockClock(autojump_threshold=0))
+    with deterministic_scheduling(seed):
+        trio.run(world.run, clock=trio.testing.MockClock(autojump_threshold=0))
     return world
 
 

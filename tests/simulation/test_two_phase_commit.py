@@ -38,6 +38,11 @@ def test_transfers_are_atomic_and_audits_exact():
     assert all(world.audits for world in worlds)
 
 
+def test_a_seed_determines_the_run():
+    outcomes = [(world.transfers, world.audits) for world in map(simulate, (3, 3, 4))]
+    assert outcomes[0] == outcomes[1] != outcomes[2]
+
+
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_is_found(bug):
     source, (right, wrong) = inspect.getsource(two_phase), BUGS[bug]
