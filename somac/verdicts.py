@@ -245,16 +245,12 @@ class _Judge:
 
 
 def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
-    from .prove.assumptions import RESERVED_KEYS
-
     used = (*proof.lemmas, *(f'rule "{name}"' for name in proof.rules))
     if used:
         yield "lemmas", "; ".join(used)
     if proof.assumptions:
         yield "assumptions", "; ".join(proof.assumptions)
-    if is_enforced and RESERVED_KEYS in proof.assumptions:
-        yield "enforcement", "the check stays, because a client can send a key with `__`"
-    elif is_enforced:
+    if is_enforced:
         yield "enforcement", CHECK_DROPPED
 
 

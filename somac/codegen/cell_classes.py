@@ -57,6 +57,7 @@ class Slot(NamedTuple):
     unique: Sequence[Sequence[str]]
     tuple_key: Sequence[str]
     table: str | None  # if it has a former name
+    fully_listed: bool
 
 
 class Transition(NamedTuple):
@@ -315,6 +316,7 @@ class CellLowering:
                     unique,
                     tuple_key(slot),
                     self._former(slot),
+                    slot.name in self._module.fully_listed,
                 )
 
     def _machines(self) -> Iterator[StateMachine]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
@@ -18,6 +19,7 @@ from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
 from .nesting_limits import check_nesting
 from .parameters import ParameterWriter
+from .reserved_keys import slots_without_reserved_keys
 from .response_types import ResponseAnalysis
 from .routines import Routines
 from .storage_facts import storage_facts
@@ -70,10 +72,9 @@ def generate(
     kinds = TypeInference(routines, effects)
     parameters, answers = ParameterWriter(kinds), ResponseAnalysis(kinds)
     analyses = routines, effects, kinds, parameters, answers
-    modules = [
-        _cell_module(cell, ModuleContext(*analyses, proved_rules=proved_rules), runtime)
-        for cell in program.cells
-    ]
+    listed = slots_without_reserved_keys(program, manifest)
+    context = partial(ModuleContext, *analyses, proved_rules=proved_rules, fully_listed=listed)
+    modules = [_cell_module(cell, context(), runtime) for cell in program.cells]
     modules.append(_program_module(program, manifest, routines, runtime))
 
     def client() -> str:

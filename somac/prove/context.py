@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ..codegen.reserved_keys import slots_without_reserved_keys
 from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..frontend.slot_operations import WRITES
+from ..manifest import Manifest
 from ..resolve import CallGraph, resolve
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls
@@ -20,8 +22,9 @@ _CHANGE_STATES = frozenset({"transition", "forget", "next_id"})
 class Context:
     """A program with its resolution, its tables and their types."""
 
-    def __init__(self, program: Program) -> None:
+    def __init__(self, program: Program, manifest: Manifest) -> None:
         self.program = program
+        self.fully_listed = slots_without_reserved_keys(program, manifest)
         self.resolution = resolve(program)
         self.graph = CallGraph(program)
         self.jobs = [

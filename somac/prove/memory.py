@@ -12,12 +12,11 @@ from ..frontend.slot_operations import OPERATIONS
 from ..resolve.bodies import Body
 from ..resolve.name_resolution import FoundSlot
 from ..resolve.stored_names import stored_names
-from . import assumptions
 from . import terms as t
 from . import values as v
 from .declared_types import as_read, scalar_types
 from .evaluator import Evaluator
-from .execution import Execution, Unmodelled, stored_row
+from .execution import Execution, Gap, Unmodelled, stored_row
 from .operators import is_json, parsed
 from .tables import Table, states_of
 from .terms import FALSE, TRUE, Term
@@ -62,16 +61,16 @@ class Memory:
             case "len":
                 return v.of_int(self._length(slot))
             case "keys" if _has_tuple_keys(slot):
-                return replace(self._run.unknown((v.LIST,)), size=self._rows(table).size)
+                return replace(self._run.unknown((v.LIST,)), size=self.values(slot).size)
             case "keys":
-                return replace(self._rows(table), item=v.of_string)
+                return replace(self.values(slot), item=v.of_string)
             case "values":
-                return self._rows(table)
+                return self.values(slot)
             case "list":
                 records = self._rows(log)
                 if not self._context.types.at(table, ()):
                     return records
-                return choice(t.lt(t.ZERO, records.size), records, self._rows(table))
+                return choice(t.lt(t.ZERO, records.size), records, self.values(slot))
             case "set":
                 if not isinstance(written[0], n.Unit):
                     self._run.fail(args[0].is_(UNIT))
@@ -85,7 +84,12 @@ class Memory:
         return NULL
 
     def values(self, slot: n.Slot) -> Value:
-        return self._rows(self._tables.of("slot", slot))
+        """Return the visible rows of a slot, which are arbitrary if some may be hidden."""
+        rows = self._rows(self._tables.of("slot", slot))
+        if rows.size is t.ZERO or slot.name in self._context.fully_listed:
+            return rows
+        gap = Gap(f"a scan of `{slot.name}`, whose keys may begin with `__`", slot.span)
+        return self._run.unknown((v.LIST,), gap)
 
     def free_key(self, table: Table) -> Term:
         key = self._run.fresh("String")
@@ -125,8 +129,6 @@ class Memory:
             size = t.count(key, self._run.has(table, key))
         if size is t.ZERO:
             return v.of_list(size, NOTHING.member, NOTHING.item)
-        if table.kind == "slot":
-            self._run.assumptions[assumptions.RESERVED_KEYS] = None
         return v.of_list(
             size,
             lambda at: state.has(table.name, at),
@@ -134,7 +136,7 @@ class Memory:
         )
 
     def _length(self, slot: n.Slot) -> Term:
-        return t.add(*(self._rows(self._tables.of(kind, slot)).size for kind in ("slot", "log")))
+        return t.add(self.values(slot).size, self._rows(self._tables.of("log", slot)).size)
 
     def _store(self, found: FoundSlot, table: Table, key: Term, value: Value, node: n.Node) -> None:
         run, slot, program = self._run, found[1], self._context.program
@@ -149,12 +151,13 @@ class Memory:
         if "evict" in table.properties:
             run.lose_rows(self._tables.of("slot", slot))
             run.lose_rows(self._tables.of("log", slot))
+        is_indexed = slot.name in self._context.fully_listed and not table.is_weak
         for prop in slot.properties:
             if prop.name == "capacity" and prop.args and isinstance(prop.args[0], n.Int):
                 is_full = t.le(t.number(prop.args[0].value), self._length(slot))
                 if table.consistency is None:  # Otherwise it counts only this node's rows.
                     run.fail(t.and_(t.not_(run.has(table, key)), is_full))
-            elif prop.name == "unique" and table.kind == "slot" and not table.is_weak:
+            elif prop.name == "unique" and table.kind == "slot" and is_indexed:
                 run.fail(self._is_duplicate(table, key, value, prop))
         run.write(table, key, value, node)
         self._check_invariants(found, v.of_string(key if table.kind == "slot" else ""))
@@ -173,7 +176,6 @@ class Memory:
 
         if not names or not set(self._context.types.at(table, ())) <= {v.MAP}:
             return FALSE
-        run.assumptions[assumptions.RESERVED_KEYS] = None
         with run.for_each() as other:
             is_taken = t.exists(other, collides(other))
         return t.and_(value.is_(v.MAP), is_taken, t.not_(collides(key)))

@@ -40,5 +40,5 @@ def slice_digest(model: ProgramModel, manifest: Manifest) -> str:
     digits = [node.digits for cell in cells for node in walk(cell) if isinstance(node, n.Float)]
     entries = [(step.name, step.is_call) for step in steps]
     settings = program.edition, has_decimals(program), manifest.verify, manifest.serve.types
-    text = repr((cells, digits, entries, settings))
+    text = repr((cells, digits, entries, settings, sorted(context.fully_listed)))
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()

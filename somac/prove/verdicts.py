@@ -28,7 +28,7 @@ class ProgramModel:
     """A program and its properties as formulas."""
 
     def __init__(self, program: Program, manifest: Manifest) -> None:
-        self.context = Context(program)
+        self.context = Context(program, manifest)
         self.properties = properties_of(self.context, manifest)
         validates = manifest.serve.types != "loose"
         self.steps = translate_steps(self.context, validates) if self.properties else []

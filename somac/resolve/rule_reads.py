@@ -15,6 +15,8 @@ from .key_queries import tuple_key
 from .name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
 from .scopes import Var
 
+RULE_HANDLER = "_soma_rule_"
+"""The name prefix of the handlers into which the verifier converts rules."""
 _STATE_READS = ("get_status", "valid_transitions")
 _SELECTIONS = ("filter", "count", "any", "find")
 """The builtins whose result does not depend on the items for which their lambda is false."""

@@ -13,9 +13,8 @@ from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
 from ..frontend.source import Source, Span
 from ..manifest import Manifest, span_of_key
+from ..resolve.rule_reads import RULE_HANDLER
 
-HIDDEN = "_soma_rule_"
-"""The name prefix of the handlers generated from rules."""
 _BY_KEY = frozenset({"get_status", "valid_transitions", "get", "has"})
 
 
@@ -110,7 +109,7 @@ def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
     rules: dict[str, n.DataRule] = {}
 
     def handler(rule: n.DataRule) -> n.Handler:
-        name = f"{HIDDEN}{len(rules) + 1}"
+        name = f"{RULE_HANDLER}{len(rules) + 1}"
         rules[name] = rule
         param = n.Param("_id", n.TypeRef("String"))
         body = n.Block((n.ExprStmt(rule.value, span=rule.value.span),), span=rule.span)

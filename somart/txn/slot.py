@@ -15,6 +15,7 @@ from ..errors import (
     REQUIRE_FAILED,
     TYPE,
     as_soma_error,
+    invalid_value,
     require_failed,
 )
 from ..model.program_spec import Prop
@@ -22,7 +23,7 @@ from ..model.query import Asked, Columns, QueryCondition, is_state
 from ..model.slot_properties import rules_of
 from ..model.stored_types import parse_type
 from ..storage.interface import ALL, KeyRange, NotFetched, Query, TableHandle
-from ..storage.rows import IncrementEntry, TableEntry
+from ..storage.rows import IncrementEntry, TableEntry, is_reserved_key
 from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
@@ -81,7 +82,7 @@ class Slot:
         """Returns the current transaction, with this slot's rows as the program sees them."""
         self._queries: SlotQueries | None = None
         self._parses = not _holds_strings(decl.type_text)
-        self._timed = self.rules.timed
+        self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._evicts = self.rules.evict is not None
         self._unique = [UniqueFields(decl.name, fields) for fields in decl.unique]
         self._free = not self._invariants and not (
@@ -262,6 +263,8 @@ class Slot:
         """Insert or replace a value. Raises SomaError if a property or invariant forbids it."""
         if key.__class__ is not str:
             key = key_for_write(key, value)
+        if self._fully_listed and is_reserved_key(key):
+            self._reject_if_new(key)
         if self._free:
             self.view().write(self._table, key, TableEntry(storable(value)))
         else:
@@ -285,6 +288,8 @@ class Slot:
     ) -> Value:
         if key.__class__ is not str:
             key = key_for_write(key, amount)
+        if self._fully_listed and is_reserved_key(key):
+            self._reject_if_new(key)
         value = Slot.get(self, key)  # the key has its stored form
         before = default if value is None else value
         after = operator(before, amount)
@@ -402,6 +407,11 @@ class Slot:
         retain = self.rules.retain
         return retain is not None and self._clock() < entry.written + retain
 
+    def _reject_if_new(self, key: str) -> None:
+        if CURRENT.get().get(self._table, key) is None:
+            what = self._call_text("set", key)
+            raise invalid_value(f"a key of slot '{self.name}' cannot begin with __: {what} refused")
+
     def _reject_if_retained(self, entry: TableEntry, key: str) -> None:
         if self._retained(entry):
             what = self._call_text("delete", key)
@@ -501,6 +511,7 @@ class SlotDecl(Generic[S]):
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
         table: str = "",
+        fully_listed: bool = False,
     ) -> None: ...
 
     @overload
@@ -515,6 +526,7 @@ class SlotDecl(Generic[S]):
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
         table: str = "",
+        fully_listed: bool = False,
     ) -> None: ...
 
     def __init__(
@@ -527,6 +539,7 @@ class SlotDecl(Generic[S]):
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
         table: str = "",
+        fully_listed: bool = False,
     ) -> None:
         self.name = name
         self.type_text = type_text
@@ -537,6 +550,8 @@ class SlotDecl(Generic[S]):
         self.tuple_key = tuple(tuple_key)
         self.table = table
         """The stored name, which the cell's class supplies unless the slot has a former name."""
+        self.fully_listed = fully_listed
+        """Whether reserved keys are rejected, so that scans and indexes see every row."""
         self.attribute = name
 
     def bind(self, cell: Cell) -> Slot:

@@ -112,6 +112,12 @@ PAIRS = {
         '!n.has("a")',
         "true",
     ),
+    "a reserved key is not counted": (
+        f'{SLOTS} rule "r" n.len == (m.get("count") ?? 0) on f() {{ require !n.has(?) else no  '
+        'n.set(?, 1)  m.set("count", (m.get("count") ?? 0) + 1) }',
+        '"_a"',
+        '"__a"',
+    ),
     "the clock advances": (
         f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) > ? '
         "on f(id: String, at: Int) { require at > 0 && at > now() else no  n.set(id, at) }",

@@ -31,7 +31,9 @@ class Inventory(Cell):
     if TYPE_CHECKING:
         app: App
 
-    stock = SlotDecl("stock", "Map<String, Int>", (Prop("persistent"), Prop("consistent")))
+    stock = SlotDecl(
+        "stock", "Map<String, Int>", (Prop("persistent"), Prop("consistent")), fully_listed=True
+    )
     orders = SlotDecl("orders", "Map<String, Map>", (Prop("persistent"), Prop("consistent")))
     order = MachineDecl(
         "order",

@@ -40,9 +40,12 @@ class JobQueue(Cell):
         "Map<String, Map>",
         (Prop("persistent"), Prop("consistent")),
         shared=True,
+        fully_listed=True,
         indexes=(("state of id",), ("expires_ms",)),
     )
-    workers = SlotDecl("workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
+    workers = SlotDecl(
+        "workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")), fully_listed=True
+    )
     metrics = SlotDecl("metrics", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
     job_lifecycle = MachineDecl(
         "job_lifecycle",

@@ -19,7 +19,13 @@ class Orders(Cell):
         app: App
 
     customers = SlotDecl("customers", "Map<String, Map>", (Prop("persistent"),))
-    orders = SlotDecl("orders", "Map<String, Map>", (Prop("persistent"),), indexes=(("customer",),))
+    orders = SlotDecl(
+        "orders",
+        "Map<String, Map>",
+        (Prop("persistent"),),
+        fully_listed=True,
+        indexes=(("customer",),),
+    )
     order = MachineDecl(
         "order",
         "open",
