@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any
@@ -23,9 +22,6 @@ if TYPE_CHECKING:
     from ..codegen import GeneratedProgram
 
 STATIC = "static"
-
-_PRIVATE = re.compile(r"\.(git|hg|svn|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])")
-"""The hidden files and folders that are not packaged: secrets, histories and editors' files."""
 
 
 def build_package(
@@ -180,7 +176,7 @@ def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
 
 def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
     """Yield the files that a node would serve under `/static/`, except for private ones."""
-    from somart.http.static_files import confine
+    from somart.http.static_files import confine, is_private
 
     real_root = os.path.realpath(root)
 
@@ -190,7 +186,7 @@ def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
             real = confine(real_root, name)
             if real is None or real in above or not os.access(real, os.R_OK):
                 continue
-            if _PRIVATE.fullmatch(path.name) or name.encode(errors="replace").decode() != name:
+            if is_private(path.name) or name.encode(errors="replace").decode() != name:
                 print_stderr(f"warning: {str(path)!r} is left out of the package")
             elif path.is_dir():
                 yield from files_in(path, above | {real})  # a link may lead to a parent

@@ -6,6 +6,7 @@ Starlette handles conditional and range requests (RFC 9110 §13 and §14) and st
 from __future__ import annotations
 
 import os
+import re
 import stat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -46,6 +47,12 @@ _TYPES = {
     "wav": "audio/wav",
 }
 """Content types by extension. The operating system's table is not used, because it varies."""
+_PRIVATE = re.compile(r"\.(git|hg|svn|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])", re.I)
+
+
+def is_private(path: str) -> bool:
+    """Return whether a relative path leads to secrets, a repository or an editor's file."""
+    return any(map(_PRIVATE.fullmatch, path.split(os.sep)))
 
 
 def content_type(name: str) -> str:
@@ -70,7 +77,8 @@ class StaticFolder:
             found = os.stat(path)
         except (OSError, ValueError):
             return plain(404, "not found")
-        if not stat.S_ISREG(found.st_mode) or not os.access(path, os.R_OK):
+        is_readable = stat.S_ISREG(found.st_mode) and os.access(path, os.R_OK)
+        if not is_readable or is_private(path.removeprefix(self._root)):
             return plain(404, "not found")
         return Response(application=_file(path, found))
 

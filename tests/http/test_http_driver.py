@@ -352,6 +352,9 @@ def test_static_files_and_nothing_else(tmp_path: Path) -> None:
     (tmp_path / "soma.toml").write_text("secret")
     (tmp_path / "static2").mkdir()
     (tmp_path / "static2" / "s").write_text("secret")
+    for name in (".env", ".git/config", "css/.a.css.swp", ".well-known/security.txt"):
+        (root / name).parent.mkdir(exist_ok=True)
+        (root / name).write_text("public" if "known" in name else "secret")
     (root / "link").symlink_to(tmp_path / "soma.toml")
     (root / "out").symlink_to(tmp_path)
 
@@ -368,6 +371,11 @@ def test_static_files_and_nothing_else(tmp_path: Path) -> None:
             for name, wanted in {
                 "nope": 404,
                 "css": 404,
+                ".well-known/security.txt": 200,
+                ".env": 404,
+                "css/../%2eenv": 404,
+                ".git/config": 404,
+                "css/.a.css.swp": 404,
                 "": 403,
                 "../soma.toml": 403,
                 "..%2fsoma.toml": 403,
@@ -383,11 +391,8 @@ def test_static_files_and_nothing_else(tmp_path: Path) -> None:
                 "%252e%252e/soma.toml": 404,
             }.items():
                 status, _, body = await client.ask("GET", f"/static/{name}")
-                assert (name, status, body) == (
-                    name,
-                    wanted,
-                    b"forbidden" if wanted == 403 else b"not found",
-                )
+                bodies = {200: b"public", 403: b"forbidden", 404: b"not found"}
+                assert (name, status, body) == (name, wanted, bodies[wanted])
 
     run(test, virtual=False)
 
