@@ -25,8 +25,9 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def own_root_for_nested_pytest(tmp_path_factory):
-    """A pytest that a test starts would otherwise spend minutes deleting files of older runs."""
+def light_nested_pytest(tmp_path_factory):
+    """Keep a pytest that a test starts from deleting older runs' files and loading big plugins."""
+    os.environ["PYTEST_ADDOPTS"] = "-p no:schemathesis -p no:hypothesispytest"
     os.environ["PYTEST_DEBUG_TEMPROOT"] = str(tmp_path_factory.mktemp("nested"))
 
 

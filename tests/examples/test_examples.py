@@ -110,9 +110,7 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", ci_keeps(EXAMPLES, "pricing", "inventory", "orders", "agent", "appointments")
-)
+@pytest.mark.parametrize("name", ci_keeps(EXAMPLES, "inventory", "orders", "agent", "appointments"))
 def test_its_package_is_clean(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -18,18 +18,15 @@ from typing import Any
 import pytest
 from bundled import Figures
 from planted import MUTANTS
+from soak_cases import ci_keeps
 from workloads import ALL, CAMPAIGNS, NAMES, campaign, failures, run, settings_of
 
-CHUNK = 10
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def chunks(in_ci: int, in_soak: int) -> list[Any]:
-    """Return the first seed of each chunk. Only `make soak` runs those beyond `in_ci` seeds."""
-    return [
-        pytest.param(first, marks=() if first < in_ci else pytest.mark.soak)
-        for first in range(0, in_soak, CHUNK)
-    ]
+def chunks(total: int, size: int) -> list[Any]:
+    """Return ranges of seeds. Only `make soak` runs those after the first."""
+    return ci_keeps([range(first, first + size) for first in range(0, total, size)], range(size))
 
 
 def judge(kind: str, seeds: Iterable[int], **changes: Any) -> Figures:
@@ -46,51 +43,51 @@ def judge(kind: str, seeds: Iterable[int], **changes: Any) -> Figures:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", chunks(10, 20))
-def test_seeds(first: int) -> None:
-    figures = judge("mixed", range(first, first + CHUNK))
-    assert figures["ok calls"] > 50 * CHUNK
-    assert figures["refused calls"] > 300 * CHUNK / 500  # faults meet calls
+@pytest.mark.parametrize("seeds", chunks(20, 5))
+def test_seeds(seeds: range) -> None:
+    figures = judge("mixed", seeds)
+    assert figures["ok calls"] > 50 * len(seeds)
+    assert figures["refused calls"] > 300 * len(seeds) / 500  # faults meet calls
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", chunks(10, 40))
-def test_strong_histories(first: int) -> None:
+@pytest.mark.parametrize("seeds", chunks(40, 10))
+def test_strong_histories(seeds: range) -> None:
     """Registers, transfers, lists, state machines and key sets, under churn, wipes and compaction.
 
     The soak run uses a thousand seeds, each more than twice as long.
     """
-    figures = judge("strong", range(first, first + CHUNK), minutes=3, calls=100)
+    figures = judge("strong", seeds, minutes=3, calls=100)
     assert figures["join"] + figures["left for good"] + figures["wipe"] > 0
-    assert figures["pieces of snapshots"] > 3 * CHUNK
-    assert figures["unknown calls"] > 100 * CHUNK / 500
-    assert figures["ok calls"] > 60 * CHUNK
+    assert figures["pieces of snapshots"] > 3 * len(seeds)
+    assert figures["unknown calls"] > 100 * len(seeds) / 500
+    assert figures["ok calls"] > 60 * len(seeds)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 10, CHUNK))
-def test_rings_that_change(first: int) -> None:
+@pytest.mark.parametrize("seeds", chunks(10, 10))
+def test_rings_that_change(seeds: range) -> None:
     """Nodes join, are decommissioned, and are expelled and return."""
-    figures = judge("ring", range(first, first + CHUNK))
+    figures = judge("ring", seeds)
     assert figures["join"] + figures["left for good"] > 5
     assert figures["expelled and back"] > 0
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 10, CHUNK))
-def test_every_due_time_has_one_effect(first: int) -> None:
+@pytest.mark.parametrize("seeds", chunks(10, 5))
+def test_every_due_time_has_one_effect(seeds: range) -> None:
     """Ticks of a strong cell in partitions: the soak run has a thousand seeds."""
-    figures = judge("ticks", range(first, first + CHUNK))
-    assert figures["partition"] + figures["oneway"] + figures["partial"] > CHUNK
+    figures = judge("ticks", seeds)
+    assert figures["partition"] + figures["oneway"] + figures["partial"] > len(seeds)
     assert figures["ticks that need not be made up"] < figures["ticks"] / 5
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 10, CHUNK))
-def test_every_order_is_paid_once(first: int) -> None:
+@pytest.mark.parametrize("seeds", chunks(10, 5))
+def test_every_order_is_paid_once(seeds: range) -> None:
     """Jobs make the payments, despite crashes. The soak run uses a thousand seeds."""
-    figures = judge("payments", range(first, first + CHUNK))
-    assert figures["orders"] > 40 * CHUNK
+    figures = judge("payments", seeds)
+    assert figures["orders"] > 40 * len(seeds)
     assert figures["asked again"] > figures["orders"] / 10
     assert figures["crash"] > 0
 

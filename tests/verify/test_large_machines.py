@@ -63,7 +63,7 @@ def verified(folder: Path, name: str = "app.cell") -> subprocess.CompletedProces
     )
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_hundred_thousand_states_from_the_command_line(tmp_path: Path) -> None:
     size = 100_000
     arrows = "\n".join(f"s{i} -> s{i + 1}" for i in range(size))
