@@ -1,7 +1,8 @@
 """Measures what a backfill costs other requests: `migration.py [ROWS]`.
 
-One node serves durable writes to a slot of ROWS records, first undisturbed and then while a
-migration adds a field to each. The report has the p99 and the node's memory in each phase.
+One node serves durable writes to a slot of ROWS records before, during and after a migration that
+adds a field to each. The report has the p99 and the node's memory in each phase. Ratios refer to
+the lower of the p99s before and after; if those two differ much, the machine has drifted.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ CLIENTS = 4
 SAMPLE_SECONDS = 2
 USUAL_SAMPLES = 5
 BATCH = 10_000
-USUAL = "usual"
+USUAL = ("before", "after")
 
 PROGRAM = """
 cell type Old {{ v: Int, body: String }}
@@ -81,15 +82,16 @@ def measure(folder: Path, rows: int) -> dict[str, list[dict[str, float]]]:
         wait_until_ready(server)
         for first in range(0, rows, BATCH):
             get(server, f"/fill/{first}/{min(rows, first + BATCH)}")
-        samples[USUAL] = [sample(server) for _ in range(USUAL_SAMPLES)]
+        samples["before"] = [sample(server) for _ in range(USUAL_SAMPLES)]
     program.write_text(AFTER)
     with started("after", command) as server:
         wait_until_ready(server)
         samples["first sample"].append(sample(server))
         while running := get(server, "/__soma/state")["migrations"]:
-            sys.stderr.write(f"\r{running[0]['text']:60}")  # a million rows take half an hour
+            sys.stderr.write(f"\r{running[0]['text']:60}")
             samples[running[0]["phase"]].append(sample(server))
         sys.stderr.write("\n")
+        samples["after"] = [sample(server) for _ in range(USUAL_SAMPLES)]
     return samples
 
 
@@ -97,7 +99,7 @@ def main() -> None:
     rows = int(sys.argv[1]) if len(sys.argv) > 1 else 1_000_000
     with tempfile.TemporaryDirectory() as folder:
         samples = measure(Path(folder), rows)
-    usual = statistics.median(one["p99"] for one in samples[USUAL])
+    usual = min(statistics.median(one["p99"] for one in samples[phase]) for phase in USUAL)
     lines = [
         f"{'phase':14}{'seconds':>8}{'req/s':>8}{'p99 ms':>8}{'ratio':>7}{'MiB':>6}{'errors':>7}"
     ]
@@ -108,7 +110,9 @@ def main() -> None:
             f"{p99 / usual:7.1f}{max(s['mib'] for s in found):6.0f}"
             f"{sum(s['errors'] for s in found):7.0f}"
         )
-    sys.stdout.write("\n".join([f"{rows:,} rows, {CLIENTS} clients", *lines, ""]))
+    took = sum(s["seconds"] for phase in samples if phase not in USUAL for s in samples[phase])
+    title = f"{rows:,} rows, {CLIENTS} clients, migrated under load in {took:.0f} seconds"
+    sys.stdout.write("\n".join([title, *lines, ""]))
 
 
 if __name__ == "__main__":

@@ -770,14 +770,14 @@ MIGRATION_FEWEST_SHARED_ROWS = 32
 MIGRATION_ROWS = 500
 """The rows in one step of a migration. A replicated step costs a round trip, and is one commit."""
 
-MIGRATION_BUSY_SECONDS = 0.0005
+MIGRATION_BUSY_SECONDS = 0.0015
 MIGRATION_IDLE_SECONDS = 0.01
 """The computing time of a step while the node has requests, which wait for it, and otherwise."""
 
 MIGRATION_WRITE_SECONDS = 0.000_025
 """The estimated computing time of committing one row, which a step cannot measure."""
 
-MIGRATION_WAIT_SHARE = 0.2
+MIGRATION_WAIT_SHARE = 0.5
 """A step may compute for this share of its commit's latency, which requests that write have too."""
 
 MIGRATION_POLL_SECONDS = 1.0

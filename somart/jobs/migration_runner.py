@@ -219,14 +219,14 @@ class CellRunner:
             if self.progress == before:
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
                 continue
-            if self._migrations.transactions > seen:
-                busy_until = trio.current_time() + limits.MIGRATION_POLL_SECONDS
-            seen, is_busy = self._migrations.transactions, trio.current_time() < busy_until
-            budget = _budget(trio.current_time() - began - self._seconds, is_busy)
+            now, has_traffic = trio.current_time(), self._migrations.transactions > seen
+            seen = self._migrations.transactions
+            if has_traffic:
+                busy_until = now + limits.MIGRATION_POLL_SECONDS
+            budget = _budget(now - began - self._seconds, now < busy_until)
             size = max(fewest, _next_size(size, self._seconds, budget))
-            await give_way()
-            if is_busy:
-                await trio.sleep(self._seconds)
+            # Requests get at least half of the processor, but an idle node does not pause.
+            await (trio.sleep(self._seconds) if has_traffic else give_way())
 
     def _is_anothers_turn(self) -> bool:
         if self._fence is None:

@@ -88,12 +88,12 @@ def encode(value: Value) -> tuple[str, str]:
         return "float", repr(value)
     if value is None:
         return "null", ""
+    tag = "variant" if kind in (Variant, bytes, Decimal) else "json"
     if _is_plain_json(value, _USUAL_DEPTH):
         try:
-            return "json", fast_encoder()(value).decode()
+            return tag, fast_encoder()(value).decode()
         except ValueError:
             pass  # a lone surrogate, or more digits than Python will print
-    tag = "variant" if kind in (Variant, bytes, Decimal) else "json"
     if _deeper_than(value, limits.STORED_DEPTH):
         raise type_error(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
     encoded = json.dumps(_plain(value), ensure_ascii=False, separators=(",", ":"))
@@ -103,7 +103,7 @@ def encode(value: Value) -> tuple[str, str]:
 
 
 def _is_plain_json(value: Value, depth: int) -> bool:
-    """Return whether the fast encoder gives the same output as `json.dumps` for a List or Map.
+    """Return whether the fast encoder gives the same output as `json.dumps` for a value.
 
     Values deeper than `depth` do not qualify. The output must match because limits and checksums
     are computed from it.
@@ -113,6 +113,8 @@ def _is_plain_json(value: Value, depth: int) -> bool:
         if _VARIANT in value or _MAP in value:
             return False
         value = value.values()
+    elif kind is Variant:
+        value = _children(value)
     elif kind is not list:  # the two encoders format exponents differently
         return kind is float and (value == 0 or 1e-4 <= abs(value) < 1e16)
     if depth <= 0:
@@ -127,7 +129,7 @@ def fast_encoder() -> Callable[[Value], bytes]:
     """Return the fast JSON encoder. Like the decoder, it is imported on first use."""
     import msgspec
 
-    return msgspec.json.Encoder().encode
+    return msgspec.json.Encoder(enc_hook=_plain_variant).encode
 
 
 def _deeper_than(value: Value, limit: int) -> bool:

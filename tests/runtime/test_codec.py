@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import math
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from somart import Lambda, SomaError, Variant
+from somart.storage import value_codec
 from somart.storage.value_codec import decode, decode_batch, encode, storable
 from somart.values.json_codec import looks_like_json
 
@@ -79,6 +81,17 @@ def test_rows_are_written_as_python_writes_json(value: Any) -> None:
     written = json.dumps([value], ensure_ascii=False, separators=(",", ":"))
     assume("\ud800" not in written and '__":' not in written)
     assert encode([value]) == ("json", written)
+
+
+@pytest.mark.slow
+@settings(max_examples=100, deadline=None)
+@given(values)
+@example({"stamp": Variant("A", "B", (1e16, Variant("C", "D", None, {"__map__": 0.5})))})
+@example(Variant("A", "B", ({"x": [Variant("C", "D")]},)))
+def test_variants_are_written_alike_by_both_encoders(value: Any) -> None:
+    fast = encode(value)
+    with patch.object(value_codec, "_USUAL_DEPTH", 0):
+        assert encode(value) == fast
 
 
 def test_rows_share_the_names_of_their_fields() -> None:

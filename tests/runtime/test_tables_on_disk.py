@@ -376,6 +376,16 @@ def test_rows_that_were_not_kept_are_read_once_and_never_stale() -> None:
     assert table.entry("k2001") is None
 
 
+def test_rewriting_a_page_of_rows_does_not_look_them_up_again(monkeypatch) -> None:
+    rows = SimulatedRows({key: (key, "1", "int", 0, 0) for key in "abc"})
+    table = DiskTable(rows, RowCache(0), {})
+    table.items(None, 3, False)
+    monkeypatch.setattr(rows, "has", None)
+    assert not table.write("a", TableEntry(2))
+    assert table.write("b", None)
+    assert (table.has("b"), table.total()) == (False, 2)
+
+
 @pytest.mark.parametrize(
     ("rows", "in_memory"),
     [

@@ -156,6 +156,8 @@ class DiskTable:
         self._stamps = [revision] * _BUCKETS
         self._missing: Key | None = None
         """The last key that was not found, since the caller is likely to write it next."""
+        self._listed: set[Key] = set()
+        """The keys of the last page that was read, since the caller may rewrite its rows next."""
         self._moments: WeakSet[TableSnapshot] = WeakSet()
         self.now = 0
         """The time of the last expiry check."""
@@ -220,7 +222,7 @@ class DiskTable:
 
     def has(self, key: Key) -> bool:
         """See `Table.has`."""
-        if not self._ends and key in self._clean[_bucket(key)]:
+        if not self._ends and (key in self._listed or key in self._clean[_bucket(key)]):
             return True
         if self._ends or key in self._unstored or key in self._former:
             return self.entry(key) is not None
@@ -253,7 +255,9 @@ class DiskTable:
 
     def items(self, after: Key | None, most: int | None, backwards: bool) -> Items:
         """See `Table.items`."""
-        return self._visible(self._page, after, most, backwards)
+        found = self._visible(self._page, after, most, backwards)
+        self._listed = set(map(itemgetter(0), found[-limits.ROWS_PER_PAGE :]))
+        return found
 
     def _page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
         """Return a page of rows with revisions, so that a transaction can detect changes."""
@@ -341,6 +345,7 @@ class DiskTable:
         if gone is not None:
             self._shrink(gone)
         self._passing.pop(key, None)
+        self._listed.discard(key)
         self._unstored[key] = entry
         self._tickets[key] = 0
         if entry is not None:
@@ -381,6 +386,7 @@ class DiskTable:
         """Discard all unflushed writes. `revision` must be one that no commit has used."""
         self._unstored.clear()
         self._tickets.clear()
+        self._listed.clear()
         self._missing = None
         self._stamps = [revision] * _BUCKETS
         self._number, self._reserved = self._rows.count()
