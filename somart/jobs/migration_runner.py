@@ -112,7 +112,8 @@ class CellRunner:
         self._older = _UNKNOWN if cell.is_shared else ""
         self._has_answer = False
         self.is_alone: Callable[[], bool] = lambda: False
-        self._seconds = 0.0
+        self._seconds, self._size, self._has_run = 0.0, 0, False
+        """The computing time and the rows of the current step, and whether it has run once."""
 
     @property
     def _is_finished(self) -> bool:
@@ -224,7 +225,9 @@ class CellRunner:
             if has_traffic:
                 busy_until = now + limits.MIGRATION_POLL_SECONDS
             budget = _budget(now - began - self._seconds, now < busy_until)
-            size = max(fewest, _next_size(size, self._seconds, budget))
+            size = max(fewest, _next_size(self._size, self._seconds, budget))
+            if _task_of(self.progress) != _task_of(before):
+                size = fewest  # the rows that come next may cost far more
             # Requests get at least half of the processor, but an idle node does not pause.
             await (trio.sleep(self._seconds) if has_traffic else give_way())
 
@@ -247,23 +250,27 @@ class CellRunner:
     async def step(self, size: int, may_start: bool) -> bool:
         """Make one step, and return whether another remains. Raises SomaError."""
         known = None if self._fence is None else self._fence.done
-        self._observe(*await self._transact(partial(self._step, size, may_start, known)))
+        self._size, self._has_run = size, False
+        self._observe(*await self._transact(partial(self._step, may_start, known)))
         self._report()
         return not self._is_finished
 
     def _step(
-        self, size: int, may_start: bool, known: int | None, transaction: Transaction
+        self, may_start: bool, known: int | None, transaction: Transaction
     ) -> tuple[Fence, Progress | None]:
+        if self._has_run:  # A request has written one of the rows. With fewer, that is less likely.
+            self._size, self._has_run = max(1, self._size // 2), False
         cell, began = self._cell, thread_time()
         fence, progress = self._store_fence(transaction), None
         if fence.done < cell.version:
             step = MigrationStep(cell, self._constraints, transaction, fence)
-            progress = step.run(self._name, size, may_start and known in (None, fence.done))
+            progress = step.run(self._name, self._size, may_start and known in (None, fence.done))
             fence = cell.fence(transaction)[0]
             if progress is None:
                 transaction.write(cell.table, f"{_CALL}{fence.done}", None)
         written = sum(len(pending.data) for pending in transaction.writes.values())
         self._seconds = thread_time() - began + written * limits.MIGRATION_WRITE_SECONDS
+        self._has_run = True
         return fence, progress
 
     # --- reporting --------------------------------------------------------------------------------
@@ -317,6 +324,10 @@ class CellRunner:
             self._log(
                 f"error: {progress.error}. {advice}" if progress.error else f"{title}: {text}"
             )
+
+
+def _task_of(progress: Progress | None) -> tuple[int, str, int] | None:
+    return None if progress is None else (progress.number, progress.phase, progress.part)
 
 
 def _budget(waited: float, is_busy: bool) -> float:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from contextlib import asynccontextmanager
 from functools import partial
+from itertools import count
 
 import pytest
 import trio
@@ -16,10 +17,11 @@ from somart import App, SomaError
 from somart.backends.sqlite.engine import wall_clock
 from somart.base import limits
 from somart.executor.admin.node_overview import state_of
-from somart.jobs.migration_runner import run_migrations, run_pending
+from somart.jobs.migration_runner import CellRunner, run_migrations, run_pending
 from somart.jobs.transactions import commit
 from somart.sim.remote_database import RemoteDatabase
 from somart.sim.remote_store import Network, RemoteStore
+from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT
 
@@ -46,8 +48,8 @@ async def until(condition):
 class Node:
     """An app on a simulated database, with its log and the errors that fenced it."""
 
-    def __init__(self, source, database, seed):
-        network = Network(random.Random(seed), latency=0.002)
+    def __init__(self, source, database, seed, latency=0.002):
+        network = Network(random.Random(seed), latency=latency)
         self.app = App(spec_of(strong(source)), RemoteStore(database, network))
         self.log, self.fenced = [], []
 
@@ -63,7 +65,30 @@ class Node:
 
 
 def in_virtual_time(scenario):
-    trio.run(scenario, clock=trio.testing.MockClock(autojump_threshold=0))
+    with deterministic_scheduling(1):
+        trio.run(scenario, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+def test_a_step_that_conflicts_with_requests_shrinks_until_it_commits():
+    async def scenario():
+        database = RemoteDatabase(wall_clock)
+        await fill(Node(OLD, database, 1).app)
+        app, writer = Node(NEW, database, 2).app, Node(NEW, database, 3, latency=0.0001).app
+        runner = CellRunner(app, app.migrations, app.migrations.cells[0], [].append)
+        while runner.progress is None or runner.progress.phase != "converting":
+            await runner.step(ROWS, may_start=True)
+
+        async def write_the_last_row():
+            for number in count():
+                await call(writer, "put", f"u{ROWS - 1}", new_user(number))
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(write_the_last_row)
+            await runner.step(ROWS, may_start=True)
+            nursery.cancel_scope.cancel()
+        assert runner.progress.rows == ROWS // 2
+
+    in_virtual_time(scenario)
 
 
 @pytest.mark.slow
