@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from etcd_apps import bank
 from etcd_members import Members
 
 from somart import ProgramSpec
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
 
 
 @pytest.fixture(scope="session")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import trio
 import trio.testing
 from etcd_apps import Node, fresh_prefix, nodes, program, run, until
 from etcd_members import Members, needs_etcd
+from on_call_program import ON_CALL, reject_one_of_each_pair
 
 from somart import ProgramSpec, SomaError
 from somart.backends.etcd.client import EtcdClient, from_wire, to_wire
@@ -38,6 +40,16 @@ def test_acknowledged_writes_are_visible_on_every_node(spec: ProgramSpec, member
                 assert await call(b, "get", "x") == number
                 await call(b, "finish", f"c{number}", "closed")
                 assert await call(a, "state_of", f"c{number}") == "closed"
+
+    run(test)
+
+
+def test_enforced_rules_reject_write_skew(member: Members, tmp_path: Path) -> None:
+    (source := tmp_path / "bank.cell").write_text(ON_CALL.replace("Ward", "Bank"), "utf-8")
+
+    async def test() -> None:
+        async with nodes(program(source), member.endpoints, 2) as (a, b):
+            await reject_one_of_each_pair(partial(call, a), partial(call, b))
 
     run(test)
 
