@@ -88,7 +88,7 @@ class Builtins:
     def _unmodelled(self, builtin: Builtin, args: list[Value], used: Term, node: n.Node) -> Value:
         if used is t.FALSE:
             return v.NOTHING
-        types = (builtin.result,) if builtin.result in v.ANY else v.ANY
+        types = (builtin.result,) if builtin.result in v.ANY else _RESULTS.get(builtin.name, v.ANY)
         if builtin.effect != "pure":
             self._run.may_fail(t.FALSE if builtin.name in _NEVER_FAIL else used)
             return self._run.unknown(types)
@@ -279,6 +279,13 @@ class Builtins:
         return self._run.unknown((MAP,)).size
 
 
+_RESULTS: dict[str, v.Types] = {
+    "decimal": (DECIMAL,),
+    "to_int": (UNIT, INT),
+    "to_float": (UNIT, v.FLOAT),
+    "random": (INT, v.FLOAT),
+}
+"""The result types that the catalogue of builtins does not state."""
 _NEVER_FAIL = frozenset({"now", "now_ms", "today", "print", "uuid"})
 _COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
 """The builtins that take a List and an Int."""

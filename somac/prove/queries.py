@@ -47,16 +47,13 @@ class Fact:
         columns = (term for term in t.subterms([self.term]) if t.has_role(term, "column"))
         return frozenset(term.data.name for term in columns if term.args[0] is KEY)
 
-    def in_state(self, state: State, version: str) -> Term:
-        """Return the fact in a state. Its unknowns, such as the time, differ in each `version`."""
+    def in_state(self, state: State) -> Term:
+        """Return the fact in a state.
 
-        def renamed(term: Term, args: tuple[Term, ...]) -> Term | None:
-            if not t.has_role(term, "unknown"):
-                return None
-            return t.apply(term.data._replace(version=version), term.sort, *args)
-
-        term = t.rewriter(renamed)(self.term) if self.is_property else self.term
-        return term if self.tables.isdisjoint(state.layers) else state.resolve(term)
+        A property is proved for all values of its unknowns, such as the time. It can therefore be
+        assumed for the same values as those for which it is checked.
+        """
+        return self.term if self.tables.isdisjoint(state.layers) else state.resolve(self.term)
 
 
 def mask_of(indexes: Iterable[int]) -> int:
@@ -104,13 +101,13 @@ class Query:
         self._facts, self._tables = facts, tables
         self._pairable = mask_of(at for at, fact in enumerate(facts) if fact.pairable)
         self._ground: GroundQuery | None = None
-        self.after = [fact.in_state(self._goal.state, "goal") for fact in facts]
+        self.after = [fact.in_state(self._goal.state) for fact in facts]
         self.concerned = self._concerned(self._goal)
         certain = [p for p in self._points if p.condition is TRUE and p.tables is None]
         self.changed = mask_of(
             at
             for at, fact in enumerate(facts if self._goal.condition is not t.FALSE else ())
-            if not certain or self.after[at] is not fact.in_state(certain[-1].state, "before")
+            if not certain or self.after[at] is not fact.in_state(certain[-1].state)
         )
 
     def _concerned(self, point: Checkpoint) -> int:
@@ -170,8 +167,8 @@ class Query:
     def _rows(self, live: int, uses: dict[Term, set[str]]) -> list[tuple[int, dict[int, Term]]]:
         """Return the facts to assume at each checkpoint and key, given the tables read there."""
         states = [
-            {at: self._facts[at].in_state(point.state, str(number)) for at in bits(live)}
-            for number, point in enumerate(self._points)
+            {at: self._facts[at].in_state(point.state) for at in bits(live)}
+            for point in self._points
         ]
         rows = []
         for key, tables in uses.items():

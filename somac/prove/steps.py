@@ -11,6 +11,7 @@ from ..frontend import nodes as n
 from ..frontend.program import handlers_of, sections
 from ..resolve.access_control import PUBLIC, access_of
 from ..resolve.bodies import Body, statement_bodies
+from ..resolve.call_syntax import calls
 from ..resolve.jobs import JobCall, internal_handlers, is_outside
 from ..resolve.routes import ERROR_HANDLER
 from . import assumptions
@@ -69,6 +70,7 @@ def _bodies(step: Step) -> list[Body] | None:
 def translate_steps(context: Context, validates: bool) -> list[Step]:
     """Return the steps of a program, its first start first, and infer the types of its tables."""
     steps = [*_environment(context), *_transactions(context, validates), *_jobs(context)]
+    steps += _subscribed_events(context)
     steps = [step for step in steps if not step.is_call or context.may_write(_bodies(step))]
     stale = set(steps)
     while stale:
@@ -136,6 +138,23 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
         if param.default is not None:
             value = v.choice(run.fresh("Bool"), code.default(param), value)
         args.append(value)
+    code.call(body, args, body.root)
+    return args
+
+
+def _subscribed_events(context: Context) -> Iterator[Step]:
+    """Yield the calls that the peer of a `subscribe` can make, even those of private handlers."""
+    nodes = (node for body in context.graph.bodies for node in context.resolution.nodes(body))
+    if any(name == "subscribe" for name, _, _ in calls(nodes)):
+        internal = internal_handlers(context.program)
+        for body in (body for cell in context.program.live for body in statement_bodies(cell)):
+            if body.handler is not None and body.takes(1) and id(body.root) not in internal:
+                yield Step(body.name, partial(_event, body), body)
+
+
+def _event(body: Body, code: Interpreter) -> list[Value]:
+    """Call a handler with the data of an event, which the runtime does not validate."""
+    args = [argument(code.context.program, f"{code.run.name} data", None)]
     code.call(body, args, body.root)
     return args
 

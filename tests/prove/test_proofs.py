@@ -187,6 +187,24 @@ PAIRS = {
         "plain",
         "request",
     ),
+    "a subscription can call private handlers": (
+        f'{SLOTS} {POSITIVE} on init() {{ ?("ws://127.0.0.1:9") }} '
+        "on tick(x: Int) { require x > 0 else no  _keep(x) } on _keep(x: Int) { n.set(1, x) }",
+        "ws_connect",
+        "subscribe",
+    ),
+    "a parsed number is an Int": (
+        f"{SLOTS} {POSITIVE} on f(x: String) {{ n.set(1, max(?, to_int(x) ?? 0)) }}",
+        "0",
+        "-1",
+    ),
+    "a rule that reads the clock": (
+        f'{SLOTS} rule "r" (n.get(_id) ?? 0) < now() || m.has(_id) || !n.has(_id) '
+        "on f(id: String, at: Int) { n.set(id, at)  m.set(id, 1) } "
+        "on g(id: String) { require (n.get(id) ?? 0) < now() else no  m.delete(id)  ? }",
+        "n.delete(id)",
+        "()",
+    ),
     "concurrent decrements": (
         f"{SLOTS} {POSITIVE} scale {{ replicas: 2  consistency: eventual }} "
         "on add(id: String) { n.set(id, (n.get(id) ?? 0) + 2) }"
