@@ -23,7 +23,7 @@ PARAMETERS = {
 
 
 class Generated(NamedTuple):
-    """A program. It is `eventful` if more than calls and `every` blocks can change its data."""
+    """A program. It is `eventful` if only a search can try its batches, replicas or timeouts."""
 
     text: str
     edition: str | None
@@ -37,6 +37,7 @@ def generate_program(seed: int) -> Generated:
 class _Writer:
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(seed)
+        self._memory_rng = random.Random(f"memory {seed}")
         self._eventful = False
         self._names = {"id", "other", "n"}
         self._depth = 0
@@ -67,7 +68,8 @@ class _Writer:
         rng, pick = self._rng, self._pick
         limit = pick("", "", ", immutable", ", capacity(2)") if "limits" in self._features else ""
         invariant = pick("", "invariant (p.get(_key) ?? 0) >= 0", "invariant _slot_len <= 2")
-        volatile = self._rarely("[ephemeral]", "[persistent, ttl(5s)]", "[capacity(1), evict(lru)]")
+        # A run tries restarts and expiry itself, so they need no search and can be frequent.
+        volatile = self._rarely(*_VOLATILE) or self._memory_rng.choice((*_VOLATILE[:2], *[""] * 4))
         parts = [
             f"memory {{ p: Map<String, Int> [persistent{limit}] {invariant if limit else ''} }}",
             f"memory {{ q: Map<String, Int> {volatile or '[persistent]'}",
@@ -100,9 +102,23 @@ class _Writer:
             declared += (one for name in sorted(self._features) for one in _FEATURES[name])
             names = [one.partition(":")[0] for one in declared]
             parts.append(f"on h{at}({', '.join(declared)}) {self._body(names)}")
-        lines = "".join(f"    {part}\n" for part in parts if part)
         edition = "2027" if rng.random() < 0.3 else None
+        parts += self._job_handlers() if "jobs" in self._features else ()
+        lines = "".join(f"    {part}\n" for part in parts if part)
         return Generated(f"cell Random {{\n{lines}}}\n", edition, self._eventful)
+
+    def _job_handlers(self) -> list[str]:
+        """Return a handler that enqueues a job of either kind, and the callbacks."""
+        head, names = "(id: String, n: Int", ("id", "n")
+        parts = [
+            f"on _job_failed{head}, error: Map) {self._body(names)}",
+            f'on send{head}) [outside] {{ require n != 2 else no  map("n", n) }}',
+            f"on send_done{head}, x: Any) {self._body((*names, 'x'))}",
+            f"on send_failed{head}, error: Map) {self._body(names)}",
+        ]
+        self._names = set(names)
+        job = self._pick("_job", "send")
+        return [*parts, f"on begin{head}) {{ {self._write()}  later {job}(id, n) }}"]
 
     def _body(self, names: Sequence[str]) -> str:
         self._names = set(names)
@@ -166,7 +182,6 @@ class _Writer:
         )
 
     def _later(self) -> str:
-        self._eventful = True
         return f"later _job(to_string({self._key()}), {self._number()})"
 
     def _loop(self) -> str:
@@ -301,6 +316,7 @@ class _Writer:
         )
 
 
+_VOLATILE = ("[ephemeral]", "[persistent, ttl(5s)]", "[capacity(1), evict(lru)]")
 _FEATURES = {
     "arithmetic": (),
     "control": (),

@@ -5,16 +5,16 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
+from real_node import FIRST_START, RealNode, Rows, Transition
 from rule_programs import KEYS, PARAMETERS, generate_program
 
-from somac.codegen import generate, load_in_memory
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
 from somac.frontend.load import load_text
@@ -31,12 +31,10 @@ from somac.prove.state import BEFORE, State, written
 from somac.prove.steps import Step
 from somac.prove.verdicts import ProgramModel, Verdicts
 from somac.verify.data_rules import as_handlers
-from somart import App, SomaError, StandaloneEngine
 
 CALLS = 14
 EFFORTS = (Effort.FULL, *[Effort.NO_LEMMAS, Effort.FEW_LEMMAS, Effort.NO_LEMMAS] * 5)
 """The search for lemmas takes most of the time, and most errors would show without it."""
-Rows = dict[str, dict[str, object]]
 
 
 class Trial(NamedTuple):
@@ -56,7 +54,7 @@ def run_trial(seed: int) -> Trial:
     model = ProgramModel(loaded.program, Manifest())
     verdicts = Verdicts(model, _solver(seed // 100), EFFORTS[seed % len(EFFORTS)])
     proved = {proof.name for proof in verdicts.proofs() if proof.proved}
-    run = _Run(model, _solver(seed // 100), random.Random(seed))
+    run = _Run(model, _solver(seed // 100), seed)
     errors = list(run.errors())
     if proved and generated.eventful:
         explorer = ProgramExplorer(loaded.program, Manifest())
@@ -74,63 +72,52 @@ def _solver(_generation: int) -> Solver:
 
 
 class _Run:
-    """Random calls on the real runtime."""
+    """Random calls, jobs, waits and restarts on the real runtime."""
 
-    def __init__(self, model: ProgramModel, solver: Solver, rng: random.Random) -> None:
-        self._model, self._solver, self._rng = model, solver, rng
+    def __init__(self, model: ProgramModel, solver: Solver, seed: int) -> None:
+        self._model, self._solver = model, solver
+        self._rng, self._events = random.Random(seed), random.Random(f"events {seed}")
         program, self._rules = as_handlers(model.context.program)
-        self._engine = StandaloneEngine()
-        self._app = App(
-            load_in_memory(generate(program, Manifest(), runtime="somart")), self._engine
-        )
-        self._real = [one for one in model.context.tables if one.kind in ("slot", "log", "machine")]
+        self._node = RealNode(program)
+        self._real = [one for one in model.context.tables if one.kind not in ("ids", "taken")]
         self.broken: set[str] = set()
         self.steps = 0
 
     def errors(self) -> Iterator[str]:
-        steps = [one for one in self._model.steps if one.is_call or one.name.startswith("every")]
-        cell = self._app.cells["Random"]
-        with self._app:
-            with suppress(SomaError):
-                if "init" in cell.soma_handlers:
-                    self._app.call("Random", "init")
-            rows = self._rows()
-            yield from self._judge_rules(rows)
-            for step in self._rng.choices(steps, k=CALLS):
-                params = step.body.handler.params if step.body.handler else ()
-                args = {p.name: self._rng.choice(PARAMETERS[param_text(p)]) for p in params}
-                commits = self._call(step, list(args.values()))
-                before, rows = rows, self._rows()
+        steps = {step.name: step for step in self._model.steps}
+        with closing(self._node):
+            rows: Rows = {table.name: {} for table in self._real}
+            for name, args, commits in self._transitions():
+                before, rows = rows, self._node.rows(self._real)
                 self.steps += commits
-                if commits and not self._admits(step, args, before, rows):
-                    yield f"{step.name}{args} leads from {before} to {rows}"
-                if rows != before:
+                if commits and not (
+                    name in steps and self._admits(steps[name], args, before, rows)
+                ):
+                    yield f"{name}{args} leads from {before} to {rows}"
+                if rows != before or name == FIRST_START:
                     yield from self._judge_rules(rows)
 
-    def _call(self, step: Step, args: list[object]) -> bool:
-        cell = self._app.cells["Random"]
-        try:
-            if step.is_call:
-                self._app.call("Random", step.name, args)
-            else:
-                timer = next(one for one in cell.soma_timers if one.kind == "every")
-                self._app.run_sync(getattr(cell, timer.method))
-        except SomaError:
-            return False
-        return True
-
-    def _rows(self) -> Rows:
-        stored = {table.name: table for table in self._engine.tables}
-        found: Rows = {}
-        for table in self._real:
-            name = table.name.replace(".list", "#log").replace("state ", "#machine.")
-            found[table.name] = {str(k): row.value for k, row in stored[f"Random.{name}"].items()}
-        return found
+    def _transitions(self) -> Iterator[Transition]:
+        """Take steps, and end with each kind of event, when there is the most data to lose."""
+        node, events = self._node, self._events
+        calls = [one for one in self._model.steps if one.is_call or one.name.startswith("every")]
+        yield node.start()
+        for step in self._rng.choices(calls, k=CALLS):
+            params = step.body.handler.params if step.body.handler else ()
+            args = {p.name: self._rng.choice(PARAMETERS[param_text(p)]) for p in params}
+            yield node.call(step.name, args) if step.is_call else node.tick(step.name)
+            if events.random() < 0.4:
+                yield from node.end_job(events)
+            if events.random() < 0.1:
+                yield node.wait(3000) if events.random() < 0.7 else node.restart()
+        yield from node.end_job(events)
+        yield node.wait(6000)
+        yield node.restart()
 
     def _judge_rules(self, rows: Rows) -> Iterator[str]:
         state = _state(rows)
         for (handler, rule), one in zip(self._rules.items(), self._model.properties, strict=True):
-            outcomes = {key: self._holds(handler, key) for key in (*KEYS, "ka", "0")}
+            outcomes = {key: self._node.holds(handler, key) for key in (*KEYS, "ka", "0")}
             if not all(outcomes.values()):
                 self.broken.add(rule.name)
             instances = (
@@ -140,31 +127,26 @@ class _Run:
             if one.gap is None and not self._is_possible(t.and_(*instances)):
                 yield f"`{rule.name}` is {outcomes} for {rows}"
 
-    def _holds(self, handler: str, key: str) -> bool:
-        try:
-            return self._app.call("Random", handler, [key]) is True
-        except SomaError:
-            return False
-
     def _admits(self, step: Step, args: dict[str, object], before: Rows, after: Rows) -> bool:
         result, types = step.result, self._model.context.types
         claims = [result.condition]
         for table in self._real:
             old, new = before[table.name], after[table.name]
-            if table.kind == "log":  # The keys of records are arbitrary.
+            missing = [key for key in (*old, *KEYS) if key not in new]
+            if table.kind in ("log", "jobs"):  # The keys of new rows are arbitrary.
+                missing = [key for key in old if key not in new]
                 added = {
                     t.apply(t.Symbol("unknown", f"record {key}"), "String"): new[key]
                     for key in new
                     if key not in old
                 }
-                keys = {t.string(key): new[key] for key in old} | added
+                keys = {t.string(key): new[key] for key in old if key in new} | added
             else:
                 keys = {t.string(key): new[key] for key in new}
-                missing = (key for key in (*old, *KEYS) if key not in new)
-                claims += (t.not_(result.state.has(table.name, t.string(key))) for key in missing)
+            claims += (t.not_(result.state.has(table.name, t.string(key))) for key in missing)
             for key, value in keys.items():
                 row = stored_row(types, result.state, table, key)
-                claims += (result.state.has(table.name, key), _matches(row, value))
+                claims += (result.state.has(table.name, key), _matches(row, value, table.kind))
         inputs = {f"{step.run.name} {name}": _value(value) for name, value in args.items()}
 
         def given(term: t.Term, at: tuple[t.Term, ...]) -> t.Term | None:
@@ -212,12 +194,13 @@ def _value(real: object) -> v.Value:
     raise AssertionError(real)
 
 
-def _matches(value: v.Value, real: object) -> t.Term:
+def _matches(value: v.Value, real: object, kind: str = "slot") -> t.Term:
     """Return the condition that a symbolic value is a real one."""
     known = _value(real)
     (name,) = known.cases
     parts = {v.BOOL: ["truth"], v.STRING: ["atom"], v.LIST: ["size"], v.MAP: ["size"]}
     parts |= {v.INT: ["number"], v.DECIMAL: ["number"], v.FLOAT: ["number", "nan"], v.UNIT: []}
+    parts |= {v.MAP: []} if kind == "jobs" else {}  # Nothing can count the arguments of a job.
     claims = [t.eq(getattr(value, part), getattr(known, part)) for part in parts[name]]
     if isinstance(real, dict):
         claims += (_matches(v.field_of(value, key), real.get(key)) for key in (*real, "n", "s"))

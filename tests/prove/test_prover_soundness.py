@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from soundness_trial import run_trial
 
-from somac.prove import loops, memory, operators, steps, sums
+from somac.prove import loops, memory, operators, steps, sums, tables
 from somac.prove import terms as t
 from somac.prove import values as v
 from somac.prove.execution import Execution
@@ -31,6 +31,14 @@ def _no_effects(arrows):
     return lambda *args: ((replace(arrow, effect=None), fits) for arrow, fits in arrows(*args))
 
 
+def _all_persistent(add):
+    return lambda self, table, owner: add(self, replace(table, persistent=True), owner)
+
+
+def _without_jobs(take):
+    return lambda self, callee, removes: [v.NULL for _ in take(self, callee, removes)]
+
+
 # The owner and name of a function, its wrong version given the right one, and a seed that shows it.
 MUTANTS = {
     "< is <=": (operators.Operators, "less", _never_strict, 34),
@@ -41,7 +49,11 @@ MUTANTS = {
     "sums ignore touched keys": (sums, "_is_outside", lambda _: lambda *_: t.FALSE, 5),
     "iterations are independent": (loops, "_is_independent", lambda _: lambda _: True, 621),
     "loop heads are not checked": (Execution, "require_invariant", lambda _: lambda *_: None, 14),
-    "jobs never end": (steps, "_jobs", lambda _: lambda _: (), 81),
+    "jobs never end": (steps, "_jobs", lambda _: lambda _: (), 5),
+    "jobs lose their arguments": (memory.Memory, "take_job", _without_jobs, 5),
+    "jobs are not enqueued": (memory.Memory, "later", lambda _: lambda *_: None, 5),
+    "restarts lose nothing": (tables.Tables, "_add", _all_persistent, 3),
+    "nothing expires": (steps, "_expire", lambda _: lambda _: [], 4),
     "pushed items are lost": (v, "with_item", lambda _: lambda items, *_: items, 5),
 }
 

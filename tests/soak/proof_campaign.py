@@ -1,7 +1,7 @@
 """Check the prover against the runtime: `python tests/soak/proof_campaign.py COUNT [SEED]`.
 
-On each generated program, the formulas must admit every step of a random run, and neither that run
-nor the explorer may break a rule that is proved.
+On each generated program, the formulas must admit every step of a random run: its calls, jobs,
+waits and restarts. Neither that run nor the explorer may break a rule that is proved.
 """
 
 from __future__ import annotations

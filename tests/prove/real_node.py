@@ -1,0 +1,120 @@
+"""A generated program on the real runtime, with a simulated disk and a manual clock."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import count
+from random import Random
+from typing import NamedTuple
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.program import Program
+from somac.manifest import Manifest
+from somac.prove.tables import Table
+from somart import App, SomaError, StandaloneEngine
+from somart.backends.simulated.disk import SimulatedDisk
+from somart.txn.job_outbox import decode_job
+
+CELL = "Random"
+FIRST_START = "the first start"
+Rows = dict[str, dict[str, object]]
+
+
+class Transition(NamedTuple):
+    """What the node has done, by the prover's names for the step and for its inputs."""
+
+    name: str
+    args: dict[str, object]
+    commits: bool = True
+
+
+class RealNode:
+    """A node that does nothing by itself, so that each step can be observed."""
+
+    def __init__(self, program: Program) -> None:
+        self._spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+        self._disk, self._now = SimulatedDisk(Random(0)), 1_800_000_000_000
+        self._keys = count()
+
+    def start(self, name: str = FIRST_START) -> Transition:
+        self._engine = StandaloneEngine(
+            "data", clock=lambda: self._now, database_factory=lambda *_: self._disk.open()
+        )
+        self._app = App(self._spec, self._engine)
+        self._cell = self._app.cells[CELL]
+        self._app.new_key = lambda: f"{next(self._keys):04}"  # Random keys would order the jobs.
+        if "init" in self._cell.soma_handlers:
+            self.call("init", {})
+        return Transition(name, {})
+
+    def restart(self) -> Transition:
+        self.close()
+        return self.start("a restart")
+
+    def close(self) -> None:
+        self._app.close()
+
+    def wait(self, milliseconds: int) -> Transition:
+        self._now += milliseconds
+        return Transition("the passage of time", {})
+
+    def call(self, name: str, args: dict[str, object]) -> Transition:
+        try:
+            self._app.call(CELL, name, list(args.values()))
+        except SomaError:
+            return Transition(name, args, commits=False)
+        return Transition(name, args)
+
+    def tick(self, name: str) -> Transition:
+        timer = next(one for one in self._cell.soma_timers if one.kind == "every")
+        try:
+            self._app.run_sync(getattr(self._cell, timer.method))
+        except SomaError:
+            return Transition(name, {}, commits=False)
+        return Transition(name, {})
+
+    def end_job(self, rng: Random) -> Iterator[Transition]:
+        """Run any enqueued job, or its callback, and remove the job if that commits."""
+        jobs = self._jobs()
+        if not jobs:
+            return
+        key, job = rng.choice(list(jobs.items()))
+        outcome: dict[str, object] = {}
+        name = job.handler
+        if rng.random() < 0.3:
+            name, outcome = f"{name}_failed", {"result": {"error": "no answer"}}
+        elif self._cell.soma_handlers[name].outside:
+            name, outcome = f"{name}_done", {"result": rng.choice(({"n": 2}, -1, None))}
+        ended = self.call(name, dict(zip(job.params, job.args, strict=True)) | outcome)
+        if ended.commits:
+            with self._app.transaction() as transaction:
+                transaction.write(self._app.outboxes[self._cell], key, None)
+        yield ended._replace(args=outcome)
+
+    def holds(self, rule: str, key: str) -> bool:
+        with suppress(SomaError):
+            return self._app.call(CELL, rule, [key]) is True
+        return False
+
+    def rows(self, tables: Iterable[Table]) -> Rows:
+        """Return the data in the form of the prover's tables."""
+        stored, jobs, found = {one.name: one for one in self._engine.tables}, self._jobs(), {}
+        for table in tables:
+            own = {k: job for k, job in jobs.items() if table.name.endswith(f" {job.handler}")}
+            if table.kind == "jobs":
+                rows = {k: dict(zip(job.params, job.args, strict=True)) for k, job in own.items()}
+            elif table.kind == "pending":
+                rows = dict(Counter(job.args[0] for job in own.values()))
+            else:
+                name = table.name.replace(".list", "#log").replace("state ", "#machine.")
+                scanned = self._engine.hints().scan(stored[f"{CELL}.{name}"])
+                rows = {str(key): entry.value for key, entry in scanned}
+            found[table.name] = rows
+        return found
+
+    def _jobs(self) -> dict:
+        outbox = self._app.outboxes.get(self._cell)
+        rows = () if outbox is None else self._engine.hints().scan(outbox)
+        return {key: decode_job(entry.value) for key, entry in rows}
