@@ -26,7 +26,7 @@ from .input_values import ValueGenerator, has_limits, hints_of
 from .invented_results import assumed_functions, invented_results
 from .lost_updates import LostUpdate, LostUpdateSearch
 from .program_state import ModelWorld
-from .properties import StateProperties, StateProperty
+from .properties import StateProperties, StateProperty, with_compared_values
 from .replicas import ReplicaModel, merged_tables, nodes_differ, search_replicas
 from .response_values import ResponseShape
 from .results import CombinedResults, PriorResults, combine_results
@@ -47,6 +47,7 @@ from .search_schedule import (
 )
 from .slicing import Slice, Slicer
 from .symmetry import interchangeable, words_of
+from .timer_actions import keeps_job_keys
 from .trace_runner import NodeModel
 from .trace_step import RESTART, TraceEvent
 
@@ -112,7 +113,7 @@ class ProgramExplorer:
             from .write_coverage import instrument_coverage
 
             runnable, self._parts = instrument_coverage(with_assertions_as_tests(program))
-            runnable, self._rules = as_handlers(runnable)
+            runnable, self._rules = as_handlers(with_compared_values(runnable))
         spec = load_in_memory(generate(without_former_names(runnable), manifest, runtime="somart"))
         forgetful = replace(spec.manifest, history={"keep": 0})  # History is not state.
         self._spec = replace(spec, manifest=forgetful)
@@ -129,6 +130,8 @@ class ProgramExplorer:
         if merges not in self._worlds:
             meter = self.world.meter if merges else None
             world = ModelWorld(self._spec, merged_tables(self._spec) if merges else (), meter)
+            if self._rules and keeps_job_keys(self.program):
+                world.never_reuse_job_keys()
             world.luck.numbers, world.luck.bodies = self.hints.compared, self._shape.bodies
             world.luck.results = invented_results(self.program, world, self.hints, self._shape)
             self._worlds[merges] = world, StateProperties(world, self._rules, self._manifest)

@@ -26,6 +26,8 @@ from .trace_step import CLOCK, FAILURE, HTTP, PYTHON, RANDOM, Draw, Script
 LOST = "no answer (the explorer lets it fail)"
 PASSED = "\0passed"
 """The marker that instrumented handlers print before a block number (see `write_coverage`)."""
+COMPARED = "\0compared"
+"""The marker that instrumented rules print before a value (see `with_compared_values`)."""
 SCRIPTS_MAX = 64
 """Maximum number of combinations of outcomes that an exhaustive search tries for one step."""
 EXHAUSTED = {HTTP: 8, RANDOM: 2, PYTHON: 4}
@@ -45,6 +47,10 @@ class StubEnvironment(ClockOverride):
         super().__init__(wall)
         self.draws: list[Draw] = []
         self.passed: list[int] = []
+        self.compared: dict[str, None] = {}
+        """The computed strings that rules have compared with `_id`."""
+        self.job_key: str | None = None
+        """The result of `call_key`."""
         self.simulated: set[str] = set()
         self.numbers: Sequence[int] = ()
         """The numbers that the program compares with, for random numbers and statuses."""
@@ -174,6 +180,8 @@ def sandboxed(luck: StubEnvironment) -> Iterator[None]:
     def print_(*values: Value) -> None:
         if len(values) == 2 and values[0] == PASSED:
             luck.passed.append(values[1])
+        elif len(values) == 2 and values[0] == COMPARED and type(values[1]) is str:
+            luck.compared[values[1]] = None
 
     instead: dict[tuple[object, str], object] = {
         (std, "http_get"): luck.request,
@@ -181,6 +189,7 @@ def sandboxed(luck: StubEnvironment) -> Iterator[None]:
         (std, "http_request"): luck.any_request,
         (std, "sleep"): sleep,
         (std, "print"): print_,
+        (std, "call_key"): lambda *_: luck.job_key,
         (handler_call, "asking"): luck.call_python,
         (handler_call, "check_final"): lambda _: None,
         (handler_call.PythonBridge, "share"): lambda *_: None,

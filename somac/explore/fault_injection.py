@@ -1,17 +1,20 @@
 """Fault injection: restarts, and interruptions between the steps of an `each`.
 
 A property that only a loss of memory or an interruption violates is reported as inconclusive, as
-for state machines. A restart that loses nothing is an ordinary step.
+for state machines. A restart that loses nothing is an ordinary step, and so is an `each` that runs
+to its end after calls of other clients.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from dataclasses import replace
 
 from somart.backends.exploration import StateTable
 from somart.model.slot_properties import rules_of
 from somart.storage.rows import TableEntry
+from somart.txn.transaction import CURRENT
+from somart.values.each_steps import Steps
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -20,12 +23,14 @@ from .actions import ActionGenerator
 from .input_values import ValueGenerator
 from .program_state import Action, ActionResult, Look, ModelWorld, State
 from .timer_actions import STARTED, format_duration
-from .trace_step import RESTART, TraceEvent
+from .trace_step import RESTART, RESUMED, TraceEvent
 
 STOPS = (1, 2)
 """The transaction counts after which a handler with an `each` is interrupted: before its first
 step, and after it.
 """
+_REST = "rest"
+"""The key in `ModelWorld.paused`."""
 
 
 def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
@@ -76,6 +81,8 @@ class FaultInjector(ActionGenerator):
         self._forgotten = volatile_tables(world)
         self._stepping = {one.info.name for one in self.entry_points if one.info.steps}
         self._stepping |= {""} if has_each_loop(program) else set()  # Timers have no name.
+        self._origins: dict[Hashable, int] = {}
+        """The index in `ModelWorld.rests` for each state and interrupted step."""
         times = self.times
         self._restarts_matter = world.app.persistent and bool(
             self.hook or times.once_per_start or times.pauses()
@@ -85,6 +92,17 @@ class FaultInjector(ActionGenerator):
         self._restarts = [[self._restart(one, lost) for one in pauses] for lost in (False, True)]
 
     def events(self, state: State) -> Iterator[Action]:
+        """Yield the end of an interrupted `each`, and the other events, which abandon it.
+
+        They might otherwise run a timer again before it has ended, which the runtime does not.
+        """
+        paused = self.world.paused.entry(_REST)
+        if paused is None:
+            return self._events(state)
+        others = [self._abandoning(action, paused) for action in self._events(state)]
+        return iter([self._resuming(self.world.rests[paused.value]), *others])
+
+    def _events(self, state: State) -> Iterator[Action]:
         """Yield the timers, jobs and waits, then the interruptions and restarts."""
         usual = list(super().events(state))
         yield from usual
@@ -101,14 +119,46 @@ class FaultInjector(ActionGenerator):
         return self._interrupted_action(action, call.stopped) if action and call.stopped else action
 
     def _interrupted_action(self, action: Action, after: int) -> Action:
+        world, event = self.world, replace(action.happening, stopped=after)
+
+        def first_part(plan: Steps) -> Steps:
+            done = plan.size * (after - 1)
+            origin = world.state, event.title, *(draw.index for draw in world.luck.draws)
+            number = self._origins.setdefault(origin, len(world.rests))
+            if number == len(world.rests):
+                rest = Steps(plan.size, plan.name, plan.items[done:], plan.step, plan.rest)
+                world.rests.append(rest)
+            CURRENT.get().write(world.paused, _REST, TableEntry(number))
+            return Steps(plan.size, plan.name, plan.items[:done], plan.step)
+
         def do(look: Look | None) -> ActionResult:
-            self.world.stop_after = after
+            world.interrupt = first_part
             try:
                 return action.do(look)
             finally:
-                self.world.stop_after = 0
+                world.interrupt = None
 
-        return Action(replace(action.happening, stopped=after), do)
+        return Action(event, do)
+
+    def _resuming(self, rest: Steps) -> Action:
+        def run() -> Steps:
+            CURRENT.get().write(self.world.paused, _REST, None)
+            return rest
+
+        return Action(TraceEvent(RESUMED), lambda look: self.world.run(run, (), look))
+
+    def _abandoning(self, action: Action, paused: TableEntry) -> Action:
+        world = self.world
+
+        def do(look: Look | None) -> ActionResult:
+            before = world.state
+            try:
+                world.load_state(before - {world.number(world.paused, _REST, paused)})
+                return action.do(look)
+            finally:
+                world.load_state(before)
+
+        return Action(action.happening, do)
 
     def _restart(self, pause: int, forgets: bool) -> Action:
         """Return the action that stops the node for `pause` milliseconds and starts it again."""

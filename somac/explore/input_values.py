@@ -18,6 +18,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, sections
 from ..resolve import resolve
+from ..resolve.call_syntax import calls
 
 if TYPE_CHECKING:
     from somart.validation.declared_types import Type
@@ -43,6 +44,16 @@ MANY_IDS = (*"abcdefghijklmnopqrstuvw", *(f"a{number}" for number in range(LIMIT
 """Enough ids to exceed any such limit."""
 ROUND = (10, 100, 1_000, 1_000_000)
 
+NUMERALS = ("1", "2", "-1", "01", "0.5")
+INSTANTS = ("2026-01-02", "2026-01-01", "2025-12-31T23:00:00-01:00")
+FORMATTED = (
+    *("ab", "cd", "AB", "a@b.cd", "c@d.ef", "A@b.cd", "https://a.bc/d", "https://e.fg"),
+    *("12", "1234", "12345", "123456", "+123456789", "ab-cd", "AB-123", "ABC", "abcd1234"),
+    *INSTANTS,
+)
+"""Strings in common formats, of which those are tried that match a regular expression."""
+
+_PARSERS = {**dict.fromkeys(("to_int", "to_float", "decimal"), NUMERALS), "parse_time": INSTANTS}
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
 _INSTANCES = frozenset({"transition", "get_status", "valid_transitions", "forget"})
 _AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
@@ -68,6 +79,8 @@ class ValueHints:
     """Integer literals used as factors or divisors."""
     parsed: dict[str, str] = field(default_factory=dict)
     """Maps each string that is parsed as JSON to the variable that holds the result."""
+    formats: dict[str, Sequence[str]] = field(default_factory=dict)
+    """Valid examples of each string that is parsed as a number or a time, or must match a regex."""
     lengths: dict[str, list[int]] = field(default_factory=dict)
     """The numbers that the length of each string or list is compared with."""
     literals: set[str] = field(default_factory=set)
@@ -101,6 +114,7 @@ def hints_of(program: Program, inside: bool = False) -> ValueHints:
             _collect_hints(node, found, states)
             if inside:
                 _collect_string_hints(node, found)
+                _collect_formats(node, found)
     return found
 
 
@@ -166,6 +180,25 @@ def _collect_string_hints(node: n.Node, found: ValueHints) -> None:
                         found.texts.setdefault(name, []).extend(inner.prefix + i for i in IDS[:2])
                     elif named and isinstance(inner, n.LiteralPattern):
                         _compare(n.Name(name), inner.value, found)
+
+
+def _collect_formats(node: n.Node, found: ValueHints) -> None:
+    for name, args, _ in calls([node]):
+        examples: Sequence[str] = _PARSERS.get(name, ())
+        if name == "regex_test" and len(args) == 2 and isinstance(args[1], n.Str):
+            examples = _matching(args[1].value)
+        if examples and args:
+            found.formats.update((inner.name, examples) for inner in _names(args[0]))
+
+
+def _matching(pattern: str) -> list[str]:
+    from somart.errors import SomaError
+    from somart.std import regex_test
+
+    try:
+        return [text for text in FORMATTED if regex_test(text, pattern)]
+    except SomaError:  # The handler fails on an invalid pattern, whatever its argument is.
+        return []
 
 
 def _names(node: n.Node) -> Iterator[n.Name]:
@@ -241,9 +274,8 @@ class ValueGenerator:
         from somart.validation.declared_types import StringType
 
         named = name == "id" or name.endswith("_id")
-        return isinstance(kind, StringType) and (
-            named or (name in self.hints.ids and name not in self.hints.texts)
-        )
+        is_id = named or (name in self.hints.ids and name not in self.hints.texts)
+        return isinstance(kind, StringType) and is_id and name not in self.hints.formats
 
     def of(self, name: str, kind: Type) -> list[object]:
         """Return the values to try that the type accepts, simplest first."""
@@ -294,7 +326,7 @@ class ValueGenerator:
         hints = self.hints
         if name in hints.parsed:
             return list(map(json.dumps, self._maps(sorted(hints.read.get(hints.parsed[name], ())))))
-        own = list(dict.fromkeys(hints.texts.get(name, ())))
+        own = list(dict.fromkeys((*hints.texts.get(name, ()), *hints.formats.get(name, ()))))
         sized = self.sized_strings(name)
         if not self._wide:
             both = name in hints.told_apart or (self._edges and hints.thorough)

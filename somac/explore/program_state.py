@@ -62,6 +62,10 @@ RUN_COST, RECALL_COST, FACT_COST = 45, 4, 1
 
 Body = Callable[..., Any]
 _NO_ID = ("", True)
+_BOOKKEEPING = (
+    *(".#next_id", ".#outbox", ".#job_status", ".#since"),
+    *("#clock", "#taken", "#names", "#lines", "#paused"),
+)
 
 
 class TableRow(NamedTuple):
@@ -128,8 +132,11 @@ class ModelWorld:
         """The coverage blocks that ran in successful calls."""
         self.moved: set[int] = set()
         """The facts that some call has overwritten or deleted."""
-        self.stop_after = 0
-        """The number of transactions to run of a handler with an `each`; 0 runs all."""
+        self.interrupt: Callable[[Steps], Steps] | None = None
+        """If set, it returns the part of an `each` that runs before other steps can."""
+        self.rests: list[Steps] = []
+        self.paused = engine.scratch_table("#paused")
+        """The index in `rests` of the rest of an interrupted `each`, while that can still run."""
         self._disable_waiting()
         self.tables: Sequence[StateTable] = engine.tables
         self._evicting = engine.evicting
@@ -169,6 +176,10 @@ class ModelWorld:
             self._drawn += 1
             if str(self._drawn) not in used:
                 return str(self._drawn)
+
+    def never_reuse_job_keys(self) -> None:
+        """Give each job a key of its own, at the cost of more states."""
+        self.app.new_key = self._new_name
 
     def _new_name(self) -> str:
         transaction = CURRENT.get()
@@ -318,6 +329,7 @@ class ModelWorld:
         self.luck.passed.clear()
         self.meter.work += RUN_COST + FACT_COST * len(self.state)
         self._drawn = 0
+        memory = None if self.interrupt else memory  # It holds the writes of complete calls.
         for table in self._evicting:
             memory = None  # Reads change the eviction order, so do not memoize.
             line = self._lines.entry(table.name)
@@ -333,7 +345,8 @@ class ModelWorld:
             if isawaitable(result):
                 result = drive(result, "what is explored")
             if type(result) is Steps:
-                self._run_batches(result)
+                plan = self.interrupt(result) if self.interrupt else result
+                drive(within_async(plan), "what is explored")
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
             if (check := self.app.loop.rules) is not None:
@@ -361,12 +374,6 @@ class ModelWorld:
             CURRENT.reset(token)
             transaction.abort()
             self._store.reset_record_numbers()
-
-    def _run_batches(self, plan: Steps) -> None:
-        if self.stop_after:
-            items = plan.items[: plan.size * (self.stop_after - 1)]
-            plan = Steps(plan.size, plan.name, items, plan.step)
-        drive(within_async(plan), "what is explored")
 
     def _memoize(self, memory: Memory, reader: TrialReader, changes: list[Change]) -> None:
         """Memoize a call, unless it read more than single keys or was nondeterministic."""
@@ -412,6 +419,4 @@ def _id_in(table: StateTable, key: Key) -> tuple[str, bool]:
 
 def is_bookkeeping(table: StateTable) -> bool:
     """Return whether a table holds bookkeeping (counters, jobs, timestamps), not entities."""
-    return table.name.endswith(
-        (".#next_id", ".#outbox", ".#job_status", ".#since", "#clock", "#taken", "#names", "#lines")
-    )
+    return table.name.endswith(_BOOKKEEPING)

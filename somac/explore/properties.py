@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
@@ -18,13 +19,15 @@ from somart.txn.transaction import CURRENT, drive
 from somart.values import text
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import rewrite, walk
 from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import Program
 from ..frontend.source import Span
 from ..frontend.spelling import nearest
 from ..manifest import DATA_KEYS, Manifest
 from ..resolve.call_syntax import literal_string
 from ..verify.data_rules import id_is_only_a_key, manifest_line, uses_id
+from .external_stubs import COMPARED
 from .input_values import TEXTS
 from .slicing import STATES
 
@@ -78,10 +81,39 @@ def decided_by(
             values = list(dict.fromkeys((*ids, *TEXTS, *stored)))
         every = values if values and demand.over_values else ids
         world.meter.work += RULE_COST * len(every)
+        world.luck.compared.clear()
         why = demand.broken(every)
+        if not why and (computed := [one for one in world.luck.compared if one not in every]):
+            world.meter.work += RULE_COST * len(computed)
+            why = demand.broken(computed)
         if bool(why) is not demand.wish:
             found.append((demand, why))
     return found
+
+
+def with_compared_values(program: Program) -> Program:
+    """Return the program with rules that print the computed values which they compare with `_id`.
+
+    A string such as "{row.floor}-{row.desk}" is stored nowhere, but the rule must hold for it.
+    """
+
+    def printed(side: n.Expr, other: n.Expr) -> n.Expr:
+        if other != n.Name("_id") or isinstance(side, n.Name | n.Field):
+            return side
+        args = n.Str(COMPARED, (COMPARED,), span=side.span), rewrite(side, replace)
+        return n.Binary("??", n.Call("print", args, span=side.span), side, span=side.span)
+
+    def comparison(node: n.Node) -> n.Node:
+        if not (isinstance(node, n.Binary) and node.op in ("==", "!=")):
+            return node
+        left, right = node.left, node.right
+        return replace(node, left=printed(left, right), right=printed(right, left))
+
+    def rule(node: n.Node) -> n.Node:
+        is_searched = isinstance(node, n.DataRule) and not node.enforced
+        return rewrite(node, comparison) if is_searched else node
+
+    return program.with_cells(tuple(rewrite(cell, rule) for cell in program.cells))
 
 
 class StateProperties:

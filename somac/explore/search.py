@@ -21,7 +21,7 @@ from .program_state import ENDLESS, Action, ModelWorld, State
 from .progress import ExplorationMonitor
 from .properties import Decided, StateProperty, decided_by
 from .symmetry import id_swaps
-from .trace_step import PYTHON, Script, TraceEvent
+from .trace_step import RESUMED, PYTHON, Script, TraceEvent
 
 STATES_MAX = 1_000_000
 """Each state takes about 2 KB."""
@@ -76,8 +76,9 @@ class Violation(Frozen):
 
     @property
     def needs_fault(self) -> bool:
-        """Whether the trace includes a loss of memory or an interrupted handler."""
-        return any(step.is_fault for step in self.steps)
+        """Whether the trace includes a loss of memory or a handler that does not end."""
+        resumed = sum(step.told == RESUMED for step in self.steps)
+        return sum(step.is_fault for step in self.steps) > resumed
 
 
 class FailedCall(Frozen):

@@ -14,7 +14,7 @@ from somart.model.retry_policy import DONE, FAILED
 from somart.storage.interface import TableHandle
 from somart.storage.rows import Key, TableEntry
 from somart.txn.arrivals import arrival_key
-from somart.txn.job_outbox import CALL, Job, decode_job, error_of
+from somart.txn.job_outbox import CALL, Job, decode_job, error_of, job_id_of
 from somart.txn.job_status import record_end
 from somart.txn.transaction import CURRENT
 
@@ -297,7 +297,7 @@ class TimeActions:
             last = replace(call, tried=max(call.policy.tries - 1, 0))
             return lambda: put(last.failed(error, world.now, 0.0, heard))
 
-        def do(look: Look | None) -> ActionResult:
+        def attempt(look: Look | None) -> ActionResult:
             info = (find(call.runs) or (None,))[0]
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
                 answers: list[Any] = []
@@ -316,8 +316,25 @@ class TimeActions:
                 return outcome
             return world.run(failed(outcome.error), (), look)._replace(error=None)
 
-        told = ", ".join(map(str, call.args))
-        return Action(TraceEvent(f"the stored call of {call.runs}({told}) runs"), do)
+        told = f"the stored call of {call.runs}({', '.join(map(str, call.args))}) runs"
+        return Action(TraceEvent(told), partial(self._as_job, key, attempt))
+
+    def _as_job(
+        self, key: Key, do: Callable[[Look | None], ActionResult], look: Look | None
+    ) -> ActionResult:
+        self._world.luck.job_key = job_id_of(key)
+        try:
+            return do(look)
+        finally:
+            self._world.luck.job_key = None
+
+
+def keeps_job_keys(program: Program) -> bool:
+    """Return whether the program uses `call_key()` other than as a part of an HTTP request."""
+    written = resolve(program).written
+    found = [one for cell in program.all_cells for one in written(cell) if type(one) is n.Call]
+    sent = {id(part) for call in found if call.name.startswith("http_") for part in written(call)}
+    return any(call.name == "call_key" and id(call) not in sent for call in found)
 
 
 def _then(result: Any, take: Callable[[Any], None]) -> Any:

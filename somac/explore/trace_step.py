@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from ..frontend.lazy_dataclass import Frozen
 
 RESTART = "the program is restarted"
+RESUMED = "the `each` runs to its end"
 _CALL = re.compile(
     r"(?P<name>[^( ]+)\((?P<args>.*)\)(?: as (?P<user>[^ ,]+))?[^()]*?"
     r"(?:, up to transaction (?P<stopped>\d))?",

@@ -4,6 +4,7 @@ import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.replay import broken_after
+from somac.explore.trace_step import RESUMED
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somac.verify.data_rules import ClientCall
@@ -39,6 +40,31 @@ VIOLATIONS = {
         """rule "r" (n.values |> count(v => to_string(v) == _id)) <= 1
         on put(id: String) { n.set(id, 77) }""",
         "put b",
+    ),
+    "a computed string is an id": (
+        """rule "r" (n.values |> count(v => "row {v}" == _id)) <= 1
+        on put(id: String) { n.set(id, 77) }""",
+        "put b",
+    ),
+    "a number has two spellings": (
+        f"""{AT_MOST_ONE}
+        on put(seat: String) {{
+            require !s.has(seat) else taken
+            s.set(seat, "")
+            let id = to_int(seat)
+            {ADD}
+        }}""",
+        "put 01",
+    ),
+    "a string is a time": (
+        f"""{AT_MOST_ONE}
+        on stay(from: String, to: String) {{ n.set("k", parse_time(from) - parse_time(to)) }}""",
+        "stay 2026-01-02 2026-01-01",
+    ),
+    "a string matches a regular expression": (
+        f"""{AT_MOST_ONE}
+        on put(mail: String) {{ if regex_test(mail, "^[a-z]+@[a-z.]+$") {{ n.set(mail, 2) }} }}""",
+        "put a@b.cd",
     ),
     "a stored string changes": (
         f"""{AT_MOST_ONE}
@@ -132,6 +158,36 @@ def test_the_start_hook_runs_first_and_clients_cannot_call_it(search):
     [found] = search("""memory { runs: Map<String, Int> [ephemeral] }
         rule "r" runs.get("init") == 1
         on init() { runs.set("init", (runs.get("init") ?? 0) + 1) }""")
+    assert found.status == "pass"
+
+
+def test_each_job_has_its_own_key(search):
+    [found] = search(
+        f"""{AT_MOST_ONE}  on go() {{ later _book() }}
+        on _book() {{ let id = to_string(call_key())  {ADD} }}""",
+        states=30,
+    )
+    assert found.status == "pass"
+
+
+@pytest.mark.parametrize("head", ["on pay_all()", "every 1h"])
+@pytest.mark.parametrize(("check", "status"), [("true", "fail"), ("!n.has(id)", "pass")])
+def test_an_each_goes_on_after_calls_of_other_clients(head, check, status, search, tmp_path):
+    [found] = search(f"""{AT_MOST_ONE}
+        on pay() {{ n.set("k", 1) }}
+        {head} {{
+            let due = ["k"] |> filter(id => !n.has(id))
+            each 1 id in due {{ if {check} {{ {ADD} }} }}
+        }}""")
+    assert found.status == status
+    titles = [step.title for step in found.way]
+    assert titles[1:] == ["App.pay()", RESUMED] * (status == "fail")
+    assert bool(broken_after(tmp_path / "app.cell", "r", titles)) == (status == "fail")
+
+
+def test_a_timer_does_not_overlap_with_its_own_each(search):
+    [found] = search(f"""{AT_MOST_ONE}
+        every 1h {{ each 1 id in ["k"] |> filter(id => !n.has(id)) {{ {ADD} }} }}""")
     assert found.status == "pass"
 
 
