@@ -17,6 +17,14 @@ from .terms import ITEM, Term
 from .values import ANY
 
 _OR, _AND, _COMPARISON, _SUM, _PRODUCT, _ATOM = range(6)
+_CONTENTS = {
+    "int": ("Int",),
+    "real": ("Decimal", "Float"),
+    "atom": ("String", "Variant"),
+    "truth": ("Bool",),
+    "size": ("List", "Map"),
+}
+"""The types whose content each part of a value is."""
 _OPERATORS = {"product": "*", "remainder": "%"}
 
 
@@ -195,6 +203,15 @@ def describe_failure(
     return f"{step.name}({', '.join(args)})" if is_call else step.name, tuple(facts)
 
 
+def _is_meaningful(column: Term, model: Model) -> bool:
+    """Return whether a column is the content of a value, given the type of that value."""
+    flags = {name: t.apply(column.data._replace(part=name), "Bool", *column.args) for name in ANY}
+    known = {name: model.value(flag) for name, flag in flags.items() if model.knows(flag)}
+    # The first flag that is set decides, and the last possible type has none.
+    types = [name for name in known if known[name]][:1] or [n for n in ANY if n not in known]
+    return any(name in types for name in _CONTENTS.get(column.data.part, ()))
+
+
 def _row_fact(
     term: Term, table: Table, has: Term, model: Model, printer: LemmaPrinter
 ) -> list[str]:
@@ -203,7 +220,7 @@ def _row_fact(
         missing = literal(table.states[0]) if table.states else "()"
         row = f"get_status({key})" if table.states else f"{table.name}.get({key})"
         return [f"{row} = {missing}"]
-    if term.data.part not in ("int", "real", "atom", "truth", "size"):
+    if not _is_meaningful(term, model):
         return []
     place = printer.place(term, [key]) + (".len" if term.data.part == "size" else "")
     return [f"{place} = {literal(model.value(term))}"]

@@ -90,7 +90,7 @@ class Induction:
         tables: Mapping[str, Table],
     ) -> None:
         self._solver = solver
-        queries = ((step, Query(obligation, facts, tables)) for step, obligation in duties)
+        queries = ((step, Query(one, facts, tables, step.body is not None)) for step, one in duties)
         self._queries = [(step, query) for step, query in queries if query.changed]
         self._checked: dict[Query, GroundQuery] = {}
         self._budget = solver.spent + ATTEMPT_RESOURCES

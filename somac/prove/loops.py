@@ -102,6 +102,10 @@ class _Jumps:
     returns: Term
     result: Value
 
+    @property
+    def leaves(self) -> Term:
+        return t.or_(self.breaks, self.returns)
+
 
 class Loops:
     """The loops of one interpreter."""
@@ -121,8 +125,8 @@ class Loops:
             return self._each(node, items)
         if items.elements is not None and len(items.elements) <= UNROLLED_ITEMS:
             self._unroll(node, items.elements)
-        elif not self._summarize(node, items):
-            self.repeat(node, lambda: self._iteration(node, self.any_item(items)))
+        else:
+            self._for(node, items)
         return self._run.unknown(gap=Gap("the value of a loop", node.span))
 
     def any_item(self, items: Value) -> Value:
@@ -176,8 +180,8 @@ class Loops:
 
     # --- Independent iterations -------------------------------------------------------------------
 
-    def _summarize(self, node: n.For, items: Value) -> bool:
-        """Apply the effect of all iterations at once. Return False if they depend on each other."""
+    def _for(self, node: n.For, items: Value) -> None:
+        """Summarize the iterations if they are independent, and otherwise use induction."""
         run, frame = self._run, self._code.frame
         variables, returns = frame.variables, frame.returns
 
@@ -190,9 +194,16 @@ class Loops:
         gap = Gap("a variable that a loop assigns", node.span)
         one = iterate(run, items, self._assigned(node), body, gap)
         frame.variables, frame.returns = variables, returns
-        leaves = t.or_(one.result.breaks, one.result.returns)
-        if one.progress.writes and (leaves is not FALSE or not _is_independent(one)):
-            return False
+
+        def inductively() -> Value:
+            self.repeat(node, lambda: self._iteration(node, self.any_item(items)))
+            return NULL
+
+        self._code.branch(_is_independent(one), lambda: self._summarize(one, gap), inductively)
+
+    def _summarize(self, one: Iteration[Var, _Jumps], gap: Gap) -> Value:
+        """Apply the effect of all iterations at once."""
+        run, variables, leaves = self._run, self._code.frame.variables, one.result.leaves
         self._apply_writes(one)
         for var, final in one.finals.items():
             value = final if leaves is FALSE else run.unknown(v.union(final.cases), gap)
@@ -202,7 +213,7 @@ class Loops:
         run.fail(t.and_(one.somewhere(one.progress.failed), is_reached))
         if one.result.returns is not FALSE:
             self._return_from(one)
-        return True
+        return NULL
 
     def _apply_writes(self, one: Iteration[Var, _Jumps]) -> None:
         now, after = self._run.now, one.progress.state
@@ -280,12 +291,28 @@ class Loops:
         return code.leave(run.unknown() if rest is None else rest(NULL))
 
 
-def _is_independent(one: Iteration[Var, _Jumps]) -> bool:
-    """Return whether an iteration uses only its own row of each table that the loop writes."""
+def _is_independent(one: Iteration[Var, _Jumps]) -> Term:
+    """Return the condition that each iteration uses only its own row of the written tables.
+
+    In `for row in slot.values { slot.delete(row.id) }`, that depends on the ids in the rows.
+    """
     writes = one.progress.writes
+    if writes and one.result.leaves is not FALSE:
+        return FALSE
     written = {write.table for write in writes}
     read = (key for table, key in one.progress.reads if table in written)
-    return all(key is one.position for key in (*(write.key for write in writes), *read))
+    differs = []
+    for key in dict.fromkeys((*(write.key for write in writes), *read)):
+        if key is None or not (key is one.position or _is_from_own_row(key, one, written)):
+            return FALSE
+        differs.append(t.not_(t.eq(key, one.position)))
+    return t.not_(one.somewhere(t.or_(*differs)))
+
+
+def _is_from_own_row(key: Term, one: Iteration[Var, _Jumps], written: set[Table]) -> bool:
+    names = {table.name for table in written}
+    columns = (term for term in t.subterms([key]) if t.has_role(term, "column"))
+    return any(term.data.name in names and term.args[0] is one.position for term in columns)
 
 
 def _for_all(position: Term, applies: Term, after: Layer, before: Layer) -> Layer:

@@ -38,6 +38,7 @@ class Property:
     name: str
     formula: Callable[[Interpreter], Term]
     span: Span | None = None
+    enforced: bool = False
     holds: Term = TRUE
     gap: Gap | None = None
     run: Execution = field(init=False)
@@ -54,7 +55,7 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
     """Return the well-formed properties. Call this before the steps are translated."""
     cells = [cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")]
     found = [
-        Property("rule", rule.name, partial(_rule, body), rule.span)
+        Property("rule", rule.name, partial(_rule, body), rule.span, rule.enforced)
         for cell in cells
         for rule, body in zip(
             sections(cell, n.DataRule),

@@ -57,9 +57,17 @@ class Prover:
     def _finder(self) -> FactFinder:
         return FactFinder(self._context, self._steps)
 
-    def prove(self, properties: Sequence[Property], effort: Effort) -> dict[Property, Outcome]:
-        """Try ever larger sets of facts on the open properties."""
-        self._rules = {Fact(t.not_(one.holds), is_property=True): one for one in properties}
+    def prove(
+        self, properties: Sequence[Property], effort: Effort, checked: Collection[Property] = ()
+    ) -> dict[Property, Outcome]:
+        """Try ever larger sets of facts on the open properties.
+
+        The runtime rejects transactions that violate one of those that are `checked`.
+        """
+        self._rules = {
+            Fact(t.not_(one.holds), is_property=True, is_rejected=one in checked): one
+            for one in properties
+        }
         for rule in self._rules:
             self._attempt([rule], [rule])
         if effort == Effort.NO_LEMMAS:

@@ -31,11 +31,13 @@ class Fact:
     """A statement about `KEY` in a state. A lemma says that some facts never hold together.
 
     The fact of a property is that it is violated. Lemmas of two facts need both to be `pairable`.
+    No transaction commits with a fact that `is_rejected`.
     """
 
     term: Term
     pairable: bool = False
     is_property: bool = False
+    is_rejected: bool = False
 
     @cached_property
     def tables(self) -> frozenset[str]:
@@ -95,14 +97,20 @@ class Query:
     """An obligation for some facts. `changed` are those that the step may change."""
 
     def __init__(
-        self, obligation: Obligation, facts: Sequence[Fact], tables: Mapping[str, Table]
+        self,
+        obligation: Obligation,
+        facts: Sequence[Fact],
+        tables: Mapping[str, Table],
+        is_transaction: bool,
     ) -> None:
         self._points, self._goal = obligation.assumed, obligation.goal
         self._facts, self._tables = facts, tables
         self._pairable = mask_of(at for at, fact in enumerate(facts) if fact.pairable)
         self._ground: GroundQuery | None = None
         self.after = [fact.in_state(self._goal.state) for fact in facts]
-        self.concerned = self._concerned(self._goal)
+        commits = is_transaction and self._goal.tables is None  # Otherwise it is at a loop head.
+        self._rejected = mask_of(at for at, one in enumerate(facts) if commits and one.is_rejected)
+        self.concerned = self._concerned(self._goal) & ~self._rejected
         certain = [p for p in self._points if p.condition is TRUE and p.tables is None]
         self.changed = mask_of(
             at
@@ -136,6 +144,7 @@ class Query:
         sums = Sums(touched, [term for _, terms in rows for term in terms.values()])
         goal = {at: sums.ground(term) for at, term in goal.items()}
         required = [sums.ground(self._goal.condition)]
+        required += (t.not_(term) for at, term in goal.items() if self._rejected >> at & 1)
         in_goal = sums.count
         for _, terms in rows[: len(self._points)]:  # Only the sums at `GOAL` get witnesses.
             for term in terms.values():

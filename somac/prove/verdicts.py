@@ -60,6 +60,7 @@ class Verdicts:
         for level in (None, "strong", "causal", "eventual"):
             usable = {one.name for one in tables if _level(one, self._tables.is_clustered) == level}
             serial = self._prove(properties, duties, usable) | serial
+            serial |= self._with_enforced_rules(serial, duties, usable)
         replicated = [
             one
             for one, outcome in serial.items()
@@ -74,6 +75,22 @@ class Verdicts:
             merged |= self._prove(replicated, list(self._merges.duties()), usable, effort)
         for one in self._model.properties:
             yield self._proof(one, serial.get(one), merged.get(one))
+
+    def _with_enforced_rules(
+        self, known: dict[Property, Outcome], duties: list[Duty], usable: Collection[str]
+    ) -> dict[Property, Outcome]:
+        """Attempt the open properties again, with the enforced rules whose check stays as lemmas.
+
+        Those get no proof in this way, since a proof would remove the check that others rely on.
+        """
+        own = [one for one in known if all(table.name in usable for table in self._read_by(one))]
+        unproved = [one for one in own if known[one].obstacle is not None]
+        checked = [one for one in unproved if one.enforced]
+        if not 0 < len(checked) < len(unproved):
+            return {}
+        prover = Prover(self._model.context, self._solver, duties, usable)
+        found = prover.prove(own, self._effort, checked)
+        return {one: found[one] for one in unproved if not one.enforced}
 
     def _read_by(self, one: Property) -> list[Table]:
         return [self._tables.by_name[name] for name in t.tables_of(one.holds)]

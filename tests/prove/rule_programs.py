@@ -104,6 +104,7 @@ class _Writer:
             parts.append(f"on h{at}({', '.join(declared)}) {self._body(names)}")
         edition = "2027" if rng.random() < 0.3 else None
         parts += self._job_handlers() if "jobs" in self._features else ()
+        parts += self._sweep() if "records" in self._features else ()
         lines = "".join(f"    {part}\n" for part in parts if part)
         return Generated(f"cell Random {{\n{lines}}}\n", edition, self._eventful)
 
@@ -119,6 +120,15 @@ class _Writer:
         self._names = set(names)
         job = self._pick("_job", "send")
         return [*parts, f"on begin{head}) {{ {self._write()}  later {job}(id, n) }}"]
+
+    def _sweep(self) -> list[str]:
+        """Return a loop whose iterations are independent only if each row holds its own key."""
+        write = self._pick("r.delete(row.s)", "r.set(row.s, { ...r.get(row.s), n: row.n + 1 })")
+        held = self._pick("id", "other")
+        return [
+            f"on keep(id: String, other: String) {{ r.set(id, {{ n: 1, s: {held} }}) }}",
+            f"on sweep(n: Int) {{ for row in r.values {{ if row.n >= n {{ {write} }} }}  () }}",
+        ]
 
     def _body(self, names: Sequence[str]) -> str:
         self._names = set(names)

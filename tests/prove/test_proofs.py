@@ -149,6 +149,28 @@ PAIRS = {
         "0",
         "-1",
     ),
+    "a loop over rows that hold their key": (
+        f"{SLOTS} memory {{ u: Map<String, Map> [persistent] }} "
+        'rule "r" !u.has(_id) || n.has(u.get(_id).by) '
+        "on add(id: String, other: String, by: String) { n.set(by, 1)  u.set(id, { id: ?, by }) }"
+        "on f(by: String) { n.delete(by) "
+        "for row in u.values |> filter(e => e.by == by) { u.delete(row.id) } }",
+        "id",
+        "other",
+    ),
+    "an enforced rule is a lemma": (
+        f'{SLOTS} {POSITIVE} rule "other" ? (m.get(_id) ?? 0) >= 0 '
+        "on f(id: String) { n.set(id, m.get(id) ?? 0) } on g(x: Int) { m.set(1, x) }",
+        "[enforced]",
+        "",
+    ),
+    "an enforced rule holds only between transactions": (
+        f'{SLOTS} {POSITIVE} rule "other" [enforced] (m.get(_id) ?? 0) >= 0 '
+        'on g(x: Int) { m.set(1, x) } on f(ids: List<String>) { m.set("a", ?) '
+        'for id in ids { n.set(id, m.get("a"))  m.set(id, 0) }  m.set("a", 0) }',
+        "1",
+        "-1",
+    ),
     "a loop that searches": (
         f"{SLOTS} {POSITIVE} on g(id: String, x: Int) {{ m.set(id, x) }} "
         "on _low() { for x in m.values { if x < ? { return true } } false }"
@@ -259,6 +281,21 @@ def test_a_rule_that_is_not_proved_is_no_lemma():
     body = f'{SLOTS} {POSITIVE} rule "other" (m.get(_id) ?? 0) >= 0'
     body += "on f(id: String) { n.set(id, m.get(id) ?? 0) } on g(x: Int) { m.set(1, x) }"
     assert not any(proof.proved for proof in prove(program_of(body), Manifest()).values())
+
+
+def test_enforced_rules_do_not_prove_each_other():
+    body = f'{SLOTS} rule "r" [enforced] n.get(_id) != 1 rule "s" [enforced] n.get(_id) != 1 '
+    body += 'rule "t" n.get(_id) != 1 on f(x: Int) { n.set(1, x) }'
+    proofs = prove(program_of(body), Manifest())
+    assert {name for name, proof in proofs.items() if proof.proved} == {"t"}
+
+
+def test_a_hint_shows_one_value_for_a_row_of_any_type():
+    body = f'{SLOTS} rule "r" to_string(n.get("a")) != "8" on g() {{ n.set("a", true) }} '
+    obstacle = proof_of(
+        body + 'on h() { n.set("a", 1) } on f() { n.set("a", n.get("a") + 3) }'
+    ).obstacle
+    assert [fact for fact in obstacle.state if fact.startswith("n.")] == ['n.get("a") = 5']
 
 
 def test_a_failed_induction_shows_the_step_and_its_state():

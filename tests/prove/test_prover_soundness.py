@@ -47,7 +47,7 @@ MUTANTS = {
     "try does not roll back": (State, "unless", lambda _: lambda self, *_: self, 158),
     "Int keys are not Strings": (t, "text", lambda _: lambda a: t.string("?"), 24),
     "sums ignore touched keys": (sums, "_is_outside", lambda _: lambda *_: t.FALSE, 5),
-    "iterations are independent": (loops, "_is_independent", lambda _: lambda _: True, 621),
+    "iterations are independent": (loops, "_is_independent", lambda _: lambda _: t.TRUE, 621),
     "loop heads are not checked": (Execution, "require_invariant", lambda _: lambda *_: None, 14),
     "jobs never end": (steps, "_jobs", lambda _: lambda _: (), 5),
     "jobs lose their arguments": (memory.Memory, "take_job", _without_jobs, 5),
