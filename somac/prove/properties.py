@@ -15,6 +15,7 @@ from ..frontend.program import sections
 from ..frontend.source import Span
 from ..manifest import Manifest
 from ..resolve.bodies import Body, all_bodies
+from ..resolve.rule_reads import rule_reads
 from . import terms as t
 from . import values as v
 from .context import Context
@@ -32,13 +33,17 @@ _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 
 @dataclass(eq=False)
 class Property:
-    """A property. After `translate`, it holds for `KEY` if and only if `holds` does."""
+    """A property. After `translate`, it holds for `KEY` if and only if `holds` does.
+
+    It `is_checked` if it is `enforced` so that no transaction can commit a violation.
+    """
 
     kind: str
     name: str
     formula: Callable[[Interpreter], Term]
     span: Span | None = None
     enforced: bool = False
+    is_checked: bool = False
     holds: Term = TRUE
     gap: Gap | None = None
     run: Execution = field(init=False)
@@ -55,7 +60,14 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
     """Return the well-formed properties. Call this before the steps are translated."""
     cells = [cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")]
     found = [
-        Property("rule", rule.name, partial(_rule, body), rule.span, rule.enforced)
+        Property(
+            "rule",
+            rule.name,
+            partial(_rule, body),
+            rule.span,
+            rule.enforced,
+            _is_checked(context, body, rule),
+        )
         for cell in cells
         for rule, body in zip(
             sections(cell, n.DataRule),
@@ -65,6 +77,17 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
     ]
     machines = [machine for cell in cells for machine in sections(cell, n.Machine)]
     return [*found, *_MachineProperties(context, machines, manifest).all()]
+
+
+def _is_checked(context: Context, body: Body, rule: n.DataRule) -> bool:
+    """Return whether the check at commit covers all ids. A scan skips those that begin with `__`."""
+    if not rule.enforced:
+        return False
+    reads = rule_reads(context.program, body.cell, rule).reads
+    return all(read.rows == "key" for read in reads) or all(
+        isinstance(read.member, n.Slot) and read.member.name in context.fully_listed
+        for read in reads
+    )
 
 
 def _rule(body: Body, code: Interpreter) -> Term:

@@ -85,8 +85,8 @@ class Verdicts:
         """
         own = [one for one in known if all(table.name in usable for table in self._read_by(one))]
         unproved = [one for one in own if known[one].obstacle is not None]
-        checked = [one for one in unproved if one.enforced]
-        if not 0 < len(checked) < len(unproved):
+        checked = [one for one in unproved if one.is_checked]
+        if not checked or all(one.enforced for one in unproved):
             return {}
         prover = Prover(self._model.context, self._solver, duties, usable)
         found = prover.prove(own, self._effort, checked)

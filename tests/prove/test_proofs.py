@@ -170,6 +170,13 @@ PAIRS = {
         "[enforced]",
         "",
     ),
+    "an enforced rule skips hidden rows": (
+        f'{SLOTS} rule "r" !n.has(_id) || m.has("a") '
+        'rule "other" [enforced] !n.has(_id) || m.has("a") '
+        'on f() { m.set("a", 1)  n.set("?", 1) } on g() { m.delete("a") }',
+        "k",
+        "__k",
+    ),
     "an enforced rule holds only between transactions": (
         f'{SLOTS} {POSITIVE} rule "other" [enforced] (m.get(_id) ?? 0) >= 0 '
         'on g(x: Int) { m.set(1, x) } on f(ids: List<String>) { m.set("a", ?) '
