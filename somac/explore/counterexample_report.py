@@ -15,11 +15,11 @@ from ..frontend.program import Program, handlers_of
 from ..verify.finding_messages import join_names
 from ..verify.findings import Finding
 from .lost_updates import LostUpdate
-from .program_state import NEW
 from .properties import StateProperty
 from .results import CombinedResults, SearchBounds
 from .search import FailedCall, Violation
 from .trace_step import TraceEvent
+from .uuids import with_names
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")
@@ -123,7 +123,7 @@ class FindingFormatter:
                 "pass", sentence, demand.name, demand.place, calls=calls, way=steps
             )
         after = f"after {count(len(steps), 'step')}" if steps else "from the start"
-        sentence = f"{broken.why} {after}"
+        sentence = f"{with_names(broken.why)} {after}"
         if any(step.stopped for step in steps):
             sentence += ": an `each` lets others see, and change, what is half done"
         elif broken.needs_fault:
@@ -155,7 +155,7 @@ class FindingFormatter:
             sentence = f"{call} can fail with an error of the program{where}: {one.error.message}"
         calls = tuple(self.lines(one.steps))
         return TracedFinding(
-            "warning", sentence, calls=calls, counted=not one.refused, way=one.steps
+            "warning", with_names(sentence), calls=calls, counted=not one.refused, way=one.steps
         )
 
     # --- Shell commands ---------------------------------------------------------------------------
@@ -163,7 +163,7 @@ class FindingFormatter:
     def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
         """Yield one shell line per step. A step that has no command becomes a comment."""
         for step in steps:
-            made = [arg for arg in step.args if isinstance(arg, str) and arg.startswith(NEW)]
+            made = [arg for arg in step.args if isinstance(arg, str) and with_names(arg) != arg]
             remarks = [
                 f"as {step.user}" * bool(step.user),
                 f"on {step.node}" * bool(step.node and not step.told.startswith(step.node)),
@@ -172,7 +172,7 @@ class FindingFormatter:
                 *step.remarks,
             ]
             remark = " ".join(filter(None, remarks))
-            yield f"{self._line(step)}  # {remark}" if remark else self._line(step)
+            yield with_names(f"{self._line(step)}  # {remark}" if remark else self._line(step))
 
     def _line(self, step: TraceEvent) -> str:
         if not step.handler:

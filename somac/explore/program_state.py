@@ -45,6 +45,7 @@ from .call_timeout import SECONDS, HandlerTimeout, Watchdog
 from .external_stubs import StubEnvironment
 from .progress import WorkMeter
 from .trace_step import Script, TraceEvent
+from .uuids import nth_uuid
 
 if TYPE_CHECKING:
     from somart.txn.program import ProgramSpec
@@ -53,8 +54,6 @@ State = frozenset[int]
 BEGINNING = 1_767_225_600_000
 """The start time of every exploration: midnight UTC on 1 January 2026, in milliseconds."""
 
-NEW = "new-"
-"""The prefix of the ids that `uuid` returns."""
 ENDLESS = f"it does not end within {SECONDS:g} s"
 """The error message for a call that times out."""
 RUN_COST, RECALL_COST, FACT_COST = 45, 4, 1
@@ -186,7 +185,7 @@ class ModelWorld:
         last = transaction.get(self.names, "given")
         number = 1 if last is None else last.value + 1
         transaction.write(self.names, "given", TableEntry(number))
-        return f"{NEW}{number}"
+        return nth_uuid(number)
 
     # --- States -----------------------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from somart.executor.job_binding import find_handler
+from somart.executor.job_binding import arguments_for, find_handler
 from somart.jobs.state_timeouts import StateTimeout
 from somart.model.program_spec import TimerInfo
 from somart.model.retry_policy import DONE, FAILED
@@ -50,18 +50,29 @@ class _TimerBlock(Frozen):
     info: TimerInfo
     key: str
 
-    def due(self, now: int, started: int) -> int:
+    @property
+    def is_relative(self) -> bool:
+        """Whether an interval counts from the previous run, so that a late run delays the next."""
+        return self.info.kind == "every" and not (self.info.calendar or self.cell.soma_scale)
+
+    def _delay(self, last: int) -> int:
+        """Return by how much the schedule is shifted after a run at the time `last`."""
+        return last - self.info.latest_due(last) if last and self.is_relative else 0
+
+    def due(self, now: int, started: int, last: int) -> int:
         """Return the latest due time up to `now`, or 0 if the timer has not been due yet."""
         if self.info.kind == "every":
-            latest = self.info.latest_due(now)
+            delay = self._delay(last)
+            latest = self.info.latest_due(now - delay) + delay
             return latest if latest > BEGINNING else 0
         time = started + self.info.milliseconds
         return time if time <= now else 0
 
-    def next_due(self, now: int, started: int) -> int | None:
+    def next_due(self, now: int, started: int, last: int = 0) -> int | None:
         """Return the first due time after `now`, if any."""
         if self.info.kind == "every":
-            return self.info.due_after(now)
+            delay = self._delay(last)
+            return self.info.due_after(now - delay) + delay
         time = started + self.info.milliseconds
         return time if time > now else None
 
@@ -131,7 +142,11 @@ class TimeActions:
             yield from (self._tick(block, 1) for block in blocks if self._ready(block))
             return
         now = self._world.now
-        due = [self._tick(block, time) for block in blocks if (time := self._due(block, now))]
+        due = [
+            self._tick(block, now if block.is_relative else time)
+            for block in blocks
+            if (time := self._due(block, now))
+        ]
         for stay, cell, info in self._stays:
             due += [
                 self._state_timeout_action(stay, cell, info, one.instance)
@@ -152,7 +167,7 @@ class TimeActions:
         return block.info.kind == "every" or not self._last_run(block)
 
     def _due(self, block: _TimerBlock, now: int) -> int:
-        time = block.due(now, self._started)
+        time = block.due(now, self._started, self._last_run(block))
         return time if time > self._last_run(block) else 0
 
     def _tick(self, block: _TimerBlock, time: int) -> Action:
@@ -220,7 +235,7 @@ class TimeActions:
         waits += [world.facts[number].entry.expires for number in world.state]
         first = min((time for time in waits if time > now), default=None)
         ticks = [
-            block.next_due(now, self._started)
+            block.next_due(now, self._started, self._last_run(block))
             for block in self._blocks
             if block.info.kind == "every"
         ]
@@ -248,7 +263,7 @@ class TimeActions:
         """Run each `every` timer that is due before `until`, once."""
         world = self._world
         for block in self._blocks:
-            due = block.due(until - 1, self._started)
+            due = block.due(until - 1, self._started, self._last_run(block))
             if block.info.kind == "every" and due > self._last_run(block) and due > world.now:
                 world.load_state(world.at(due))
                 world.load_state(self._tick(block, due).do(None).state)
@@ -283,9 +298,10 @@ class TimeActions:
             record_end(world.app, (table, key), call)
             if found is None or call.is_cancelled:
                 return None
+            result = found[1](*arguments_for(world.app, call, found[0]))
             if call.stage != CALL:
-                return found[1](*call.args, call.told)
-            return _then(found[1](*call.args), partial(record_end, world.app, (table, key), call))
+                return result
+            return _then(result, partial(record_end, world.app, (table, key), call))
 
         def ask() -> Any:
             found = find(call.runs)

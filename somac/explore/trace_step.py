@@ -7,6 +7,7 @@ import re
 from typing import Any, NamedTuple
 
 from ..frontend.lazy_dataclass import Frozen
+from .uuids import with_uuids
 
 RESTART = "the program is restarted"
 RESUMED = "the `each` runs to its end"
@@ -117,7 +118,7 @@ class TraceEvent(Frozen):
 
 def current_title(title: str) -> str:
     """Return a title that may be from version 0.1 in its current form."""
-    return title.removesuffix(_OUTCOMES_OF_0_1)
+    return with_uuids(title.removesuffix(_OUTCOMES_OF_0_1))
 
 
 def parse_call(title: str) -> TraceEvent | None:

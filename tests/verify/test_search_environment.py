@@ -5,6 +5,7 @@ import pytest
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.replay import broken_after
 from somac.explore.trace_step import RESUMED
+from somac.explore.uuids import with_names
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somac.verify.data_rules import ClientCall
@@ -65,6 +66,17 @@ VIOLATIONS = {
         f"""{AT_MOST_ONE}
         on put(mail: String) {{ if regex_test(mail, "^[a-z]+@[a-z.]+$") {{ n.set(mail, 2) }} }}""",
         "put a@b.cd",
+    ),
+    "a callback gets the default of an omitted argument": (
+        f"""{AT_MOST_ONE}  on go(id: String) {{ later send(id) }}
+        on send(id: String, fee: Int = 2) [outside] {{ () }}
+        on send_done(id: String, fee: Int, answer: Any) {{ n.set(id, fee) }}""",
+        "send_done(a) runs",
+    ),
+    "a client sends a UUID back": (
+        f"""{AT_MOST_ONE}  on open() {{ n.set(uuid(), 1) }}
+        on use(id: String) {{ if n.has(id) {{ {ADD} }} }}""",
+        "use new-1  # for new-1, write what `uuid` has given",
     ),
     "a stored string changes": (
         f"""{AT_MOST_ONE}
@@ -151,7 +163,8 @@ def test_the_environment_violates_a_rule(name, search, tmp_path):
     found = search(body)[0]
     assert found.status == "fail"
     assert shown in "\n".join(found.calls)
-    assert broken_after(tmp_path / "app.cell", "r", [step.title for step in found.way])
+    titles = [with_names(step.title) for step in found.way]  # as version 0.1 has written them
+    assert broken_after(tmp_path / "app.cell", "r", titles)
 
 
 def test_the_start_hook_runs_first_and_clients_cannot_call_it(search):
@@ -161,12 +174,23 @@ def test_the_start_hook_runs_first_and_clients_cannot_call_it(search):
     assert found.status == "pass"
 
 
-def test_each_job_has_its_own_key(search):
-    [found] = search(
-        f"""{AT_MOST_ONE}  on go() {{ later _book() }}
-        on _book() {{ let id = to_string(call_key())  {ADD} }}""",
-        states=30,
-    )
+CORRECT = {
+    "each job has its own key": (
+        f"on go() {{ later _book() }}  on _book() {{ let id = to_string(call_key())  {ADD} }}"
+    ),
+    "parts of UUIDs differ": f"on go() {{ let id = substring(uuid(), 0, 4)  {ADD} }}",
+    "a UUID has its length": 'on go() { n.set("k", 37 - len(uuid())) }',
+    "a late run delays the next one": """memory { last: Map<String, Int> [persistent] }
+        every 1h {
+            n.set("k", 2 - min(1, idiv(now_ms() - (last.get("k") ?? 0), 30min)))
+            last.set("k", now_ms())
+        }""",
+}
+
+
+@pytest.mark.parametrize("name", CORRECT)
+def test_the_environment_does_only_what_the_runtime_can(name, search):
+    [found] = search(f"{AT_MOST_ONE}  {CORRECT[name]}", states=40)
     assert found.status == "pass"
 
 
