@@ -21,7 +21,7 @@ from .program_state import ENDLESS, Action, ModelWorld, State
 from .progress import ExplorationMonitor
 from .properties import Decided, StateProperty, decided_by
 from .symmetry import id_swaps
-from .trace_step import RESUMED, PYTHON, Script, TraceEvent
+from .trace_step import PYTHON, RESUMED, Script, TraceEvent
 
 STATES_MAX = 1_000_000
 """Each state takes about 2 KB."""

@@ -74,6 +74,7 @@ class Operators:
         self._run = run
         self._unit_variants = [t.string(name) for name in unit_variants]
         self._texts: dict[tuple[Value, tuple[Term, ...]], Term] = {}
+        self._fields: dict[tuple[Value, str, tuple[Term, ...]], Value] = {}
 
     def opaque(self, condition: Term, what: str, node: n.Node, types: v.Types = v.ANY) -> Value:
         """Return the result of an operation that is not modelled if `condition` holds."""
@@ -259,7 +260,8 @@ class Operators:
         if a.may_be(OTHER):
             self._run.may_fail(a.is_(OTHER))
             cases.append((TRUE, self._run.unknown()))
-        return first_of(*cases)
+        # Even a field that is not modelled is the same each time that it is read.
+        return self._fields.setdefault((a, name, self._run.bound), first_of(*cases))
 
     def _map_field(self, a: Value, name: str, node: n.Node) -> Value:
         if name in ("keys", "values"):

@@ -80,7 +80,7 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
 
 
 def _is_checked(context: Context, body: Body, rule: n.DataRule) -> bool:
-    """Return whether the check at commit covers all ids. A scan skips those that begin with `__`."""
+    """Return whether the check at commit covers all ids, although scans skip some with `__`."""
     if not rule.enforced:
         return False
     reads = rule_reads(context.program, body.cell, rule).reads

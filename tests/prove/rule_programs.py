@@ -70,13 +70,14 @@ class _Writer:
         invariant = pick("", "invariant (p.get(_key) ?? 0) >= 0", "invariant _slot_len <= 2")
         # A run tries restarts and expiry itself, so they need no search and can be frequent.
         volatile = self._rarely(*_VOLATILE) or self._memory_rng.choice((*_VOLATILE[:2], *[""] * 4))
+        effect = "{ effect { w.set(_id, _from) } }" * ("keys" in self._features)
         parts = [
             f"memory {{ p: Map<String, Int> [persistent{limit}] {invariant if limit else ''} }}",
             f"memory {{ q: Map<String, Int> {volatile or '[persistent]'}",
             f"r: Map<String, Map> [persistent{', unique(s)' * bool(limit)}]",
             "w: Map<String, String> [persistent]  xs: Map<String, List> [persistent]",
             "d: Map<String, Decimal> [persistent]  log: List<Int> [persistent] }",
-            "state m { initial: s  s -> t  t -> s  "
+            f"state m {{ initial: s  s -> t {effect}  t -> s  "
             + pick("t -> u", "* -> u", "t -> u { guard { p.has(_id) } }")
             + pick("", "  u -> s { effect { p.set(_id, (p.get(_id) ?? 0) - 1) } }")
             + " }",
@@ -105,6 +106,8 @@ class _Writer:
         edition = "2027" if rng.random() < 0.3 else None
         parts += self._job_handlers() if "jobs" in self._features else ()
         parts += self._sweep() if "records" in self._features else ()
+        if self._memory_rng.random() < 0.15 and not any("scale {" in part for part in parts):
+            parts.append('rule "kept" [enforced] (p.get(_id) ?? 0) <= 1')
         lines = "".join(f"    {part}\n" for part in parts if part)
         return Generated(f"cell Random {{\n{lines}}}\n", edition, self._eventful)
 

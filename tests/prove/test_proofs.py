@@ -143,6 +143,12 @@ PAIRS = {
         "1",
         "response",
     ),
+    "a field of a response is the same twice": (
+        f"{SLOTS} {POSITIVE} on f(id: String) {{ later g(id) }} on g(id: String) [outside] {{ 1 }}"
+        "on g_done(id: String, r: Map) { require r.data.a > 0 else no  n.set(id, r.data.?) }",
+        "a",
+        "b",
+    ),
     "ids are new": (
         f'{SLOTS} rule "r" (n.get(_id) ?? 0) <= 1 '
         'on f() { let id = "o-{?}"  n.set(id, (n.get(id) ?? 0) + 1) }',
@@ -233,12 +239,12 @@ PAIRS = {
         "0",
         "-1",
     ),
-    "a rule that reads the clock": (
-        f'{SLOTS} rule "r" (n.get(_id) ?? 0) < now() || m.has(_id) || !n.has(_id) '
-        "on f(id: String, at: Int) { n.set(id, at)  m.set(id, 1) } "
-        "on g(id: String) { require (n.get(id) ?? 0) < now() else no  m.delete(id)  ? }",
-        "n.delete(id)",
-        "()",
+    "a rule that holds at any time": (
+        f'{SLOTS} rule "r" _covered(_id, now()) '
+        "on _covered(id: String, at: Int) { (n.get(id) ?? 0) < at || (m.get(id) ?? 0) + 5 >= at } "
+        "on f(id: String, at: Int) { n.set(id, at + ?)  m.set(id, at) }",
+        "5",
+        "6",
     ),
     "concurrent decrements": (
         f"{SLOTS} {POSITIVE} scale {{ replicas: 2  consistency: eventual }} "
@@ -304,11 +310,9 @@ def test_enforced_rules_do_not_prove_each_other():
 
 
 def test_a_hint_shows_one_value_for_a_row_of_any_type():
-    body = f'{SLOTS} rule "r" to_string(n.get("a")) != "8" on g() {{ n.set("a", true) }} '
-    obstacle = proof_of(
-        body + 'on h() { n.set("a", 1) } on f() { n.set("a", n.get("a") + 3) }'
-    ).obstacle
-    assert [fact for fact in obstacle.state if fact.startswith("n.")] == ['n.get("a") = 5']
+    body = f'{SLOTS} rule "r" to_string(m.get("a")) != "8" on f() {{ m.set("a", n.get("a")) }} '
+    obstacle = proof_of(body + 'on g() { n.set("a", true) } on h() { n.set("a", 8) }').obstacle
+    assert [fact for fact in obstacle.state if fact.startswith("n.")] == ['n.get("a") = 8']
 
 
 def test_a_failed_induction_shows_the_step_and_its_state():
