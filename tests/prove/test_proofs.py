@@ -143,6 +143,12 @@ PAIRS = {
         "1",
         "response",
     ),
+    "a field of a response is the same twice": (
+        f"{SLOTS} {POSITIVE} on f(id: String) {{ later g(id) }} on g(id: String) [outside] {{ 1 }}"
+        "on g_done(id: String, r: Map) { require r.data.a > 0 else no  n.set(id, r.data.?) }",
+        "a",
+        "b",
+    ),
     "ids are new": (
         f'{SLOTS} rule "r" (n.get(_id) ?? 0) <= 1 '
         'on f() { let id = "o-{?}"  n.set(id, (n.get(id) ?? 0) + 1) }',
@@ -153,6 +159,35 @@ PAIRS = {
         f"{SLOTS} {POSITIVE} on add(id: String) {{ n.set(id, 5) }} on f(ids: List<String>) {{ "
         "for id in ids { require (n.get(id) ?? 0) > ? else no  n.set(id, (n.get(id) ?? 0) - 1) } }",
         "0",
+        "-1",
+    ),
+    "a loop over rows that hold their key": (
+        f"{SLOTS} memory {{ u: Map<String, Map> [persistent] }} "
+        'rule "r" !u.has(_id) || n.has(u.get(_id).by) '
+        "on add(id: String, other: String, by: String) { n.set(by, 1)  u.set(id, { id: ?, by }) }"
+        "on f(by: String) { n.delete(by) "
+        "for row in u.values |> filter(e => e.by == by) { u.delete(row.id) } }",
+        "id",
+        "other",
+    ),
+    "an enforced rule is a lemma": (
+        f'{SLOTS} {POSITIVE} rule "other" ? (m.get(_id) ?? 0) >= 0 '
+        "on f(id: String) { n.set(id, m.get(id) ?? 0) } on g(x: Int) { m.set(1, x) }",
+        "[enforced]",
+        "",
+    ),
+    "an enforced rule skips hidden rows": (
+        f'{SLOTS} rule "r" !n.has(_id) || m.has("a") '
+        'rule "other" [enforced] !n.has(_id) || m.has("a") '
+        'on f() { m.set("a", 1)  n.set("?", 1) } on g() { m.delete("a") }',
+        "k",
+        "__k",
+    ),
+    "an enforced rule holds only between transactions": (
+        f'{SLOTS} {POSITIVE} rule "other" [enforced] (m.get(_id) ?? 0) >= 0 '
+        'on g(x: Int) { m.set(1, x) } on f(ids: List<String>) { m.set("a", ?) '
+        'for id in ids { n.set(id, m.get("a"))  m.set(id, 0) }  m.set("a", 0) }',
+        "1",
         "-1",
     ),
     "a loop that searches": (
@@ -192,6 +227,24 @@ PAIRS = {
         "on ?(a: String, b: String, c: Int) { n.set(a, c) }",
         "plain",
         "request",
+    ),
+    "a subscription can call private handlers": (
+        f'{SLOTS} {POSITIVE} on init() {{ ?("ws://127.0.0.1:9") }} '
+        "on tick(x: Int) { require x > 0 else no  _keep(x) } on _keep(x: Int) { n.set(1, x) }",
+        "ws_connect",
+        "subscribe",
+    ),
+    "a parsed number is an Int": (
+        f"{SLOTS} {POSITIVE} on f(x: String) {{ n.set(1, max(?, to_int(x) ?? 0)) }}",
+        "0",
+        "-1",
+    ),
+    "a rule that holds at any time": (
+        f'{SLOTS} rule "r" _covered(_id, now()) '
+        "on _covered(id: String, at: Int) { (n.get(id) ?? 0) < at || (m.get(id) ?? 0) + 5 >= at } "
+        "on f(id: String, at: Int) { n.set(id, at + ?)  m.set(id, at) }",
+        "5",
+        "6",
     ),
     "concurrent decrements": (
         f"{SLOTS} {POSITIVE} scale {{ replicas: 2  consistency: eventual }} "
@@ -247,6 +300,19 @@ def test_a_rule_that_is_not_proved_is_no_lemma():
     body = f'{SLOTS} {POSITIVE} rule "other" (m.get(_id) ?? 0) >= 0'
     body += "on f(id: String) { n.set(id, m.get(id) ?? 0) } on g(x: Int) { m.set(1, x) }"
     assert not any(proof.proved for proof in prove(program_of(body), Manifest()).values())
+
+
+def test_enforced_rules_do_not_prove_each_other():
+    body = f'{SLOTS} rule "r" [enforced] n.get(_id) != 1 rule "s" [enforced] n.get(_id) != 1 '
+    body += 'rule "t" n.get(_id) != 1 on f(x: Int) { n.set(1, x) }'
+    proofs = prove(program_of(body), Manifest())
+    assert {name for name, proof in proofs.items() if proof.proved} == {"t"}
+
+
+def test_a_hint_shows_one_value_for_a_row_of_any_type():
+    body = f'{SLOTS} rule "r" to_string(m.get("a")) != "8" on f() {{ m.set("a", n.get("a")) }} '
+    obstacle = proof_of(body + 'on g() { n.set("a", true) } on h() { n.set("a", 8) }').obstacle
+    assert [fact for fact in obstacle.state if fact.startswith("n.")] == ['n.get("a") = 8']
 
 
 def test_a_failed_induction_shows_the_step_and_its_state():
