@@ -54,6 +54,8 @@ class Property:
             self.holds = t.and_(self.formula(Interpreter(context, self.run)), self.run.alive)
         except (Unmodelled, RecursionError) as error:
             self.gap = gap_of(error)
+        # The check sees one value of an unknown, but a lemma has to hold for all.
+        self.is_checked &= not any(t.has_role(term, "unknown") for term in t.subterms([self.holds]))
 
 
 def properties_of(context: Context, manifest: Manifest) -> list[Property]:

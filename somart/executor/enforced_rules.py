@@ -14,9 +14,9 @@ from typing import Any, NamedTuple, TypeVar, cast
 
 from .. import ops
 from ..context.call_context import BUS, BY_HAND, OPERATOR, PYTHON, CallContext
-from ..errors import FAILURES, REQUIRE_FAILED, TYPE, as_soma_error, require_failed
+from ..errors import FAILURES, REQUIRE_FAILED, TYPE, as_soma_error, invalid_value, require_failed
 from ..storage.interface import TableHandle
-from ..storage.rows import Key
+from ..storage.rows import Key, is_reserved_key
 from ..txn.cell import Cell
 from ..txn.transaction import CURRENT, Transaction, drive, fetched
 from ..values import Value, text
@@ -129,8 +129,17 @@ class BoundRule:
         sources = [self._source(name) for name in self.info.anywhere]
         return [one.table for one in sources] + [one.log for one in sources if hasattr(one, "log")]
 
+    @cached_property
+    def _listed_machines(self) -> list[TableHandle]:
+        sources = map(self._source, self.info.by_key if self.info.anywhere else ())
+        return [one.table for one in sources if not hasattr(one, "log")]
+
     def affected_ids(self, transaction: Transaction) -> Iterable[str]:
         """Return the ids for which the writes may have changed the value of the rule."""
+        for table in self._listed_machines:
+            for key in filter(is_reserved_key, _written(transaction, table)):
+                if transaction.base.get(table, key) is None:  # `_all_ids` would never list it
+                    raise invalid_value(f'rule "{self.info.name}" allows no id that begins with __')
         if any(_written(transaction, table) for table in self._anywhere):
             return dict.fromkeys(self._all_ids(transaction))
         found = [str(key) for table in self._by_key for key in _written(transaction, table)]

@@ -108,6 +108,11 @@ class Board(Cell):
         self.heard.append(("late", n, req["via"], by))
         return None
 
+    @handler("init")
+    def init(self) -> Value:
+        self.heard.append(("init", None))
+        return None
+
     @handler("_secret", "v")
     def _secret(self, v: Value) -> Value:
         self.heard.append(("_secret", v))
@@ -213,6 +218,7 @@ def test_private_handlers_and_wrong_arguments_are_rejected() -> None:
             for name, args in [("_secret", [1]), ("both", [1]), ("bad", [1]), ("unheard", [])]:
                 await a.emit(name, *args)
             await a.emit("_secret", 2)
+            await a.emit("init")
             await a.emit("tick", "end")
             await until(lambda: b.board.heard)
             assert b.board.heard == [("tick", "end")]
@@ -221,6 +227,7 @@ def test_private_handlers_and_wrong_arguments_are_rejected() -> None:
                 "[bus] error in 'both': both() expected 2 arguments, got 1",
                 "[bus] error in 'bad': bad luck",
                 "[bus] no handler for 'unheard'",
+                "[bus] no handler for 'init'",
             ]
 
     run(test)

@@ -302,6 +302,14 @@ def test_a_rule_that_is_not_proved_is_no_lemma():
     assert not any(proof.proved for proof in prove(program_of(body), Manifest()).values())
 
 
+def test_an_enforced_rule_with_an_arbitrary_value_is_no_lemma():
+    body = f'{SLOTS} rule "r" !n.has("a") || n.get("a") == 1 rule "twin" [enforced] '
+    body += '!n.has("a") || n.get("a") == len(m.values |> distinct()) '
+    body += 'on f() { m.set("a", 1)  n.set("a", 1) } '
+    body += 'on g() { require n.has("a") else no  m.set("b", 2)  n.set("a", 2) }'
+    assert not proof_of(body).proved
+
+
 def test_enforced_rules_do_not_prove_each_other():
     body = f'{SLOTS} rule "r" [enforced] n.get(_id) != 1 rule "s" [enforced] n.get(_id) != 1 '
     body += 'rule "t" n.get(_id) != 1 on f(x: Int) { n.set(1, x) }'

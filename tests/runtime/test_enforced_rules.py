@@ -94,6 +94,15 @@ def test_a_violating_call_is_rolled_back(condition, accepted, rejected):
     assert call("booked") == before
 
 
+def test_an_entity_cannot_hide_from_a_rule_that_lists_ids():
+    app = app_of(shop('get_status(_id) == "new" || debit.has("a")'))
+    app.call("Shop", "book", ["a", 1, 1])
+    with pytest.raises(SomaError, match='rule "r" allows no id that begins with __'):
+        app.call("Shop", "pay", ["__a"])
+    app.call("Shop", "pay", ["_a"])
+    assert_rejected(app.call, "Shop", "drop", ["a"])
+
+
 def test_each_batch_is_checked():
     app = app_of(shop(BALANCED))
     with pytest.raises(SomaError, match=r'item 2 failed: .*rule "r" violated'):

@@ -18,6 +18,7 @@ import trio
 
 from ...base.log_escaping import printable
 from ...errors import SomaError, no_handler
+from ...http.routing import start_hook
 from ...protocols.wire.backoff import Backoff
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.frames import Received
@@ -220,7 +221,8 @@ class Links:
             served = self._served
             for cell in self._app.top_level if dialled else () if served is None else (served,):
                 info = cell.soma_handlers.get(signal.name)
-                if info is not None and not info.inner:
+                is_hook = cell is served and signal.name == start_hook(cell.soma_handlers)
+                if info is not None and not info.inner and not is_hook:
                     return cell
         raise no_handler(signal.name, "the bus")
 
