@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from somart.errors import FAILURES, SomaError, as_soma_error
 from somart.executor.job_binding import missing_for
+from somart.executor.migrations.row_types import RowTypes, as_read
 from somart.jobs.hints import pages
 from somart.jobs.migration_runner import run_pending
 from somart.model.stored_types import ANY, parse_type
@@ -21,7 +22,7 @@ from somart.schema.model import JOBS, MACHINE, SLOT, Schema, Table, schema_of
 from somart.schema.record import KEY, SchemaRecord, decode_record
 from somart.schema.survey import Survey
 from somart.txn.job_outbox import decode_job
-from somart.txn.transaction import drive
+from somart.txn.transaction import CURRENT, drive
 from somart.values import text
 from somart.values.json_codec import to_json
 
@@ -78,7 +79,7 @@ class DataCheck:
             schemas = decode_record(entry.value).schemas
             for finding in scale_findings(schemas[0], self._schema):
                 yield finding
-        judge = Judge(self._app, self._schema, *await SchemaCheck(self._app, print).covered())
+        judge = Judge(self._app, self._schema, await SchemaCheck(self._app, print).fences())
         for old in schemas:
             verdict = await judge.verdict(SchemaRecord((old,)), "", None)
             for difference, rows in (*verdict.fatal, *verdict.tolerated):
@@ -138,6 +139,7 @@ class DataCheck:
             yield await self._violations(f'rule "{rule.name}"', keys, partial(_rule, method))
         for name, slot in slots.items():
             local = getattr(slot, "local", slot)
+            yield await self._of_type(cell.soma_slots[name].type_text, local)
             for info in (info for info in cell.soma_invariants.values() if name in info.slots):
                 test = partial(_invariant, getattr(cell, info.method), local)
                 keys = [slot.table] if "_key" in info.source else None
@@ -146,6 +148,17 @@ class DataCheck:
                 title = f"unique({', '.join(fields)}) of '{name}'"
                 test = partial(_duplicate, local, fields, set())
                 yield await self._violations(title, [slot.table], test)
+
+    async def _of_type(self, declared: str, slot: Any) -> MigrationFinding | None:
+        """Check a slot's rows against its type, which only a program with an edition enforces."""
+        if self._app.spec.edition is None:
+            return None
+        row, types = str(parse_type(declared).row), RowTypes(self._app.spec)
+        for table in (slot.table, slot.log):
+            test = partial(_mistyped, types, table, slot.name, row)
+            if found := await self._violations(f"type {row} of '{slot.name}'", [table], test):
+                return found
+        return None
 
     async def _violations(
         self, title: str, tables: Sequence[Any] | None, test: Test
@@ -199,6 +212,16 @@ def _invariant(method: Callable[..., Any], slot: Any, key: str) -> str:
     except FAILURES:
         return ""  # as for a write, it does not apply to such a value
     return "is false" if holds is False else ""
+
+
+def _mistyped(types: RowTypes, table: Any, name: str, row: str, key: str) -> str:
+    entry = CURRENT.get().get(table, key)
+    try:
+        if entry is not None:
+            types.read(as_read(entry.value, row), name, row)
+    except SomaError as error:
+        return f"is violated ({error.message.partition(': ')[2]})"
+    return ""
 
 
 def _duplicate(slot: Any, fields: Sequence[str], seen: set[bytes], key: str) -> str:

@@ -12,6 +12,7 @@ from somart.backends.backup_machines import machine_of, transitions_of
 from somart.backends.placement import SCHEMA
 from somart.backends.sqlite.encryption import SEALED, Cipher, check_key, load_key
 from somart.base import limits
+from somart.executor.migrations.row_types import as_read
 from somart.jobs.migration_steps import PROGRESS
 from somart.model.migration_spec import FENCE, MIGRATIONS
 from somart.model.stored_types import parse_type
@@ -22,7 +23,6 @@ from somart.storage.rows import Item, is_reserved_key
 from somart.storage.value_codec import decode
 from somart.txn.translation import Translator
 from somart.values import Value
-from somart.values.json_codec import looks_like_json
 from somart.values.tuple_keys import decode_key
 
 if TYPE_CHECKING:
@@ -141,9 +141,7 @@ class BackupRows:
         if not found:
             self.sealed.add(self._names[stored])
             return ExportRow(self._names[stored], columns, [])
-        value = found[0]
-        is_parsed = isinstance(value, str) and value and declared.row.name != "String"  # as `get`
-        value = self._translator.of(declared.row)(looks_like_json(value) if is_parsed else value)
+        value = self._translator.of(declared.row)(as_read(found[0], str(declared.row)))
         return ExportRow(self._names[stored], columns, [value])
 
     def _stored_value(self, line: Line) -> list[Value]:

@@ -17,7 +17,7 @@ from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
 from somart.schema.comparison import REUSES_IDS, Difference, differences
 from somart.schema.job_changes import callbacks, positions
-from somart.schema.migrated import Covered, covered_tables, misfits
+from somart.schema.migrated import covered_tables, misfits, source_tables
 from somart.schema.model import JOBS, Scale, Schema, schema_of
 
 from .migration_drafts import draft_of
@@ -60,8 +60,7 @@ def finding_of(
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     """Return the differences that affect data, sorted by severity and then by cell order."""
     before, after = schema_of(old), schema_of(new)
-    covered = covered_tables(new, before.migrations)
-    found = [*_schema_findings(before, after, covered), *scale_findings(before, after)]
+    found = [*_schema_findings(before, after, new), *scale_findings(before, after)]
     found += _compare_migrations(before, new)
     found += _compare_declarations(old, new, before, after)
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
@@ -94,10 +93,9 @@ def _compare_migrations(old: Schema, new: ProgramSpec) -> Iterator[MigrationFind
                 yield MigrationFinding("adds", f"{text} will run; after that, there is no rollback")
 
 
-def _schema_findings(
-    old: Schema, new: Schema, migrated: dict[str, Covered]
-) -> Iterator[MigrationFinding]:
-    yield from (finding_of(old, new, one) for one in misfits(old, new, migrated))
+def _schema_findings(old: Schema, new: Schema, spec: ProgramSpec) -> Iterator[MigrationFinding]:
+    migrated, sources = covered_tables(spec, old.migrations), source_tables(spec, old.migrations)
+    yield from (finding_of(old, new, one) for one in misfits(old, new, sources))
     for one in differences(old, new):
         if one.table in migrated and one.harm != REUSES_IDS:
             number = migrated[one.table].number

@@ -16,6 +16,7 @@ from ..resolve.call_syntax import calls
 from ..resolve.handler_effects import reachable_bodies
 from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scale_settings import consistency_of, is_replicated, scale_of
+from ..resolve.stored_names import stored_names
 from .context import CheckContext, error
 from .slot_properties import implied_properties
 
@@ -93,9 +94,21 @@ def _steps(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Itera
             message = f"a conversion of '{step.source}' takes the old row, and optionally its key"
             yield _error("E392", message, step, f"write `convert {step.source}(row: {old})`")
     for drop in migration.steps:
-        if isinstance(drop, n.Drop) and drop.name in slots_of(cell):
-            message = f"cannot drop '{drop.name}': cell '{cell.name}' still declares it"
+        if isinstance(drop, n.Drop) and (user := _user_of(drop, cell, context.program)):
+            message = f"cannot drop '{drop.name}': {user}"
             yield _error("E392", message, drop, "remove the slot from `memory`, or the `drop`")
+
+
+def _user_of(drop: n.Drop, cell: n.Cell, program: Program) -> str:
+    """Say which slot of the program has the name that a migration drops, if any has."""
+    if drop.name in slots_of(cell):
+        return f"cell '{cell.name}' still declares it"
+    names = stored_names(program)
+    for owner in program.all_cells:
+        for slot in slots_of(owner).values():
+            if names.of(owner, slot) == f"{names.path(cell)}.{drop.name}":
+                return f"slot '{slot.name}' of cell '{owner.name}' is stored under that name"
+    return ""
 
 
 def _slot_problem(cell: n.Cell, name: str, context: CheckContext) -> str | None:

@@ -131,6 +131,7 @@ FEATURES = (
         boundary={
             "executor.migrations.coordinator": ("Migrations",),
             "jobs.migration_runner": ("run_migrations",),
+            "schema.migrated": ("PendingMigrations",),
         },
         error="this package cannot run migrations because its program has no edition",
     ),

@@ -113,6 +113,7 @@ class CellRunner:
         self._has_answer = False
         self.is_alone: Callable[[], bool] = lambda: False
         self._seconds = 0.0
+        self._recheck = False
 
     @property
     def _is_finished(self) -> bool:
@@ -204,6 +205,8 @@ class CellRunner:
         fewest = limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
         size, busy_until = fewest, -math.inf
         seen = self._migrations.transactions
+        # An earlier check may have tested another conversion, or have been followed by a rollback.
+        self._recheck = True
         while not self._is_finished:
             if self._is_anothers_turn():
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
@@ -248,6 +251,7 @@ class CellRunner:
         """Make one step, and return whether another remains. Raises SomaError."""
         known = None if self._fence is None else self._fence.done
         self._observe(*await self._transact(partial(self._step, size, may_start, known)))
+        self._recheck = False
         self._report()
         return not self._is_finished
 
@@ -258,7 +262,8 @@ class CellRunner:
         fence, progress = self._store_fence(transaction), None
         if fence.done < cell.version:
             step = MigrationStep(cell, self._constraints, transaction, fence)
-            progress = step.run(self._name, size, may_start and known in (None, fence.done))
+            may_start = may_start and known in (None, fence.done)
+            progress = step.run(self._name, size, may_start, self._recheck)
             fence = cell.fence(transaction)[0]
             if progress is None:
                 transaction.write(cell.table, f"{_CALL}{fence.done}", None)

@@ -51,14 +51,19 @@ class MigrationStep:
         entry = transaction.get(cell.table, PROGRESS)
         self._stored = Progress(self._number) if entry is None else Progress(**entry.value)
 
-    def run(self, runner: str, size: int, may_start: bool) -> Progress | None:
-        """Process up to `size` rows. Return the progress, or None once the migration is done."""
+    def run(self, runner: str, size: int, may_start: bool, recheck: bool) -> Progress | None:
+        """Process up to `size` rows. Return the progress, or None once the migration is done.
+
+        With `recheck`, a migration that has not begun to convert its rows checks them again.
+        """
         progress: Progress | None
         before = replace(self._stored, runner=runner, error="", failed=[])
+        if recheck and before.phase in (CHECKING, WAITING):
+            before = Progress(self._number, runner=runner)
         mark = self._transaction.savepoint()
         try:
             progress = self._advance(before, size, may_start)
-            if before.phase == CHECKING and self._checks_anew(runner):
+            if before.phase == CHECKING and not recheck and self._checks_anew(runner):
                 progress = Progress(self._number, runner=runner)
         except RowFailure as failure:
             self._transaction.rollback(mark)

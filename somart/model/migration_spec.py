@@ -40,9 +40,7 @@ class DropSpec(NamedTuple):
 
     def tables(self, cell_path: str) -> list[str]:
         """Return the names of the slot's tables. All but the first are logs."""
-        versioned = any(prop.name == "versioned" for prop in self.props)
-        suffixes = ("", "#log", *(["#versions"] if versioned else []))
-        return [f"{cell_path}.{self.name}{suffix}" for suffix in suffixes]
+        return [f"{cell_path}.{self.name}{suffix}" for suffix in ("", "#log", "#versions")]
 
 
 class MigrationSpec(NamedTuple):

@@ -13,12 +13,12 @@ from ..jobs.transactions import transact
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, fetched
-from .migrated import Covered, covered_tables
 from .model import digest_of, schema_of, to_json
 from .record import DIGEST, KEY, SchemaRecord, decode_record
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..executor.migrations.cell_migrations import Fence
     from .judge import Verdict
     from .survey import Finding
 
@@ -49,20 +49,14 @@ class SchemaCheck:
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
         self._warned: set[str] = set()
 
-    async def covered(self) -> tuple[dict[str, Covered], bool]:
-        """Return the tables of pending migrations, and whether none of those has started.
-
-        Raises SomaError if the program is too old for the data.
-        """
+    async def fences(self) -> dict[str, Fence]:
+        """Return how far each cell's migrations are. Raises SomaError if the program is too old."""
         cells = self._app.migrations.cells if self._app.migrations else []
 
-        def read() -> tuple[dict[str, Covered], bool]:
-            fences = {cell.cell.soma_path: cell.fence(CURRENT.get())[0] for cell in cells}
-            done = {path: fence.done for path, fence in fences.items()}
-            untouched = all(fence.started == fence.done for fence in fences.values())
-            return covered_tables(self._app.spec, done), untouched
+        def read() -> dict[str, Fence]:
+            return {cell.cell.soma_path: cell.fence(CURRENT.get())[0] for cell in cells}
 
-        return await self._transact(read) if cells else ({}, True)
+        return await self._transact(read) if cells else {}
 
     def _hinted(self, key: str) -> list[str | None]:
         """Return this node's latest value of a key in each table, or None if it knows none."""
@@ -185,7 +179,7 @@ class SchemaCheck:
     async def _verdicts(self, stored: list[str | None]) -> list[tuple[SchemaRecord, Verdict]]:
         from .judge import Judge
 
-        judge = Judge(self._app, self._schema, *await self.covered())
+        judge = Judge(self._app, self._schema, await self.fences())
         found = []
         for table, text in zip(self._tables, stored, strict=True):
             text = text or stored[0]  # a node without a record of its own has new or restored data

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
@@ -82,6 +83,7 @@ def migration_line(slot: str, old_type: str | None) -> str:
 
 def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     stored = name.rpartition(".")[2]
+    home = name.removesuffix(f".{stored}").removesuffix(".#machine")
     added = [table for key, table in new.tables.items() if key not in old.tables]
     heirs = [table for table in added if table.kind == before.kind]
     heir = max(heirs, key=partial(_likeness, before), default=None)
@@ -93,17 +95,24 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
         )
     elif before.kind == SLOT:
         advice = f"delete its rows by `{migration_line(stored, None)}`"
+        if home != before.cell or home not in new.cells:
+            advice += f" in cell '{home}', which may be otherwise empty"
     else:
         advice = "keep it until `forget` has deleted its entities"
-    if heir is not None and before.cell not in new.cells and heir.cell not in old.cells:
+    if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
         text = f"cell '{before.cell_name}' is gone, and with it {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
     elif heir is not None and before.kind != JOBS and any(_likeness(before, heir)[:2]):
-        home = name.removesuffix(f".{stored}").removesuffix(".#machine")
         former = stored if home == heir.cell else f"{home}.{stored}"
         head = f"{heir.name}: {heir.type} […, " if heir.kind == SLOT else f"state {heir.name} ["
         line = f"{head}was {former}]"
     return Difference(name, ORPHANS, text, line, advice)
+
+
+def _is_renamed(old: Schema, new: Schema, gone: str, added: str) -> bool:
+    """Return whether one cell may be the other. `was` cannot move a cell between interiors."""
+    is_beside = gone.rpartition(".")[0] == added.rpartition(".")[0]
+    return is_beside and gone not in new.cells and added not in old.cells
 
 
 def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
@@ -150,7 +159,7 @@ def _layout(declared: TypeName) -> str:
 def _has_other_key(old: str, new: str, key: Key, _value: Value) -> bool:
     if "List" in (old, new) or "(" in old + new:
         return True
-    return new == "Int" and not str(key).removeprefix("-").isdecimal()
+    return new == "Int" and not re.fullmatch(r"0|-?[1-9][0-9]*", str(key))
 
 
 # --- state machines and ids -----------------------------------------------------------------------
@@ -192,7 +201,7 @@ def _of_counters(old: Schema, new: Schema, name: str) -> Iterator[Difference]:
             f" them again from '{counter}'"
         )
         line = f"on {handler}(…) [was {former}.{before.counters[former]}]"
-        if former not in new.cells and counter not in old.cells:
+        if _is_renamed(old, new, former, counter):
             line = f"cell {counter.rpartition('.')[2]} [was {former.rpartition('.')[2]}]"
         advice = f"let a handler of '{former}' call next_id()"
         yield Difference(name, REUSES_IDS, text, line, advice)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .comparison import REUSES_IDS, Difference, differences
-from .migrated import Covered, misfits
+from .migrated import PendingMigrations
 from .model import Schema
 from .record import SchemaRecord
 from .survey import Finding, Survey
@@ -15,6 +15,7 @@ from .type_changes import ORPHANS
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..executor.migrations.cell_migrations import Fence
 
 
 class Verdict(NamedTuple):
@@ -28,19 +29,12 @@ class Verdict(NamedTuple):
 
 
 class Judge:
-    """Judges records for an app whose schema is `schema`.
+    """Judges records for an app whose schema is `schema`, and whose cells have `fences`."""
 
-    Pending migrations take care of the tables in `covered`, whose rows must have the types that
-    they expect as long as they are `untouched`.
-    """
-
-    def __init__(
-        self, app: App, schema: Schema, covered: Mapping[str, Covered], untouched: bool
-    ) -> None:
+    def __init__(self, app: App, schema: Schema, fences: Mapping[str, Fence]) -> None:
         self._app = app
         self._schema = schema
-        self._covered = covered
-        self._untouched = untouched
+        self._pending = PendingMigrations(app.spec, schema, fences) if fences else None
         self._survey = Survey(app)
 
     async def verdict(self, record: SchemaRecord, digest: str, shared: bool | None) -> Verdict:
@@ -49,13 +43,12 @@ class Judge:
         is_rollback = digest in record.accepted[:-1]
         for old in record.schemas:
             found = [one for one in differences(old, self._schema) if self._is_in(one, shared)]
-            migrated = [one for one in found if self._is_migrated(one)]
             # After a rollback, nodes of the newer version may still fill what is empty now.
-            unsettled = {one.table for one in (found if is_rollback else migrated)}
-            found = [one for one in found if one not in migrated]
-            if self._covered and self._untouched and digest not in record.accepted:
-                unexpected = misfits(old, self._schema, self._covered)
-                found += [one for one in unexpected if self._is_in(one, shared)]
+            unsettled = {one.table for one in found if is_rollback}
+            if (pending := self._pending) is not None:
+                unsettled.update(one.table for one in found if pending.covers(one))
+                found = pending.remaining(old, found, is_new=digest not in record.accepted)
+                found = [one for one in found if self._is_in(one, shared)]
             for finding in await self._survey.findings(found):
                 if counters := self._overtaken(old, finding.difference):
                     verdict.overtaken.extend(counters)
@@ -73,9 +66,6 @@ class Judge:
         """Return whether a difference belongs to a record. One that is gone counts as shared."""
         tables = self._survey.tables.get(difference.table)
         return shared is None or shared == (tables is None or is_shared(tables[0]))
-
-    def _is_migrated(self, difference: Difference) -> bool:
-        return difference.table in self._covered and difference.harm != REUSES_IDS
 
     def _is_fatal(self, one: Difference, record: SchemaRecord, digest: str) -> bool:
         if self._app.spec.edition is None or record.accepted[-1:] == (digest,):

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
+from ..executor.migrations.cell_migrations import Fence
+from ..executor.migrations.stamps import unstamped
+from ..model.migration_spec import MigrationSpec
 from ..model.stored_types import parse_type
+from ..storage.rows import Key
+from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
+from ..values import Value
 from .comparison import REUSES_IDS, Difference, differences
 from .model import Schema
 from .type_changes import MISNAMES
@@ -20,37 +26,103 @@ class Covered(NamedTuple):
     old: str
 
 
+class PendingMigrations:
+    """The migrations of a program that have not finished on data whose cells have `fences`."""
+
+    def __init__(self, spec: ProgramSpec, schema: Schema, fences: Mapping[str, Fence]) -> None:
+        self._spec = spec
+        self._schema = schema
+        self._fences = fences
+        done = {path: fence.done for path, fence in fences.items()}
+        self._covered = covered_tables(spec, done)
+        self._untouched = {
+            name: source
+            for name, source in source_tables(spec, done).items()
+            if self._fence(name).started == self._fence(name).done
+        }
+        """The tables whose rows must all have the type that their first conversion expects."""
+
+    def _fence(self, table: str) -> Fence:
+        return self._fences[self._schema.tables[table].cell]
+
+    def covers(self, difference: Difference) -> bool:
+        """Return whether a migration converts or drops the rows that a difference concerns."""
+        return difference.table in self._covered and difference.harm != REUSES_IDS
+
+    def remaining(self, old: Schema, found: list[Difference], is_new: bool) -> list[Difference]:
+        """Return the differences from `old` that the migrations do not settle.
+
+        A program that `is_new` to the data is also compared with what its conversions expect.
+        """
+        remaining = [_of_rows_from(0, one) for one in found if not self.covers(one)]
+        later = covered_tables(self._spec, old.migrations)
+        for one in filter(self.covers, found):
+            # If `old` had the migration too, the rows that it has converted stay as they are.
+            if one.affects and one.table not in later and one.table not in self._untouched:
+                number = self._covered[one.table].number
+                is_stamped = self._fence(one.table).floor < number
+                remaining.append(_of_rows_from(number if is_stamped else 0, one))
+        return remaining + (misfits(old, self._schema, self._untouched) if is_new else [])
+
+
+def _of_rows_from(number: int, difference: Difference) -> Difference:
+    """Limit a difference to the rows whose stamp is at least `number`, and hide the stamps."""
+    if (test := difference.affects) is None:
+        return difference
+
+    def affects(key: Key, stored: Value) -> bool:
+        stamp, value = unstamped(stored)
+        return stamp >= number and test(key, value)
+
+    return replace(difference, affects=affects)
+
+
 def covered_tables(spec: ProgramSpec, done: Mapping[str, int]) -> dict[str, Covered]:
     """Return the tables that are converted or dropped after each cell's migration `done`."""
     found: dict[str, Covered] = {}
-    for cell in spec.all_cells:
-        for migration in reversed(cell.soma_migrations or ()):
-            if migration.number <= done.get(cell.soma_path, 0):
-                break
-            for step in migration.conversions:
-                if step.source == step.target:
-                    found[cell.soma_slots[step.source].table] = Covered(migration.number, step.old)
-            for drop in migration.drops:
-                found[drop.tables(cell.soma_path)[0]] = Covered(migration.number, "")
+    for cell, migration in _pending(spec, done):
+        for step in migration.conversions:
+            if step.source == step.target:
+                found[cell.soma_slots[step.source].table] = Covered(migration.number, step.old)
+        for drop in migration.drops:
+            found[drop.tables(cell.soma_path)[0]] = Covered(migration.number, "")
     return found
 
 
-def _before_migrations(schema: Schema, covered: Mapping[str, Covered]) -> Schema:
+def source_tables(spec: ProgramSpec, done: Mapping[str, int]) -> dict[str, Covered]:
+    """Return the tables that conversions read after each cell's migration `done`."""
+    return {
+        cell.soma_slots[step.source].table: Covered(migration.number, step.old)
+        for cell, migration in _pending(spec, done)
+        for step in migration.conversions
+    }
+
+
+def _pending(
+    spec: ProgramSpec, done: Mapping[str, int]
+) -> Iterator[tuple[type[Cell], MigrationSpec]]:
+    """Yield the migrations after each cell's migration `done`, the last one first."""
+    for cell in spec.all_cells:
+        for migration in reversed(cell.soma_migrations or ()):
+            if migration.number > done.get(cell.soma_path, 0):
+                yield cell, migration
+
+
+def _before_migrations(schema: Schema, sources: Mapping[str, Covered]) -> Schema:
     """Return the schema that the pending conversions expect of the stored rows."""
     tables = dict(schema.tables)
-    for name, (_, old) in covered.items():
-        if old:
-            declared = parse_type(tables[name].type)
-            expected = declared._replace(args=(*declared.args[:-1], parse_type(old)))
-            tables[name] = replace(tables[name], type=str(expected))
+    for name, (_, old) in sources.items():
+        declared = parse_type(tables[name].type)
+        expected = declared._replace(args=(*declared.args[:-1], parse_type(old)))
+        tables[name] = replace(tables[name], type=str(expected))
     return replace(schema, tables=tables)
 
 
-def misfits(old: Schema, new: Schema, covered: Mapping[str, Covered]) -> list[Difference]:
+def misfits(old: Schema, new: Schema, sources: Mapping[str, Covered]) -> list[Difference]:
     """Return how the rows of `old` differ from what the pending conversions of `new` expect."""
     found = []
-    for one in differences(old, _before_migrations(new, covered)):
-        number, expected = covered.get(one.table, (0, ""))
+    for one in differences(old, _before_migrations(new, sources)) if sources else ():
+        number, expected = sources.get(one.table, (0, ""))
         if expected and one.harm not in (REUSES_IDS, MISNAMES):
             advice = "declare the slot's keys and the conversion's parameter as they are stored"
             text = f"migration {number} expects {expected}, but in {one.text}"

@@ -65,11 +65,10 @@ class TypeChanges:
     ) -> Iterator[TypeChange]:
         before, after = _kind(self._old, old), _kind(self._new, new)
         is_any = value is EVERY_VALUE
-        if after == "Any":
-            if value is not None and self._old.is_translated(old):
-                yield whole  # nothing would translate its stored names
-        elif before != after:
-            if is_any or not self._fits(new, value):
+        if after == "Any" or before != after:
+            # Without the old type, nothing would restore its names or supply its defaults.
+            is_lost = value is not None and self._old.is_translated(old)
+            if is_lost or (after != "Any" and (is_any or not self._fits(new, value))):
                 yield whole
         else:
             if (is_any or value is None) and old.optional and not new.optional:

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import random
 from functools import partial
 
 import pytest
 import trio
+import trio.testing
 from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.jobs.migration_runner import CellRunner, run_pending
+from somart.jobs.migration_runner import CellRunner, run_migrations, run_pending
 from somart.schema.startup import check_schema_blocking
 
 ROWS = 30
@@ -186,6 +188,76 @@ def test_a_start_is_refused_if_a_conversion_expects_other_rows(tmp_path):
         start(NEW.replace("zip: Int", "zip: Bool"))
     assert start(NEW)[-1] == "migration 1 of Shop: done"
     assert start(NEW) == []
+
+
+def test_a_check_from_before_a_rollback_is_repeated(data):
+    def serve_until(source, text):
+        async def scenario(app):
+            with trio.fail_after(600), trio.CancelScope() as scope:
+
+                def log(line):
+                    if text in line:
+                        scope.cancel()
+
+                await run_migrations(app, log, pytest.fail)
+
+        with opened(source, data) as app:
+            trio.run(scenario, app, clock=trio.testing.MockClock(autojump_threshold=0))
+
+    serve_until(HELD, "checked; waiting")
+    with opened(OLD, data) as app:
+        call(app, "put", "u29", old_user(-1))
+    serve_until(NEW, "no such zip code")
+    with opened(OLD, data) as app:
+        assert call(app, "one", "u00") == old_user(0)
+
+
+def started(source, folder, *words):
+    with opened(source, folder) as app:
+        check_schema_blocking(app, pytest.fail)
+        return call(app, *words)
+
+
+@pytest.mark.parametrize("steps", [0, 9])
+def test_a_corrected_migration_must_fit_the_rows_that_are_already_converted(tmp_path, steps):
+    started(OLD, tmp_path, "put", "old", old_user(1))
+    started(NEW, tmp_path, "put", "new", {"name": "ann", "zip": "SW1"})
+    with opened(NEW, tmp_path) as app:
+        for _ in range(steps):
+            step(app, size=1)
+        assert "#migration" in stored(app, "users")["new"]
+    edited = NEW.replace("zip: String }", "code: String }").replace("zip: to_", "code: to_")
+    rows = "2 rows" if steps else "1 row"
+    with pytest.raises(SomaError, match=rf"'zip' of 'User' is gone \({rows}\).*\[was zip\]"):
+        started(edited, tmp_path, "one", "new")
+    fixed = edited.replace("code: String }", "code: String [was zip] }")
+    assert started(fixed, tmp_path, "one", "new") == {"name": "ann", "code": "SW1"}
+
+
+def test_a_conversion_into_another_slot_must_expect_the_stored_rows(tmp_path):
+    started(counters(), tmp_path, "put", "a", 1)
+    source = counters("migrate 1 { convert cents(old: String) into texts { old } }")
+    source = source.replace("memory {", "memory { texts: Map<String, String> [persistent]\n")
+    with pytest.raises(SomaError, match=r"migration 1 expects String, .* \(1 row\)"):
+        started(source, tmp_path, "one", "a")
+
+
+def test_a_conversion_parses_a_row_of_json_as_get_does(tmp_path):
+    with opened(OLD.replace("User>", "Any>").replace("user: Map", "user: Any"), tmp_path) as app:
+        call(app, "put", "a", json.dumps(old_user(3)))
+    with opened(NEW, tmp_path) as app:
+        finish(app)
+        assert stored(app, "users") == {"a": new_user(3)}
+
+
+def test_a_drop_deletes_previous_values(tmp_path):
+    with opened(OLD.replace("Int> [persistent", "Int> [persistent, versioned"), tmp_path) as app:
+        for _ in range(2):
+            call(app, "like", "a")
+    with opened(NEW, tmp_path) as app:
+        assert stored(app, "likes#versions")
+        finish(app)
+        assert stored(app, "likes#versions") == {}
 
 
 def test_a_conversion_sees_renamed_fields_and_defaults(data):

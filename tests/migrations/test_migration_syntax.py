@@ -61,6 +61,18 @@ def test_an_index_is_trusted_only_for_fields_that_are_copied(body, kept):
     assert migration.conversions[0].keeps == kept
 
 
+@pytest.mark.parametrize(
+    "source",
+    [
+        "cell A { memory { b: Map [persistent, was a] } migrate 1 { drop a } }",
+        "cell A { migrate 1 { drop a } } cell B { memory { b: Map [persistent, was A.a] } }",
+    ],
+)
+def test_the_stored_name_of_a_renamed_slot_cannot_be_dropped(source):
+    (error,) = errors_of(source)
+    assert error.message.startswith("cannot drop 'a': slot 'b' of cell")
+
+
 def test_the_formatter_and_the_printer_keep_a_migration():
     text = "cell A{migrate 2[hold]{convert a(x:Int,k:String)into b{x+1}\ndrop c[encrypted]}}"
     assert format_text(text).text == (

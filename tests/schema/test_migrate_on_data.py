@@ -177,3 +177,15 @@ def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
     code, said = migrate(tmp_path / "data", encrypted, "--key-file", str(key))
     assert (code, f"'{key}'" in said) == (1, True)
     assert (key.read_bytes() if key.exists() else None) == content
+
+
+def test_an_edition_finds_the_rows_that_were_stored_without_a_type_check(data, migrate, tmp_path):
+    untyped = {"age: n,": "age: from_json(to_json([n])),", 'transition("1"': 'transition("2"'}
+    with started(data, changed(OLD, untyped), None) as app:
+        app.call("People", "fill")
+    assert migrate(data, {})[0] == 0
+    (tmp_path / "soma.toml").write_text('[package]\nname = "people"\nedition = "2027"\n')
+    code, said = migrate(data, {})
+    assert code == 1
+    assert "type User of 'users' does not hold" in said
+    assert "age: expected Int, got [0]" in said

@@ -87,6 +87,33 @@ def test_a_difference_that_affects_no_row_is_none(tmp_path, changes):
         assert app.warnings == []
 
 
+@pytest.mark.parametrize(
+    ("old", "key", "new"),
+    [("String, Note", "a", "String, Map"), ("String, Note", "007", "Int, Note")],
+)
+def test_rows_that_fit_a_new_type_only_as_they_are_stored_prevent_a_start(tmp_path, old, key, new):
+    text = """cell type Note { title: String [was name] }
+    cell A { memory { m: Map<TYPE> [persistent] } on put(k: Any) { m.set(k, { title: "x" }) } }"""
+    with started(tmp_path, text.replace("TYPE", old)) as app:
+        app.call("A", "put", [key])
+    with pytest.raises(SchemaMismatch, match="1 row"), started(tmp_path, text.replace("TYPE", new)):
+        pass
+
+
+def test_the_suggested_lines_move_a_cell_into_an_interior(tmp_path):
+    inner = 'cell B { memory { m: Map [persistent] } on add() { m.set(next_id(), "x") } }'
+    with started(tmp_path, inner) as app:
+        app.call("B", "add")
+    text = f"cell A {{ interior {{ {inner} }} }}"
+    for place, line in (("persistent", ", was B.m"), ("add()", " [was B.add]")):
+        with pytest.raises(SchemaMismatch) as refused, started(tmp_path, text):
+            pass
+        assert line in str(refused.value)
+        text = text.replace(place, place + line)
+    with started(tmp_path, text) as app:
+        assert app.warnings == []
+
+
 def test_without_an_edition_a_warning_is_repeated_until_it_is_dealt_with(tmp_path):
     fill(tmp_path, edition=None)
     renamed = changed(SHOP, {"items": "goods"})

@@ -20,7 +20,7 @@ from ...txn.slot import Slot
 from ...txn.transaction import CURRENT, Transaction, drive
 from ...values import Value
 from ...values.string_format import excerpt
-from .row_types import RowTypes
+from .row_types import RowTypes, as_read
 from .stamps import stamped, unstamped
 
 Rows = dict[str, Value]
@@ -121,7 +121,7 @@ class Converter:
         # The conversion may be needed outside a handler, and its loops look for a transaction.
         token = None if CURRENT.get(None) else CURRENT.set(Transaction(self._cell.app))
         try:
-            args = [self._types.read(row, step.source, step.old)]
+            args = [self._types.read(as_read(row, step.old), step.source, step.old)]
             args += [slot.visible_key(key)] if step.keyed else []
             value = storable(drive(getattr(self._cell, step.method)(*args), "a conversion"))
             if value is None and step.target != step.source:

@@ -13,6 +13,7 @@ from ...txn.translation import Translator
 from ...validation.declared_types import RECORD_MARK
 from ...validation.slot_types import SlotTypes
 from ...values import Value, equal, text
+from ...values.json_codec import looks_like_json
 
 
 class RowTypes:
@@ -91,6 +92,12 @@ class RowTypes:
         except SomaError:
             return False
         return True
+
+
+def as_read(stored: Value, declared: str) -> Value:
+    """Return a row as `get` does, which parses a string of JSON unless the slot holds Strings."""
+    is_parsed = type(stored) is str and stored and parse_type(declared).name != "String"
+    return looks_like_json(stored) if is_parsed else stored
 
 
 def _readings(value: Value) -> Iterator[Value]:
