@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
+from somart.executor.migrations.cell_migrations import last_lacking
 from somart.schema.comparison import REUSES_IDS, Difference, differences
 from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import covered_tables, misfits, source_tables
@@ -78,9 +79,9 @@ def _compare_migrations(old: Schema, new: ProgramSpec) -> Iterator[MigrationFind
         done = old.migrations.get(path, 0)
         numbers = [one.number for one in cell.soma_migrations or ()]
         pending = [number for number in numbers if number > done]
-        missing = done + 1 if pending else done
-        if missing and missing not in numbers:
-            text = f"'{cell.soma_name}' lacks migration {missing}"
+        lacking = last_lacking(cell.soma_migrations or ())
+        if done > max(numbers, default=0) or (done < lacking and path in old.cells):
+            text = f"'{cell.soma_name}' lacks migration {max(done, lacking)}"
             yield MigrationFinding("breaks", text, "put it back")
         for number in pending:
             text = f"migration {number} of '{cell.soma_name}'"

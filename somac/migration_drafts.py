@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 
 from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
-from somart.schema.comparison import Difference, migration_line
+from somart.schema.comparison import Difference, conversion_line, drop_line
 from somart.schema.model import SLOT, Schema
 from somart.storage.value_codec import decode
 from somart.values import Variant
@@ -23,7 +23,7 @@ def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
     if difference.line or table.kind != SLOT or "`migrate N" not in difference.advice:
         return difference.line
     if difference.table not in new.tables:
-        return migration_line(difference.table.rpartition(".")[2], None)
+        return drop_line(difference.table, table)
     row = str(parse_type(table.type).row)
     outdated = _outdated_types(old.types, new.types, row)
 
@@ -31,7 +31,7 @@ def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
         return _WORD.sub(lambda word: "Old" * (word[0] in outdated) + word[0], declared)
 
     lines = [_declaration(name, one, as_old) for name, one in outdated.items()]
-    return "\n".join([*lines, migration_line(new.tables[difference.table].name, as_old(row))])
+    return "\n".join([*lines, conversion_line(new.tables[difference.table].name, as_old(row))])
 
 
 def _outdated_types(old: StoredTypes, new: StoredTypes, row: str) -> dict[str, Declared]:

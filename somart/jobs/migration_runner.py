@@ -228,8 +228,10 @@ class CellRunner:
                 busy_until = now + limits.MIGRATION_POLL_SECONDS
             budget = _budget(now - began - self._seconds, now < busy_until)
             size = max(fewest, _next_size(size, self._seconds, budget))
-            # Requests get at least half of the processor, but an idle node does not pause.
-            await (trio.sleep(self._seconds) if has_traffic else give_way())
+            if has_traffic:  # requests get at least half of the processor
+                await trio.sleep(self._seconds)
+            else:
+                await give_way()
 
     def _is_anothers_turn(self) -> bool:
         if self._fence is None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from ..errors import SomaError
@@ -55,3 +56,10 @@ class MigrationSpec(NamedTuple):
     def sources(self) -> list[str]:
         """The slots whose rows it converts, each once."""
         return list(dict.fromkeys(one.source for one in self.conversions))
+
+    def steps(self, tables: Mapping[str, str]) -> tuple[str, ...]:
+        """Describe its steps in their order, given the stored name of each slot."""
+        conversions = (
+            f"convert {tables[c.source]} into {tables[c.target]}" for c in self.conversions
+        )
+        return (*conversions, *(f"drop {one.name}" for one in self.drops))

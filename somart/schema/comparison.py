@@ -72,10 +72,14 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     yield from _of_counters(old, new, name)
 
 
-def migration_line(slot: str, old_type: str | None) -> str:
-    """Return the draft of a migration that converts a slot's rows or, without a type, drops it."""
-    step = f"drop {slot}" if old_type is None else f"convert {slot}(old: {old_type}) {{ … }}"
-    return f"migrate N {{ {step} }}"
+def conversion_line(slot: str, old_type: str) -> str:
+    """Return the draft of a migration that converts a slot's rows."""
+    return f"migrate N {{ convert {slot}(old: {old_type}) {{ … }} }}"
+
+
+def drop_line(name: str, table: Table) -> str:
+    """Return the draft of a migration that drops the slot with a stored name."""
+    return f"migrate N {{ drop {name.rpartition('.')[2]}{' [encrypted]' * table.encrypted} }}"
 
 
 # --- tables that are gone -------------------------------------------------------------------------
@@ -94,11 +98,11 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
             "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
         )
     elif before.kind == SLOT:
-        advice = f"delete its rows by `{migration_line(stored, None)}`"
+        advice = f"delete its rows by `{drop_line(name, before)}`"
         if home != before.cell or home not in new.cells:
             advice += f" in cell '{home}', which may be otherwise empty"
     else:
-        advice = "keep it until `forget` has deleted its entities"
+        advice = "keep it until `forget` has deleted its entities, and `soma purge` their history"
     if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
         text = f"cell '{before.cell_name}' is gone, and with it {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
@@ -126,7 +130,7 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     old, new = parse_type(before.type), parse_type(after.type)
     whole = TypeChange(f"{before.type} is {after.type} now")
     old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
-    advice = f"convert the rows by `{migration_line(after.name, old_row)}`"
+    advice = f"convert the rows by `{conversion_line(after.name, old_row)}`"
     copy = "give the new type to a slot with another name, and copy the rows"
     advice = copy if new.name == "List" else advice  # appended records cannot be converted
     if _layout(old) != _layout(new):

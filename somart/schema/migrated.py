@@ -6,9 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
+from ..errors import UNAVAILABLE
 from ..executor.migrations.cell_migrations import Fence
 from ..executor.migrations.stamps import unstamped
-from ..model.migration_spec import MigrationSpec
+from ..model.migration_spec import MigrationSpec, WrongVersion
 from ..model.stored_types import parse_type
 from ..storage.rows import Key
 from ..txn.cell import Cell
@@ -53,7 +54,9 @@ class PendingMigrations:
         """Return the differences from `old` that the migrations do not settle.
 
         A program that `is_new` to the data is also compared with what its conversions expect.
+        Raises WrongVersion if it has changed the steps of a migration that is under way.
         """
+        self._check_steps(old)
         remaining = [_of_rows_from(0, one) for one in found if not self.covers(one)]
         later = covered_tables(self._spec, old.migrations)
         for one in filter(self.covers, found):
@@ -63,6 +66,19 @@ class PendingMigrations:
                 is_stamped = self._fence(one.table).floor < number
                 remaining.append(_of_rows_from(number if is_stamped else 0, one))
         return remaining + (misfits(old, self._schema, self._untouched) if is_new else [])
+
+    def _check_steps(self, old: Schema) -> None:
+        """Stored rows and the stored progress depend on the steps that a migration began with."""
+        for path, fence in self._fences.items():
+            for number, steps in old.steps.get(path, {}).items():
+                is_running = fence.done < number <= fence.started
+                if is_running and self._schema.steps[path].get(number) != steps:
+                    raise WrongVersion(
+                        f"migration {number} of {path} has begun to change the stored data, so its"
+                        f" steps must stay: {', '.join(steps)}. Put them back, and make other"
+                        " changes in the next migration",
+                        UNAVAILABLE,
+                    )
 
 
 def _of_rows_from(number: int, difference: Difference) -> Difference:

@@ -53,6 +53,7 @@ class Table:
     counters: Mapping[str, str] = field(default_factory=dict)
     calls: tuple[tuple[str, int], ...] = ()
     ids: str = "keys"
+    encrypted: bool = False
 
     def __str__(self) -> str:
         what = "the jobs" if self.kind == JOBS else f"{self.kind} '{self.name}'"
@@ -74,7 +75,7 @@ class Schema:
     """The tables and handlers of a program by their stored names, and the types that they use.
 
     `handlers` is empty in a program without jobs. `migrations` has the number of the last
-    migration of each cell that has any.
+    migration of each cell that has any, and `steps` the steps of each of its migrations.
     """
 
     tables: Mapping[str, Table] = field(default_factory=dict)
@@ -84,6 +85,7 @@ class Schema:
     edition: str | None = None
     scales: Mapping[str, Scale] = field(default_factory=dict)
     migrations: Mapping[str, int] = field(default_factory=dict)
+    steps: Mapping[str, Mapping[int, tuple[str, ...]]] = field(default_factory=dict)
 
     def stored_fields(self) -> set[str]:
         """Return the stored names of all fields, as `Record.field`."""
@@ -100,9 +102,14 @@ def schema_of(spec: ProgramSpec) -> Schema:
     has_jobs = any(cell.soma_stores for cell in cells)
     handlers = dict(one for cell in cells if has_jobs for one in _signatures(cell))
     paths = tuple(cell.soma_path for cell in cells)
-    numbers = {cell.soma_path: [m.number for m in cell.soma_migrations or ()] for cell in cells}
-    last = {path: max(own) for path, own in numbers.items() if own}
-    return Schema(tables, spec.types, handlers, paths, spec.edition, dict(_scales(cells)), last)
+    steps = {cell.soma_path: _steps(cell) for cell in cells if cell.soma_migrations}
+    last, scales = {path: max(own) for path, own in steps.items()}, dict(_scales(cells))
+    return Schema(tables, spec.types, handlers, paths, spec.edition, scales, last, steps)
+
+
+def _steps(cell: type[Cell]) -> dict[int, tuple[str, ...]]:
+    tables = {name: slot.table for name, slot in cell.soma_slots.items()}
+    return {one.number: one.steps(tables) for one in cell.soma_migrations or ()}
 
 
 def _scales(cells: list[type[Cell]]) -> Iterator[tuple[str, Scale]]:
@@ -117,11 +124,11 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
     path, sources = cell.soma_path, spec.storage.id_sources
     owner, kept = (path, cell.soma_name), has_disk or cell.soma_scale is not None
     for slot in cell.soma_slots.values():
-        lasts = rules_of(slot.props).persistent or slot.shared
-        table = Table(SLOT, *owner, slot.name, slot.type_text, lasts)
+        rules = rules_of(slot.props)
+        table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent or slot.shared)
         ids = "values" if slot.table + IN_VALUES in sources else "keys"
         counters = sources.get(slot.table) or sources.get(slot.table + IN_VALUES, {})
-        yield slot.table, replace(table, counters=counters, ids=ids)
+        yield slot.table, replace(table, counters=counters, ids=ids, encrypted=rules.encrypted)
     for machine in cell.soma_machines.values():
         states = {machine.stored(state): state for state in machine.states}
         counters = sources.get(machine.table, {})

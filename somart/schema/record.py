@@ -32,7 +32,7 @@ class SchemaRecord:
     ) -> SchemaRecord:
         """Return the record after a start. `unsettled` has the tables to keep of each schema."""
         earlier = [
-            replace(old, tables={name: old.tables[name] for name in sorted(names)})
+            replace(old, tables={name: old.tables[name] for name in sorted(names)}, steps={})
             for old, names in zip(self.schemas, unsettled, strict=True)
             if names
         ]

@@ -211,7 +211,7 @@ def test_a_second_migration_follows_the_first_without_a_start_in_between(tmp_pat
             return call(app, "one", "a") or call(app, "put", "a", 1)
 
     start("Int")
-    with pytest.raises(SomaError, match="does not fit"):
+    with pytest.raises(SomaError, match="still needs migration 1"):
         start("String", "migrate 1 {}")
     assert start("String", first) == "1"
     with pytest.raises(SomaError, match="does not fit"):

@@ -169,11 +169,12 @@ def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_
         assert stored(app, "cents") == {"a": 201, "b": 6, "c": 7}
 
 
-def test_a_migration_that_the_data_needs_cannot_be_removed(tmp_path):
+@pytest.mark.parametrize("kept", [PLUS, "migrate 1 {}", f"migrate 1 {{}} {PLUS}"])
+def test_a_migration_that_the_data_needs_cannot_be_removed(tmp_path, kept):
     with opened(counters(), tmp_path) as app:
         call(app, "put", "a", 2)
     with pytest.raises(SomaError, match="still needs migration 1 of Shop"):
-        opened(counters(PLUS), tmp_path)
+        opened(counters(kept), tmp_path)
 
 
 def test_a_start_is_refused_if_a_conversion_expects_other_rows(tmp_path):
@@ -232,6 +233,18 @@ def test_a_corrected_migration_must_fit_the_rows_that_are_already_converted(tmp_
         started(edited, tmp_path, "one", "new")
     fixed = edited.replace("code: String }", "code: String [was zip] }")
     assert started(fixed, tmp_path, "one", "new") == {"name": "ann", "code": "SW1"}
+
+
+def test_the_steps_of_a_migration_can_change_only_until_it_starts(tmp_path):
+    fewer = NEW.replace("convert users(u: OldUser) into hashes { u.hash }", "")
+    started(OLD, tmp_path, "put", "old", old_user(1))
+    started(fewer, tmp_path, "one", "old")
+    started(NEW, tmp_path, "put", "new", {"name": "ann", "zip": "SW1"})
+    with pytest.raises(SomaError, match=r"steps must stay: convert Shop\.users into Shop\.hashes"):
+        started(fewer, tmp_path, "one", "old")
+    with opened(NEW, tmp_path) as app:
+        finish(app)
+    assert started(fewer, tmp_path, "one", "old") == new_user(1)
 
 
 def test_a_conversion_into_another_slot_must_expect_the_stored_rows(tmp_path):

@@ -116,5 +116,7 @@ def test_soma_migrate_compares_a_conversion_with_the_old_schema():
 
     assert breaking(OLD, NEW) == []
     assert "'Shop' lacks migration 1" in breaking(NEW, OLD)
+    emptied = OLD.replace("on like(", "migrate 1 {} on like(")
+    assert breaking(OLD, emptied) == ["'Shop' lacks migration 1"]
     (text,) = breaking(OLD, NEW.replace("zip: Int", "zip: Bool"))
     assert text.startswith("migration 1 expects OldUser, but in slot 'users'")

@@ -537,6 +537,8 @@ def test_encrypted_slots_need_the_same_key_and_reveal_nothing(database_url, tmp_
             await one("put", "a")
         async with node(database_url, SECRETS, key_file=key) as one:
             assert await one("of") == [[{"g": "hunter2"}], ["hunter2"]]
+        async with node(database_url, SECRETS.replace(", encrypted", ""), key_file=key) as one:
+            assert await one("of") == [[{"g": "hunter2"}], ["hunter2"]]
 
     run(test)
     assert "hunter2" not in repr(sql(database_url, "select * from soma.rows"))

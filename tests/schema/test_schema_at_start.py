@@ -100,6 +100,14 @@ def test_rows_that_fit_a_new_type_only_as_they_are_stored_prevent_a_start(tmp_pa
         pass
 
 
+def test_the_suggested_drop_keeps_a_slot_encrypted(tmp_path):
+    fill(tmp_path, changed(SHOP, {"Item> [persistent": "Item> [persistent, encrypted"}))
+    text = "cell Desk { memory { drafts: Map<String, Int> [persistent] } }"
+    advice = r"drop items \[encrypted\] }` in cell 'Shop'"
+    with pytest.raises(SchemaMismatch, match=advice), started(tmp_path, text):
+        pass
+
+
 def test_the_suggested_lines_move_a_cell_into_an_interior(tmp_path):
     inner = 'cell B { memory { m: Map [persistent] } on add() { m.set(next_id(), "x") } }'
     with started(tmp_path, inner) as app:

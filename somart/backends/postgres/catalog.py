@@ -82,6 +82,11 @@ def read_placement_row(connection: Blocking) -> Any:
     return None if row is None else decode(row[0], row[1].decode())
 
 
+def has_key(connection: Blocking) -> bool:
+    """Return whether any program has used an encryption key on the database."""
+    return connection.execute("select from soma.meta where name = 'proof'").fetchone() is not None
+
+
 def load_cipher(connection: Blocking, key_file: Path | None, table: str) -> Cipher:
     """Return the cipher of the encrypted `table`. Raises SomaError for a missing or wrong key."""
     if key_file is None:

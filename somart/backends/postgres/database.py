@@ -13,7 +13,7 @@ import trio
 from ...base import limits
 from ...errors import SomaError
 from .admission import Admission
-from .catalog import LAYOUTS, load_cipher, register_tables, update_layouts
+from .catalog import LAYOUTS, has_key, load_cipher, register_tables, update_layouts
 from .committer import Committer
 from .connection import Blocking, Pool, Statement, connect
 from .feed import DatabaseClock, Feed
@@ -75,9 +75,11 @@ class Database:
     ) -> None:
         """Like `open`, and load the key of encrypted tables and publish the program."""
         self.open(connection)
-        if encrypted := [table for table in self._stored().values() if table.rules.encrypted]:
-            cipher = load_cipher(connection, key_file, encrypted[0].name)
-            for table in encrypted:
+        encrypted = next((name for name, one in self._stored().items() if one.rules.encrypted), "")
+        # A table that is no longer [encrypted] may still have encrypted rows.
+        if encrypted or (key_file is not None and has_key(connection)):
+            cipher = load_cipher(connection, key_file, encrypted)
+            for table in self._stored().values():
                 table.cipher = cipher
         publish_program(connection, spec, self._stored(), tell)
 

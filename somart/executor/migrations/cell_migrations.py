@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
 from ...errors import UNAVAILABLE
-from ...model.migration_spec import FENCE, MIGRATIONS, DropSpec, WrongVersion
+from ...model.migration_spec import FENCE, MIGRATIONS, DropSpec, MigrationSpec, WrongVersion
 from ...model.slot_properties import SlotRules, rules_of
 from ...storage.interface import KeyRange, Reader, TableHandle
 from ...storage.rows import Key, TableEntry, is_reserved_key
@@ -51,6 +51,7 @@ class CellMigrations:
         self.cell = cell
         self.migrations = {one.number: one for one in cell.soma_migrations or ()}
         self.version = max(self.migrations, default=0)
+        self._lacking = last_lacking(self.migrations.values())
         self.slots: dict[str, Slot] = {}
         for name, decl in cell.soma_slots.items():
             bound = getattr(cell, decl.attribute)
@@ -87,10 +88,10 @@ class CellMigrations:
                 " changed the stored data. Deploy a version that has it, or restore a backup",
                 UNAVAILABLE,
             )
-        if fence.done < self.version and fence.done + 1 not in self.migrations:
+        if fence.done < self._lacking:
             raise WrongVersion(
-                f"the stored data still needs migration {fence.done + 1} of {name}, which this"
-                " version of the program no longer has. Put it back",
+                f"the stored data still needs migration {self._lacking} of {name}, which this"
+                " version of the program no longer has, or has empty. Put its steps back",
                 UNAVAILABLE,
             )
         return fence, entry is not None
@@ -124,6 +125,12 @@ class CellMigrations:
         written = written or self.cell.app.engine.clock()
         ttl = None if rules.ttl is None else max(rules.ttl, rules.retain or 0)
         return TableEntry(value, written, 0 if ttl is None else written + ttl)
+
+
+def last_lacking(migrations: Collection[MigrationSpec]) -> int:
+    """Return the last migration that a cell has deleted or emptied, or 0. It must have run."""
+    emptied = [one.number for one in migrations if not (one.conversions or one.drops)]
+    return max([min((one.number for one in migrations), default=1) - 1, *emptied])
 
 
 def values_of(entries: Entries) -> Rows:
