@@ -79,7 +79,7 @@ class DataCheck:
             schemas = decode_record(entry.value).schemas
             for finding in scale_findings(schemas[0], self._schema):
                 yield finding
-        judge = Judge(self._app, self._schema, await SchemaCheck(self._app, print).fences())
+        judge = Judge(self._app, self._schema, await SchemaCheck(self._app, print).pending())
         for old in schemas:
             verdict = await judge.verdict(SchemaRecord((old,)), "", None)
             for difference, rows in (*verdict.fatal, *verdict.tolerated):

@@ -12,6 +12,8 @@ MIGRATIONS = "#migrations"
 """The suffix of the table that holds a cell's fence and the progress of its migrations."""
 FENCE = "state"
 """The key of the fence."""
+STAMP = "#migration"
+"""The field and variant type that mark a converted row, see `executor/migrations/stamps.py`."""
 
 
 class WrongVersion(SomaError):

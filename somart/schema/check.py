@@ -13,12 +13,12 @@ from ..jobs.transactions import transact
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, fetched
+from .migrated import PendingMigrations
 from .model import digest_of, schema_of, to_json
 from .record import DIGEST, KEY, SchemaRecord, decode_record
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..executor.migrations.cell_migrations import Fence
     from .judge import Verdict
     from .survey import Finding
 
@@ -49,14 +49,15 @@ class SchemaCheck:
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
         self._warned: set[str] = set()
 
-    async def fences(self) -> dict[str, Fence]:
-        """Return how far each cell's migrations are. Raises SomaError if the program is too old."""
-        cells = self._app.migrations.cells if self._app.migrations else []
-
-        def read() -> dict[str, Fence]:
-            return {cell.cell.soma_path: cell.fence(CURRENT.get())[0] for cell in cells}
-
-        return await self._transact(read) if cells else {}
+    async def pending(self) -> PendingMigrations | None:
+        """Return the unfinished migrations. Raises SomaError if the program is too old."""
+        app = self._app
+        if app.migrations is None or not (cells := app.migrations.cells):
+            return None
+        fences = await self._transact(
+            lambda: {one.cell.soma_path: one.fence(CURRENT.get())[0] for one in cells}
+        )
+        return PendingMigrations(app.spec, self._schema, fences)
 
     def _hinted(self, key: str) -> list[str | None]:
         """Return this node's latest value of a key in each table, or None if it knows none."""
@@ -179,7 +180,7 @@ class SchemaCheck:
     async def _verdicts(self, stored: list[str | None]) -> list[tuple[SchemaRecord, Verdict]]:
         from .judge import Judge
 
-        judge = Judge(self._app, self._schema, await self.fences())
+        judge = Judge(self._app, self._schema, await self.pending())
         found = []
         for table, text in zip(self._tables, stored, strict=True):
             text = text or stored[0]  # a node without a record of its own has new or restored data

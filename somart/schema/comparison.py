@@ -8,14 +8,15 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from ..base import limits
+from ..model.migration_spec import STAMP
 from ..model.stored_types import TypeName, parse_type
 from ..storage.rows import Key
-from ..values import Value
+from ..values import Value, Variant
 from ..values.json_codec import looks_like_json
 from .model import JOBS, MACHINE, SLOT, Schema, Table
 from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, shape_of
 
-REUSES_IDS, MOVES_ENTITIES = "ids", "initial"
+REUSES_IDS, MOVES_ENTITIES, UNFINISHED = "ids", "initial", "unfinished"
 
 RowTest = Callable[[Key, Value], bool]
 
@@ -63,6 +64,11 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         return
     if before.kind == SLOT:
         yield from _of_slot(TypeChanges(old.types, new.types), name, before, after)
+        # Otherwise the fence of the cell keeps the program from abandoning the migration.
+        if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
+            text = f"{after} would have rows of an unfinished migration of '{before.cell_name}'"
+            advice = "let `soma serve` finish it with the previous version first"
+            yield Difference(name, UNFINISHED, text, advice=advice, affects=_is_stamped)
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after)
     else:
@@ -151,6 +157,11 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         text = f"{after}: {change.text}"
         yield Difference(name, change.harm, text, change.line, advice, partial(affects, change))
+
+
+def _is_stamped(_key: Key, value: Value) -> bool:
+    stamp = value.get(STAMP) if type(value) is dict else value
+    return type(stamp) is Variant and stamp.type_name == STAMP
 
 
 def _layout(declared: TypeName) -> str:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .comparison import REUSES_IDS, Difference, differences
-from .migrated import PendingMigrations
 from .model import Schema
 from .record import SchemaRecord
 from .survey import Finding, Survey
@@ -15,7 +14,7 @@ from .type_changes import ORPHANS
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..executor.migrations.cell_migrations import Fence
+    from .migrated import PendingMigrations
 
 
 class Verdict(NamedTuple):
@@ -29,12 +28,12 @@ class Verdict(NamedTuple):
 
 
 class Judge:
-    """Judges records for an app whose schema is `schema`, and whose cells have `fences`."""
+    """Judges records for an app whose schema is `schema`."""
 
-    def __init__(self, app: App, schema: Schema, fences: Mapping[str, Fence]) -> None:
+    def __init__(self, app: App, schema: Schema, pending: PendingMigrations | None) -> None:
         self._app = app
         self._schema = schema
-        self._pending = PendingMigrations(app.spec, schema, fences) if fences else None
+        self._pending = pending
         self._survey = Survey(app)
 
     async def verdict(self, record: SchemaRecord, digest: str, shared: bool | None) -> Verdict:

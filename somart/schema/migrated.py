@@ -15,9 +15,9 @@ from ..storage.rows import Key
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
 from ..values import Value
-from .comparison import REUSES_IDS, Difference, differences
+from .comparison import REUSES_IDS, UNFINISHED, Difference, differences
 from .model import Schema
-from .type_changes import MISNAMES
+from .type_changes import MISNAMES, MISREADS
 
 
 class Covered(NamedTuple):
@@ -83,7 +83,7 @@ class PendingMigrations:
 
 def _of_rows_from(number: int, difference: Difference) -> Difference:
     """Limit a difference to the rows whose stamp is at least `number`, and hide the stamps."""
-    if (test := difference.affects) is None:
+    if (test := difference.affects) is None or difference.harm == UNFINISHED:
         return difference
 
     def affects(key: Key, stored: Value) -> bool:
@@ -137,9 +137,17 @@ def _before_migrations(schema: Schema, sources: Mapping[str, Covered]) -> Schema
 def misfits(old: Schema, new: Schema, sources: Mapping[str, Covered]) -> list[Difference]:
     """Return how the rows of `old` differ from what the pending conversions of `new` expect."""
     found = []
+    for name in (name for name in sources if name in old.tables and old.converts(name)):
+        if (was := old.tables[name]).cell != new.tables[name].cell:
+            text = (
+                f"{new.tables[name]} has a migration in '{was.cell_name}', and migration"
+                f" {sources[name].number} of its new cell would convert its rows again"
+            )
+            advice = "move the slot without its migrations, and add new ones in a later version"
+            found.append(Difference(name, MISREADS, text, advice=advice))
     for one in differences(old, _before_migrations(new, sources)) if sources else ():
         number, expected = sources.get(one.table, (0, ""))
-        if expected and one.harm not in (REUSES_IDS, MISNAMES):
+        if expected and one.harm not in (REUSES_IDS, MISNAMES, UNFINISHED):
             advice = "declare the slot's keys and the conversion's parameter as they are stored"
             text = f"migration {number} expects {expected}, but in {one.text}"
             found.append(replace(one, text=text, advice=advice))

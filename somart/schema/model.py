@@ -87,6 +87,11 @@ class Schema:
     migrations: Mapping[str, int] = field(default_factory=dict)
     steps: Mapping[str, Mapping[int, tuple[str, ...]]] = field(default_factory=dict)
 
+    def converts(self, name: str) -> bool:
+        """Return whether a migration of a slot's cell converts its rows."""
+        own = self.steps.get(self.tables[name].cell, {}).values()
+        return any(step.startswith(f"convert {name} ") for steps in own for step in steps)
+
     def stored_fields(self) -> set[str]:
         """Return the stored names of all fields, as `Record.field`."""
         records = self.types.records.values()

@@ -8,7 +8,6 @@ from functools import partial
 
 import pytest
 import trio
-import trio.testing
 from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of
 
 from somart import App, SomaError
@@ -194,7 +193,7 @@ def test_a_start_is_refused_if_a_conversion_expects_other_rows(tmp_path):
 def test_a_check_from_before_a_rollback_is_repeated(data):
     def serve_until(source, text):
         async def scenario(app):
-            with trio.fail_after(600), trio.CancelScope() as scope:
+            with trio.fail_after(60), trio.CancelScope() as scope:
 
                 def log(line):
                     if text in line:
@@ -203,7 +202,7 @@ def test_a_check_from_before_a_rollback_is_repeated(data):
                 await run_migrations(app, log, pytest.fail)
 
         with opened(source, data) as app:
-            trio.run(scenario, app, clock=trio.testing.MockClock(autojump_threshold=0))
+            trio.run(scenario, app)
 
     serve_until(HELD, "checked; waiting")
     with opened(OLD, data) as app:
@@ -245,6 +244,25 @@ def test_the_steps_of_a_migration_can_change_only_until_it_starts(tmp_path):
     with opened(NEW, tmp_path) as app:
         finish(app)
     assert started(fewer, tmp_path, "one", "old") == new_user(1)
+
+
+def test_a_slot_moves_after_its_migration_has_finished_and_without_it(tmp_path):
+    def moved(*migrations):
+        source = counters(*migrations).replace("cell Shop", "cell Till")
+        source = source.replace("persistent", "persistent, was Shop.cents")
+        with opened(source, tmp_path) as app:
+            check_schema_blocking(app, pytest.fail)
+            return app.call("Till", "one", ["a"])
+
+    started(counters(), tmp_path, "put", "a", 1)
+    started(counters(TIMES), tmp_path, "put", "b", 150)
+    with pytest.raises(SomaError, match=r"unfinished migration of 'Shop' \(1 row\)"):
+        moved()
+    with opened(counters(TIMES), tmp_path) as app:
+        finish(app)
+    with pytest.raises(SomaError, match="would convert its rows again"):
+        moved(TIMES)
+    assert moved() == started(counters(TIMES), tmp_path, "one", "a") == 100
 
 
 def test_a_conversion_into_another_slot_must_expect_the_stored_rows(tmp_path):

@@ -6,26 +6,25 @@ indexes of the other fields stay valid. Any other value is wrapped in it.
 
 from __future__ import annotations
 
+from ...model.migration_spec import STAMP
 from ...values import Value, Variant
-
-_STAMP = "#migration"
 
 
 def stamped(value: Value, number: int) -> Value:
     """Return the stored form of a value that migration `number` has converted."""
-    if type(value) is dict and _STAMP not in value:
-        return {**value, _STAMP: Variant(_STAMP, str(number))}
-    return Variant(_STAMP, str(number), (value,))
+    if type(value) is dict and STAMP not in value:
+        return {**value, STAMP: Variant(STAMP, str(number))}
+    return Variant(STAMP, str(number), (value,))
 
 
 def unstamped(stored: Value) -> tuple[int, Value]:
     """Return the number in a row's stamp, or 0 if it has none, and the row without it."""
     if type(stored) is dict:
-        stamp = stored.get(_STAMP)
-        if type(stamp) is Variant and stamp.type_name == _STAMP:
+        stamp = stored.get(STAMP)
+        if type(stamp) is Variant and stamp.type_name == STAMP:
             value = stored.copy()
-            del value[_STAMP]
+            del value[STAMP]
             return int(stamp.name), value
-    elif type(stored) is Variant and stored.type_name == _STAMP and stored.items:
+    elif type(stored) is Variant and stored.type_name == STAMP and stored.items:
         return int(stored.name), stored.items[0]
     return 0, stored
