@@ -112,6 +112,7 @@ class CellRunner:
         self._older = _UNKNOWN if cell.is_shared else ""
         self._has_answer = False
         self.is_alone: Callable[[], bool] = lambda: False
+        self._recheck = False
         self._seconds, self._size, self._has_run = 0.0, 0, False
         """The computing time and the rows of the current step, and whether it has run once."""
 
@@ -205,6 +206,8 @@ class CellRunner:
         fewest = limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
         size, busy_until = fewest, -math.inf
         seen = self._migrations.transactions
+        # An earlier check may have tested another conversion, or have been followed by a rollback.
+        self._recheck = True
         while not self._is_finished:
             if self._is_anothers_turn():
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
@@ -228,8 +231,10 @@ class CellRunner:
             size = max(fewest, _next_size(self._size, self._seconds, budget))
             if _task_of(self.progress) != _task_of(before):
                 size = fewest  # the rows that come next may cost far more
-            # Requests get at least half of the processor, but an idle node does not pause.
-            await (trio.sleep(self._seconds) if has_traffic else give_way())
+            if has_traffic:  # requests get at least half of the processor
+                await trio.sleep(self._seconds)
+            else:
+                await give_way()
 
     def _is_anothers_turn(self) -> bool:
         if self._fence is None:
@@ -252,6 +257,7 @@ class CellRunner:
         known = None if self._fence is None else self._fence.done
         self._size, self._has_run = size, False
         self._observe(*await self._transact(partial(self._step, may_start, known)))
+        self._recheck = False
         self._report()
         return not self._is_finished
 
@@ -264,7 +270,8 @@ class CellRunner:
         fence, progress = self._store_fence(transaction), None
         if fence.done < cell.version:
             step = MigrationStep(cell, self._constraints, transaction, fence)
-            progress = step.run(self._name, self._size, may_start and known in (None, fence.done))
+            may_start = may_start and known in (None, fence.done)
+            progress = step.run(self._name, self._size, may_start, self._recheck)
             fence = cell.fence(transaction)[0]
             if progress is None:
                 transaction.write(cell.table, f"{_CALL}{fence.done}", None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from ..errors import SomaError
@@ -11,6 +12,8 @@ MIGRATIONS = "#migrations"
 """The suffix of the table that holds a cell's fence and the progress of its migrations."""
 FENCE = "state"
 """The key of the fence."""
+STAMP = "#migration"
+"""The field and variant type that mark a converted row, see `executor/migrations/stamps.py`."""
 
 
 class WrongVersion(SomaError):
@@ -40,9 +43,7 @@ class DropSpec(NamedTuple):
 
     def tables(self, cell_path: str) -> list[str]:
         """Return the names of the slot's tables. All but the first are logs."""
-        versioned = any(prop.name == "versioned" for prop in self.props)
-        suffixes = ("", "#log", *(["#versions"] if versioned else []))
-        return [f"{cell_path}.{self.name}{suffix}" for suffix in suffixes]
+        return [f"{cell_path}.{self.name}{suffix}" for suffix in ("", "#log", "#versions")]
 
 
 class MigrationSpec(NamedTuple):
@@ -57,3 +58,10 @@ class MigrationSpec(NamedTuple):
     def sources(self) -> list[str]:
         """The slots whose rows it converts, each once."""
         return list(dict.fromkeys(one.source for one in self.conversions))
+
+    def steps(self, tables: Mapping[str, str]) -> tuple[str, ...]:
+        """Describe its steps in their order, given the stored name of each slot."""
+        conversions = (
+            f"convert {tables[c.source]} into {tables[c.target]}" for c in self.conversions
+        )
+        return (*conversions, *(f"drop {one.name}" for one in self.drops))

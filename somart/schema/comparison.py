@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
 from ..base import limits
+from ..model.migration_spec import STAMP
 from ..model.stored_types import TypeName, parse_type
 from ..storage.rows import Key
-from ..values import Value
+from ..values import Value, Variant
 from ..values.json_codec import looks_like_json
 from .model import JOBS, MACHINE, SLOT, Schema, Table
 from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, shape_of
 
-REUSES_IDS, MOVES_ENTITIES = "ids", "initial"
+REUSES_IDS, MOVES_ENTITIES, UNFINISHED = "ids", "initial", "unfinished"
 
 RowTest = Callable[[Key, Value], bool]
 
@@ -62,6 +64,11 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         return
     if before.kind == SLOT:
         yield from _of_slot(TypeChanges(old.types, new.types), name, before, after)
+        # Otherwise the fence of the cell keeps the program from abandoning the migration.
+        if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
+            text = f"{after} would have rows of an unfinished migration of '{before.cell_name}'"
+            advice = "let `soma serve` finish it with the previous version first"
+            yield Difference(name, UNFINISHED, text, advice=advice, affects=_is_stamped)
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after)
     else:
@@ -71,10 +78,14 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     yield from _of_counters(old, new, name)
 
 
-def migration_line(slot: str, old_type: str | None) -> str:
-    """Return the draft of a migration that converts a slot's rows or, without a type, drops it."""
-    step = f"drop {slot}" if old_type is None else f"convert {slot}(old: {old_type}) {{ … }}"
-    return f"migrate N {{ {step} }}"
+def conversion_line(slot: str, old_type: str) -> str:
+    """Return the draft of a migration that converts a slot's rows."""
+    return f"migrate N {{ convert {slot}(old: {old_type}) {{ … }} }}"
+
+
+def drop_line(name: str, table: Table) -> str:
+    """Return the draft of a migration that drops the slot with a stored name."""
+    return f"migrate N {{ drop {name.rpartition('.')[2]}{' [encrypted]' * table.encrypted} }}"
 
 
 # --- tables that are gone -------------------------------------------------------------------------
@@ -82,6 +93,7 @@ def migration_line(slot: str, old_type: str | None) -> str:
 
 def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     stored = name.rpartition(".")[2]
+    home = name.removesuffix(f".{stored}").removesuffix(".#machine")
     added = [table for key, table in new.tables.items() if key not in old.tables]
     heirs = [table for table in added if table.kind == before.kind]
     heir = max(heirs, key=partial(_likeness, before), default=None)
@@ -92,18 +104,25 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
             "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
         )
     elif before.kind == SLOT:
-        advice = f"delete its rows by `{migration_line(stored, None)}`"
+        advice = f"delete its rows by `{drop_line(name, before)}`"
+        if home != before.cell or home not in new.cells:
+            advice += f" in cell '{home}', which may be otherwise empty"
     else:
-        advice = "keep it until `forget` has deleted its entities"
-    if heir is not None and before.cell not in new.cells and heir.cell not in old.cells:
+        advice = "keep it until `forget` has deleted its entities, and `soma purge` their history"
+    if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
         text = f"cell '{before.cell_name}' is gone, and with it {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
     elif heir is not None and before.kind != JOBS and any(_likeness(before, heir)[:2]):
-        home = name.removesuffix(f".{stored}").removesuffix(".#machine")
         former = stored if home == heir.cell else f"{home}.{stored}"
         head = f"{heir.name}: {heir.type} […, " if heir.kind == SLOT else f"state {heir.name} ["
         line = f"{head}was {former}]"
     return Difference(name, ORPHANS, text, line, advice)
+
+
+def _is_renamed(old: Schema, new: Schema, gone: str, added: str) -> bool:
+    """Return whether one cell may be the other. `was` cannot move a cell between interiors."""
+    is_beside = gone.rpartition(".")[0] == added.rpartition(".")[0]
+    return is_beside and gone not in new.cells and added not in old.cells
 
 
 def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
@@ -117,7 +136,7 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     old, new = parse_type(before.type), parse_type(after.type)
     whole = TypeChange(f"{before.type} is {after.type} now")
     old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
-    advice = f"convert the rows by `{migration_line(after.name, old_row)}`"
+    advice = f"convert the rows by `{conversion_line(after.name, old_row)}`"
     copy = "give the new type to a slot with another name, and copy the rows"
     advice = copy if new.name == "List" else advice  # appended records cannot be converted
     if _layout(old) != _layout(new):
@@ -140,6 +159,11 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
         yield Difference(name, change.harm, text, change.line, advice, partial(affects, change))
 
 
+def _is_stamped(_key: Key, value: Value) -> bool:
+    stamp = value.get(STAMP) if type(value) is dict else value
+    return type(stamp) is Variant and stamp.type_name == STAMP
+
+
 def _layout(declared: TypeName) -> str:
     """Return the type of a slot's keys, or "List" for one that is appended to."""
     if declared.name == "List":
@@ -150,7 +174,7 @@ def _layout(declared: TypeName) -> str:
 def _has_other_key(old: str, new: str, key: Key, _value: Value) -> bool:
     if "List" in (old, new) or "(" in old + new:
         return True
-    return new == "Int" and not str(key).removeprefix("-").isdecimal()
+    return new == "Int" and not re.fullmatch(r"0|-?[1-9][0-9]*", str(key))
 
 
 # --- state machines and ids -----------------------------------------------------------------------
@@ -192,7 +216,7 @@ def _of_counters(old: Schema, new: Schema, name: str) -> Iterator[Difference]:
             f" them again from '{counter}'"
         )
         line = f"on {handler}(…) [was {former}.{before.counters[former]}]"
-        if former not in new.cells and counter not in old.cells:
+        if _is_renamed(old, new, former, counter):
             line = f"cell {counter.rpartition('.')[2]} [was {former.rpartition('.')[2]}]"
         advice = f"let a handler of '{former}' call next_id()"
         yield Difference(name, REUSES_IDS, text, line, advice)
