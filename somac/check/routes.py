@@ -15,7 +15,7 @@ from ..manifest import Manifest
 from ..resolve.access_control import SIGNED
 from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import BuiltinCall
-from ..resolve.routes import EMBED, ERROR_HANDLER, STATUS, routed_handlers, status_of
+from ..resolve.routes import EMBED, ERROR_HANDLER, START_HOOKS, STATUS, routed_handlers, status_of
 from .context import CheckContext, error
 from .unauthenticated_writes import writing_bodies
 
@@ -112,7 +112,7 @@ def _annotation_problem(handler: n.Handler) -> tuple[str, str] | None:
         return f"unknown method '{method}'", f"write {near or 'one of ' + ', '.join(METHODS)}"
     if handler.name in ("request", "ws") or handler.name.startswith("_"):
         return "`request`, `ws` and names that begin with `_` cannot have one", "rename the handler"
-    if handler.name in ("init", "start") and not handler.params:
+    if handler.name in START_HOOKS and not handler.params:
         return "the startup handler cannot have one", "rename the handler"
     if SIGNED in words and "{" in handler.routes[0].path:
         return "a signature does not cover path variables", "take these arguments from the body"

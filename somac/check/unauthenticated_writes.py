@@ -18,9 +18,9 @@ from ..resolve.call_syntax import calls, is_irrevocable
 from ..resolve.callgraph import CallGraph
 from ..resolve.jobs import internal_handlers
 from ..resolve.name_resolution import BuiltinCall
+from ..resolve.routes import START_HOOKS
 from .context import CheckContext, advice
 
-HOOKS = ("init", "start")
 _LEAVE_SOMETHING = {"transition", "forget", "next_id", "publish", "progress"}
 
 
@@ -32,7 +32,7 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
     inner = internal_handlers(context.program)
     for cell in context.program.live:
         for handler in handlers_of(cell).values():
-            hook = handler.name in HOOKS and not handler.params
+            hook = handler.name in START_HOOKS and not handler.params
             decided = access_of(handler) is not None or PUBLIC in handler.annotations
             hidden = handler.name.startswith("_") or id(handler.body) in inner
             if hook or decided or hidden or id(handler.body) not in writing:

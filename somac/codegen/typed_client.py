@@ -12,7 +12,7 @@ from ..frontend import nodes as n
 from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, names_of
-from ..resolve.routes import route_of, routed_handlers, status_of
+from ..resolve.routes import START_HOOKS, route_of, routed_handlers, status_of
 from .name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .parameters import default_text
 from .response_types import ResponseAnalysis
@@ -39,7 +39,6 @@ _OWN_NAMES = (
 )
 _STREAM = "200 text/event-stream"
 _NO_CONTENT = 204
-_HOOKS = ("init", "start")
 
 
 class ClientMethod(NamedTuple):
@@ -131,7 +130,7 @@ class _ClientBuilder:
     def _handlers(self, cell: n.Cell, served: bool) -> Iterator[n.Handler]:
         """Yield the handlers that a client can call, excluding streams and signed webhooks."""
         handlers = handlers_of(cell)
-        hooks = [name for name in _HOOKS if name in handlers and not handlers[name].params]
+        hooks = [name for name in START_HOOKS if name in handlers and not handlers[name].params]
         hidden = {CATCH_ALL, *(hooks[:1] if served else ())}
         if any(handler.routes for handler in handlers.values()):
             hidden = {name for name, handler in handlers.items() if not handler.routes}

@@ -8,10 +8,10 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from somart.http.routing import start_hook
 from somart.model.program_spec import HandlerInfo
 from somart.txn.program import served_cell
 from somart.validation.declared_types import StringType, Type, TypeMismatch, records_of, type_of
+from somart.validation.handler_signature import start_hook
 from somart.validation.request_type import request_value
 
 from ..frontend import nodes as n

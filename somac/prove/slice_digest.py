@@ -9,7 +9,8 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.decimals import has_decimals
 from ..manifest import Manifest
-from .steps import HOOKS, cone_of
+from ..resolve.routes import START_HOOKS
+from .steps import cone_of
 from .verdicts import ProgramModel
 
 
@@ -23,7 +24,9 @@ def slice_digest(model: ProgramModel, manifest: Manifest) -> str:
         for step in model.steps
         if step.body is not None and any(w.table.name in cone for w in step.run.now.writes)
     ]
-    roots = [body for body in context.graph.bodies if body.kind == "rule" or body.name in HOOKS]
+    roots = [
+        body for body in context.graph.bodies if body.kind == "rule" or body.name in START_HOOKS
+    ]
     roots += (step.body for step in steps if step.body is not None)
     needed = {id(body.root) for body in context.reachable(roots)}
 

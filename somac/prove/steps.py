@@ -13,7 +13,7 @@ from ..resolve.access_control import PUBLIC, access_of
 from ..resolve.bodies import Body, statement_bodies
 from ..resolve.call_syntax import calls
 from ..resolve.jobs import JobCall, internal_handlers, is_outside
-from ..resolve.routes import ERROR_HANDLER
+from ..resolve.routes import ERROR_HANDLER, START_HOOKS
 from . import assumptions
 from . import terms as t
 from . import values as v
@@ -28,7 +28,6 @@ from .values import Value
 
 _UNTYPED = frozenset({"request", "ws"})
 """The handlers whose arguments the runtime does not validate."""
-HOOKS = ("init", "start")
 
 
 @dataclass(eq=False)
@@ -206,7 +205,9 @@ def _finish(call: JobCall, body: Body, code: Interpreter) -> list[Value]:
 def _start_hook(context: Context) -> Body | None:
     cell = served_cell(context.program)
     handlers = {} if cell is None else handlers_of(cell)
-    name = next((name for name in HOOKS if name in handlers and not handlers[name].params), "")
+    name = next(
+        (name for name in START_HOOKS if name in handlers and not handlers[name].params), ""
+    )
     return None if cell is None else context.resolution.own_handler(cell, name)
 
 

@@ -10,7 +10,9 @@ from .access_control import names_of
 
 STATUS, EMBED, ERROR_HANDLER = "status", "embed", "error_handler"
 
-_ENTRY_POINTS = frozenset({"request", "ws", "init", "start", "run"})
+START_HOOKS = ("init", "start")
+"""The names of the startup handler, as in the runtime, which `soma check` does not import."""
+_ENTRY_POINTS = frozenset({"request", "ws", "run", *START_HOOKS})
 """The handlers that the runtime or the command line calls by name."""
 
 

@@ -16,6 +16,7 @@ from ..validation.handler_signature import (
     HandlerContract,
     HandlerLike,
     last_values,
+    start_hook,
     takes_maps,
 )
 from ..validation.work_budget import TooMuchWork, bounded_work
@@ -44,8 +45,6 @@ Pairs = Sequence[tuple[str, str]]
 _WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _SMALL_BODY = 4096
 """Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
-_HOOKS = ("init", "start")
-"""At startup, the runtime calls the first of these handlers that exists, once."""
 DOCUMENT, DOCS = "openapi.json", "docs"
 _ENTITY = "entity/"
 _CONSOLE = ("", "state", "events", "act", "command", "slots")
@@ -93,11 +92,6 @@ class GuardedRoute:
 
 
 Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
-
-
-def start_hook(handlers: Mapping[str, HandlerLike]) -> str | None:
-    """Return the name of the startup handler, which only the runtime may call, or None."""
-    return next((n for n in _HOOKS if n in handlers and not handlers[n].params), None)
 
 
 class Router:

@@ -19,13 +19,13 @@ from ..errors import SomaError
 from ..executor.app import App
 from ..executor.job_switch import JobSwitch
 from ..http.log_format import split_level
-from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.maintenance import sweep
 from ..jobs.migration_runner import run_migrations
 from ..jobs.timers import run_timers
 from ..schema.startup import check_schema_once
 from ..txn.program import served_cell
+from ..validation.handler_signature import start_hook
 from .options import database_of, key_file_of
 
 if TYPE_CHECKING:

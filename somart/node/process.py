@@ -23,7 +23,6 @@ from ..executor.app import App
 from ..http.access_log import LogFile, ServerLog, printable
 from ..http.application import Site, SiteOptions, served_cell
 from ..http.auth.secrets import MissingSecret
-from ..http.routing import start_hook
 from ..http.server import HttpServer
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.maintenance import sweep
@@ -35,6 +34,7 @@ from ..protocols.wire.transport_security import (
 from ..schema.check import SchemaMismatch
 from ..schema.startup import check_schema
 from ..storage.interface import Store
+from ..validation.handler_signature import start_hook
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
 from .fresh_start import set_aside

@@ -48,6 +48,8 @@ LOOSE = "loose"
 """The value of `[serve] types` that passes input on without validation."""
 CATCH_ALL = "request"
 """The handler for all other paths. It receives raw strings and bodies, whatever it declares."""
+START_HOOKS = ("init", "start")
+"""At startup, the runtime calls the first of these handlers that exists, once."""
 
 
 class HandlerLike(Protocol):
@@ -70,6 +72,11 @@ class HandlerLike(Protocol):
     @property
     def least(self) -> int:
         """The minimum number of arguments."""
+
+
+def start_hook(handlers: Mapping[str, HandlerLike]) -> str | None:
+    """Return the name of the startup handler, which only the runtime may call, or None."""
+    return next((n for n in START_HOOKS if n in handlers and not handlers[n].params), None)
 
 
 class FieldError(NamedTuple):

@@ -18,7 +18,6 @@ import trio
 
 from ...base.log_escaping import printable
 from ...errors import SomaError, no_handler
-from ...http.routing import start_hook
 from ...protocols.wire.backoff import Backoff
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.frames import Received
@@ -27,7 +26,7 @@ from ...protocols.wire.messages import Handled, Message, Signal
 from ...protocols.wire.transport_security import BusSecurity
 from ...storage.interface import DURABLE, Conflict
 from ...txn.program import served_cell
-from ...validation.handler_signature import ContractRegistry, ValidationError
+from ...validation.handler_signature import ContractRegistry, ValidationError, start_hook
 from ...validation.request_type import BUS, request_value, with_request
 from ...values.json_codec import InvalidJSON, parse_json, to_json
 from .channel import Channel, LinkError, dial, innermost_error
