@@ -22,6 +22,12 @@ def test_mutated_programs(seed: int) -> None:
         assert_only_diagnostics(text)
 
 
+@pytest.mark.parametrize("start", ["", "cell A { on f(x: Int) { x"])
+def test_source_that_ends_with_any_character(start: str) -> None:
+    for character in ALPHABET:
+        assert_only_diagnostics(start + character)
+
+
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.text(max_size=60) | st.text(st.sampled_from(ALPHABET), max_size=60))

@@ -50,10 +50,11 @@ _RULES: dict[str, tuple[Rule, ...]] = {
 def suggest_block_statement(text: str, position: int) -> Iterator[Suggestion]:
     """Yield suggestions for the foreign block statements around an offset, innermost first."""
     lines = BlockScanner(text)
-    place = min(lines.at(position), len(lines.tokens) - 1)
+    last = len(lines.tokens) - 1
+    place = min(lines.at(position), last)
     place += lines.word(place) == "."  # a method call is reported at its dot
     tried = 0
-    for head in range(place, -1, -1):
+    for head in range(min(place, last), -1, -1):
         token = lines.tokens[head]
         if token.kind != "name" or (lines.word(head - 1) in (".", "|>")) != (
             token.word in _METHODS
