@@ -11,21 +11,19 @@ from . import nodes as n
 from .diagnostics import Diagnostic, Severity
 
 LATEST = "2027"
-EDITIONS = (LATEST,)
+EDITIONS = ("2027", "2028")
 
 MANIFEST = "soma.toml"
 MANIFEST_BYTES = 1024 * 1024  # a manifest is written by hand
 
-ERRORS: frozenset[str] = frozenset(
-    [
-        # one line for each group of codes
-        "A349",  # ambiguous names
-        *("W108", "W109"),  # `unique` without effect
-        "W167",  # `reference` without effect
-        *("A341", "A370", "A371", "A372"),  # types
-    ]
-)
-"""The codes that are warnings without an edition and errors with one."""
+ERRORS: Mapping[str, str] = {
+    # one line for each group of codes
+    "A349": "2027",  # ambiguous names
+    **dict.fromkeys(("W108", "W109"), "2027"),  # `unique` without effect
+    "W167": "2027",  # `reference` without effect
+    **dict.fromkeys(("A341", "A370", "A371", "A372"), "2027"),  # types
+}
+"""The codes that are warnings in older editions, and the edition that makes each an error."""
 
 
 def declared_edition(manifest: Mapping[str, Any]) -> object:
@@ -57,7 +55,7 @@ def edition_of(main: str | Path) -> str | None:
 
 def under_edition(found: Diagnostic, edition: str | None) -> Diagnostic:
     """Return a diagnostic with the severity that it has in `edition`."""
-    if edition is None or found.code not in ERRORS:
+    if edition is None or found.code not in ERRORS or edition < ERRORS[found.code]:
         return found
     return replace(found, severity=Severity.ERROR, counted=True)
 
