@@ -28,9 +28,6 @@ if TYPE_CHECKING:
 
 Remark = tuple[str, str]
 
-CHECK_DROPPED = "`soma build` drops the check for requests, jobs and timers"
-"""The remark on an enforced rule whose proof makes the check redundant."""
-
 _LIVENESS = ("deadlock_free", "eventually", "after_eventually")
 _WEAK = ("eventual", "causal")
 _BY_STATUS = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
@@ -192,7 +189,10 @@ class _Judge:
         is_required = self._requires_proofs or (
             rule is not None and "proved" in rule[1].annotations
         )
-        if not is_required or found.verdict in (PROVED, VIOLATED):
+        if not is_required or found.verdict == PROVED:
+            return found
+        found = replace(found, remarks=(*found.remarks, ("proof", "required")))
+        if found.verdict == VIOLATED:
             return found
         sentence = f"a proof is required, but there is none; {found.sentence}"
         return replace(found, status="fail", sentence=sentence, extent="")
@@ -251,7 +251,7 @@ def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
     if proof.assumptions:
         yield "assumptions", "; ".join(proof.assumptions)
     if is_enforced:
-        yield "enforcement", CHECK_DROPPED
+        yield "enforcement", "still checked at commit, because the proof assumes valid stored data"
 
 
 def _hint(obstacle: Obstacle) -> str:

@@ -37,6 +37,8 @@ def build_package(
             return 1
         with progress("building: verifying"):
             verified = _verified(unit)
+        if _reject_unproved(unit.program, verified):
+            return 1
         name, files = _files(unit, findings, verified, package, shared, with_compiler)
         try:
             changed = write_package(files, Path(out), force=force)
@@ -49,8 +51,6 @@ def build_package(
         except UnicodeEncodeError:
             print_error(f"cannot build '{path}': its name is not valid UTF-8; rename it")
             return 1
-    for rule in sorted(_proved_rules(verified)):
-        print_stdout(f'rule "{rule}" is proved, so requests, jobs and timers do not check it')
     print_stdout(f"built {out.rstrip('/')}/{name}: {len(files)} files, {changed} changed")
     return 0
 
@@ -80,8 +80,7 @@ def _files(
     from ..codegen.package import PackageOptions, package_files, package_name, project_name
 
     runtime = "somart" if shared else "._somart"
-    proved = _proved_rules(verified)
-    generated = generate(unit.program, unit.manifest, runtime=runtime, proved_rules=proved)
+    generated = generate(unit.program, unit.manifest, runtime=runtime)
     names = source_names(unit.program)
     modules, source_map = _formatted(generated, names)
     data: dict[str, str | bytes] = {names[s.path]: s.text for s in unit.program.sources}
@@ -123,13 +122,16 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     return found
 
 
-def _proved_rules(verified: dict[str, Any]) -> frozenset[str]:
-    """Return the names of the enforced rules whose check is redundant."""
-    from ..verdicts import CHECK_DROPPED
-
-    results = verified.get("rules", ())
-    needed = {one["demand"] for one in results if one.get("enforcement") != CHECK_DROPPED}
-    return frozenset({one["demand"] for one in results} - needed)
+def _reject_unproved(program: Program, verified: dict[str, Any]) -> bool:
+    """Report each property that lacks a required proof, and return whether the build must fail."""
+    unproved = [one["demand"] for one in verified.get("rules", ()) if "proof" in one]
+    for name in unproved:
+        message = f'"{name}" requires a proof and has none; run `soma verify` for the reason'
+        if program.since("2028"):
+            print_error(message)
+        else:
+            print_stderr(f"warning: {message} (an error in edition 2028)")
+    return bool(unproved) and program.since("2028")
 
 
 def source_names(program: Program) -> dict[str, str]:

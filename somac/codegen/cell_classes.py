@@ -458,7 +458,6 @@ class CellLowering:
                 "by_key": tuple(sources["key"]),
                 "by_field": tuple(sources["field"]),
                 "anywhere": tuple(sources["any"]),
-                "proved": rule.name in self._module.proved_rules,
             }
             routine = self._routines.of(rule.value)
             method = self._method(f"_rule_{number}", ["_id: str"], routine, rule.span)

@@ -56,15 +56,10 @@ class GeneratedProgram(Frozen):
 
 
 def generate(
-    program: Program,
-    manifest: Manifest,
-    *,
-    runtime: str = "._somart",
-    proved_rules: frozenset[str] = frozenset(),
+    program: Program, manifest: Manifest, *, runtime: str = "._somart"
 ) -> GeneratedProgram:
     """Generate the Python modules of a program that was loaded without errors.
 
-    Requests, jobs and timers do not check the `[enforced]` rules that `proved_rules` names.
     Raises `CompileError` if the program is nested too deeply for Python.
     """
     routines = Routines(program)
@@ -73,7 +68,7 @@ def generate(
     parameters, answers = ParameterWriter(kinds), ResponseAnalysis(kinds)
     analyses = routines, effects, kinds, parameters, answers
     listed = slots_without_reserved_keys(program, manifest)
-    context = partial(ModuleContext, *analyses, proved_rules=proved_rules, fully_listed=listed)
+    context = partial(ModuleContext, *analyses, fully_listed=listed)
     modules = [_cell_module(cell, context(), runtime) for cell in program.cells]
     modules.append(_program_module(program, manifest, routines, runtime))
 

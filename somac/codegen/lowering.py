@@ -83,7 +83,6 @@ class ModuleContext:
     parameters: ParameterWriter
     answers: ResponseAnalysis
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
-    proved_rules: frozenset[str] = frozenset()  # enforced rules that handlers need not check
     fully_listed: frozenset[str] = frozenset()  # slots that reject reserved keys
 
 

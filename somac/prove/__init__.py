@@ -61,14 +61,16 @@ def prove(
 
 
 def _proofs(model: ProgramModel) -> list[Proof]:
-    from .solver import Solver
+    from .solver import Solver, SolverError
     from .verdicts import Verdicts
 
     try:
         return list(Verdicts(model, Solver()).proofs())
     except RecursionError:
         obstacle = Obstacle("limit", "the formulas are nested too deeply")
-        return [Proof(one.kind, one.name, obstacle) for one in model.properties]
+    except SolverError as error:
+        obstacle = Obstacle("limit", str(error))
+    return [Proof(one.kind, one.name, obstacle) for one in model.properties]
 
 
 def candidates(
@@ -76,12 +78,12 @@ def candidates(
 ) -> list[tuple[str, list[ClientCall]]]:
     """Return calls that may violate the named properties. Only a replay can tell if they do."""
     from .bounded_search import find_calls
-    from .solver import Solver
+    from .solver import Solver, SolverError
     from .verdicts import ProgramModel
 
     model, solver, found = ProgramModel(program, manifest), Solver(), []
     for one in (one for one in model.properties if one.name in names and one.gap is None):
-        with suppress(RecursionError):
+        with suppress(RecursionError, SolverError):
             if calls := find_calls(model, solver, one):
                 found.append((one.name, calls))
     return found

@@ -21,8 +21,7 @@ class OutOfResources(Exception):
     """The solver has reached a limit while it checked `step`."""
 
     def __init__(self, step: Step) -> None:
-        super().__init__(step.name)
-        self.step = step
+        super().__init__(f"the solver reached its resource limit at `{step.name}`")
 
 
 class Candidates:

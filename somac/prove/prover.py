@@ -16,7 +16,7 @@ from .limits import FACTS, FEW_FACTS, SEARCH_RESOURCES, SINGLE_FACTS
 from .properties import Property
 from .queries import Fact, GroundQuery, Query, bits, mask_of
 from .results import Obstacle
-from .solver import Solver
+from .solver import Solver, SolverError
 from .steps import Step, cone_of
 from .terms import Term
 
@@ -124,8 +124,8 @@ class Prover:
             for at, one in list(open_rules.items()):
                 self._outcomes[one] = self._success(facts, induction.support((at,), lemmas))
                 del open_rules[at]
-        except OutOfResources as error:
-            message = f"the solver reached its resource limit at `{error.step.name}`"
+        except (OutOfResources, SolverError) as error:
+            message = str(error)
             for one in open_rules.values():  # The hint of an earlier attempt is more useful.
                 self._outcomes.setdefault(one, Outcome(Obstacle("limit", message, one.span)))
         return [facts[at] for at in bits(induction.candidates.never) if not facts[at].is_property]

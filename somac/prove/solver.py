@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from fractions import Fraction
-from typing import Literal
+from typing import Any, Literal
 
 from .limits import QUERY_RESOURCES
 from .terms import Sort, Term, number
@@ -107,25 +107,36 @@ def _sort(sort: Sort) -> str:
     return "Atom" if sort == "String" else sort
 
 
+class SolverError(Exception):
+    """z3 is unavailable or has failed, so nothing is known about the query."""
+
+
 class Solver:
-    """One instance of z3."""
+    """One instance of z3, which is replaced after a failure."""
 
     def __init__(self) -> None:
-        import z3  # type: ignore[import-untyped]
-
-        self._context = z3.Context()
-        self._evaluate = z3.Z3_eval_smtlib2_string
-        self._send(f"{_OPTIONS}{_PRELUDE}(push)(push)")
-        self._resources = self._characters = 0
+        self._context: Any = None
+        self._resources = self._characters = self._earlier = 0
 
     @property
     def spent(self) -> int:
         """The resources that have been used so far."""
-        return self._resources + self._characters // 3
+        return self._earlier + self._resources + self._characters // 3
 
     def _send(self, commands: str) -> str:
-        response: str = self._evaluate(self._context.ref(), commands)
-        return response
+        try:
+            import z3  # type: ignore[import-untyped]
+        except Exception as error:  # it raises its own type if the shared library does not load
+            raise SolverError(f"z3 cannot be loaded: {error}") from error
+        if self._context is None:
+            self._context, commands = z3.Context(), f"{_OPTIONS}{_PRELUDE}(push)(push){commands}"
+        try:
+            return str(z3.Z3_eval_smtlib2_string(self._context.ref(), commands))
+        except z3.Z3Exception as error:
+            # Any command can reach the resource limit, and the assertion stack is then undefined.
+            self._earlier += self._resources + QUERY_RESOURCES
+            self._context, self._resources = None, 0
+            raise SolverError("the solver gave up") from error
 
     def load(self, script: Script, formulas: Iterable[str], flags: Iterable[str] = ()) -> None:
         """Replace all declarations and assertions. The formulas may use further Boolean `flags`."""

@@ -163,7 +163,9 @@ def _finding(found: Finding) -> Data:
 
 
 def _certified(found: Finding) -> Data:
-    remarks = dict(found.remarks) if found.verdict == PROVED else {}
+    remarks = {
+        key: text for key, text in found.remarks if found.verdict == PROVED or key == "proof"
+    }
     data = {"demand": found.demand, "passed": found.status != "fail", "verdict": found.verdict}
     return {**data, **remarks, **_location(found.declared or found.place, short=True)}
 

@@ -13,7 +13,6 @@ from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar, cast
 
 from .. import ops
-from ..context.call_context import BUS, BY_HAND, OPERATOR, PYTHON, CallContext
 from ..errors import FAILURES, REQUIRE_FAILED, TYPE, as_soma_error, invalid_value, require_failed
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, is_reserved_key
@@ -34,18 +33,18 @@ class RuleInfo(NamedTuple):
 
     The rule reads the row `_id` of each source in `by_key`, the rows whose field equals `_id` in
     `by_field` (`Class.attribute.field`, or the whole value without a field), and any row in
-    `anywhere`. `proved` means that the program's own transactions preserve it.
+    `anywhere`.
     """
 
     name: str
     by_key: Sequence[str] = ()
     by_field: Sequence[str] = ()
     anywhere: Sequence[str] = ()
-    proved: bool = False
 
 
 def enforced_rule(name: str, **facts: Any) -> Callable[[F], F]:
     """Declare `rule "name" [enforced]`. The method takes `_id`; `facts` are those of `RuleInfo`."""
+    facts.pop("proved", None)  # from a package that 0.2.0 built for the shared runtime
 
     def mark(method: F) -> F:
         setattr(method, _DECLARATION, RuleInfo(name, **facts))
@@ -87,20 +86,11 @@ class RuleChecker:
         if transaction.unchecked or not transaction.writes:
             return
         for rule in self.rules:
-            if rule.info.proved and _is_covered_by_proofs(transaction.cause):
-                continue
             for one in await fetched(rule.affected_ids, transaction):
                 if not await rule.holds(one):
                     error = require_failed(f'rule "{rule.info.name}" violated')
                     error.status = 409
                     raise error
-
-
-def _is_covered_by_proofs(cause: CallContext | None) -> bool:
-    """Return whether a call is a request, job or timer. Others can run code in any order."""
-    if cause is None:
-        return False
-    return cause.handler != BY_HAND and cause.by not in (PYTHON, BUS, OPERATOR)
 
 
 class BoundRule:

@@ -110,10 +110,9 @@ def test_each_batch_is_checked():
     assert app.call("Shop", "booked") == ["a"]
 
 
-def test_a_proof_drops_the_check_for_clients_but_not_for_operators():
-    """The proof is pretended, which makes the missing check visible."""
-    app = app_of(shop('get_status(_id) == "new"'), proved_rules=frozenset({"r"}))
-    trio.run(app.invoke, "Shop", "pay", ["a"], "127.0.0.1")
+def test_clients_operators_and_python_callers_are_all_checked():
+    app = app_of(shop('get_status(_id) == "new"'))
+    assert_rejected(trio.run, app.invoke, "Shop", "pay", ["a"], "127.0.0.1")
     assert_rejected(trio.run, manual_transition, app, app.Shop, "order", "b", "paid", "ann")
     assert_rejected(app.call, "Shop", "pay", ["b"])
 

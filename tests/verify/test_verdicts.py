@@ -97,19 +97,19 @@ def test_all_formats_agree(soma, monkeypatch, source, mark, verdict, codes):
 
 
 @pytest.mark.slow
-def test_a_build_records_the_verdicts_and_drops_a_proved_check(soma):
+def test_a_build_records_the_verdicts_and_keeps_a_proved_check(soma):
     source = till('rule "small" (cash.get(_id) ?? 0) < 1', "enforced")
     code, output = soma(source, "build", "-o", "dist")
     assert code == 0
-    assert output.startswith('rule "no debt" is proved, so requests, jobs and timers do not check')
-    assert "proved=True" in Path("dist/app/till.py").read_text()
+    assert output.startswith("built ")
+    assert re.search(
+        r'enforced_rule\("no debt", by_key=[^=]*\n', Path("dist/app/till.py").read_text()
+    )
     found = json.loads(Path("dist/app/certificate.json").read_text())["verify"]
     assert [one["verdict"] for one in found["rules"]] == ["proved", "violated"]
     line = proofs_line(SimpleNamespace(folder=Path("dist/app")))
     assert line["level"] == "bad"
     assert line["text"].endswith("1 proved, 1 violated. `soma verify` fails: small")
-    assert "is proved" not in soma(till(TAKE, "enforced"), "build", "-o", "dist")[1]
-    assert "proved=True" not in Path("dist/app/till.py").read_text()
 
 
 def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypatch):
@@ -202,3 +202,34 @@ def test_the_business_rules_of_the_examples_are_proved(name):
     manifest = load_manifest(path)[0]
     report = verdicts.with_verdicts(VerifyReport(), load(path).program, manifest, SMALL)
     assert {found.verdict for found in report.findings if found.demand} == {"proved"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("command", "mark", "edition", "code"),
+    [
+        ("(pop 2)", "enforced", "2028", 0),
+        (None, "proved", "2027", 0),
+        ("(check-sat", "proved", "2028", 1),
+    ],
+)
+def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
+    soma, monkeypatch, capsys, command, mark, edition, code
+):
+    import z3
+
+    evaluate = z3.Z3_eval_smtlib2_string
+
+    def failing(context, text):
+        if command in text:
+            raise z3.Z3Exception("push canceled")
+        return evaluate(context, text)
+
+    monkeypatch.setattr(z3, "Z3_eval_smtlib2_string", failing)
+    if command is None:
+        monkeypatch.setitem(sys.modules, "z3", None)
+    Path("app.cell").write_text(till(mark=mark))
+    Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"')
+    assert invoke(["build", "app.cell", "-o", "dist", "--runtime", "shared"]) == code
+    assert ('"no debt" requires a proof' in capsys.readouterr().err) == (mark == "proved")
+    assert Path("dist/app").exists() == (code == 0)
