@@ -1,35 +1,35 @@
-"""The checker's diagnostic codes: `E` errors, `W` warnings, `N` notes and `A` advice."""
+"""The explanation of every diagnostic code, parsed from the reference page `diagnostics.md`.
+
+An entry is a heading `## CODE: title` and an explanation, optionally followed by the fenced
+examples `Wrong:` and `Right:`. The tests compile every example.
+"""
 
 from __future__ import annotations
 
-from ..frontend.codes import CodeInfo
-from . import (
-    codes_contracts,
-    codes_html,
-    codes_jobs,
-    codes_memory,
-    codes_migrations,
-    codes_names,
-    codes_python,
-    codes_routes,
-    codes_schema,
-    codes_state_machines,
-    codes_time,
-    codes_types,
-)
+import re
+from importlib.resources import files
+from typing import NamedTuple
 
-TABLES = (
-    codes_memory.CODES,
-    codes_contracts.CODES,
-    codes_state_machines.CODES,
-    codes_names.CODES,
-    codes_time.CODES,
-    codes_types.CODES,
-    codes_html.CODES,
-    codes_jobs.CODES,
-    codes_python.CODES,
-    codes_migrations.CODES,
-    codes_routes.CODES,
-    codes_schema.CODES,
-)
-CODES: dict[str, CodeInfo] = {info.code: info for table in TABLES for info in table}
+_EXAMPLE = re.compile(r"^(Wrong|Right):\n\n```text\n(.*?)\n```$", re.MULTILINE | re.DOTALL)
+
+
+class CodeInfo(NamedTuple):
+    """A diagnostic code with its title, explanation, an erroneous example and the corrected one."""
+
+    code: str
+    title: str
+    explanation: str
+    wrong: str
+    right: str
+
+
+def _parse_entry(entry: str) -> CodeInfo:
+    heading, _, text = entry.partition("\n")
+    code, _, title = heading.partition(": ")
+    examples = dict(_EXAMPLE.findall(text))
+    explanation = _EXAMPLE.sub("", text).strip()
+    return CodeInfo(code, title, explanation, examples.get("Wrong", ""), examples.get("Right", ""))
+
+
+PAGE = files(__package__).joinpath("diagnostics.md").read_text("utf-8")
+CODES = {info.code: info for info in map(_parse_entry, PAGE.split("\n## ")[1:])}

@@ -12,10 +12,8 @@ from pathlib import Path
 import pytest
 
 from somac.check import check
-from somac.check.codes import CODES as CHECK_CODES
+from somac.check.codes import CODES, CodeInfo
 from somac.check.report import text_report
-from somac.frontend.codes import CODES as FRONTEND_CODES
-from somac.frontend.codes import CodeInfo
 from somac.frontend.diagnostic_renderer import render
 from somac.frontend.diagnostics import Diagnostic
 from somac.frontend.load import load_text
@@ -26,7 +24,8 @@ PROGRAMS = sorted(FOLDER.glob("*.cell"))
 MODELS = '[package]\nname = "golden"\n[models.small]\nprovider = "ollama"\n'
 # An oversized file, an unreadable file, and the codes that only `verify` reports.
 NOT_IN_A_TEXT = {"E021", "E030", "E280", "W282", "W283", "N284", "N285"}
-CATALOGUE = {**FRONTEND_CODES, **CHECK_CODES}
+FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
+CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}
 
 
 def diagnose(program: Path) -> tuple[Diagnostic, ...]:
@@ -69,8 +68,8 @@ def test_there_are_enough_invalid_programs() -> None:
 @pytest.mark.slow
 def test_every_code_is_covered() -> None:
     found = {d.code for program in PROGRAMS for d in diagnose(program)}
-    assert CATALOGUE.keys() - found - NOT_IN_A_TEXT == set()
-    assert found - CATALOGUE.keys() == set()
+    assert CODES.keys() - found - NOT_IN_A_TEXT == set()
+    assert found - CODES.keys() == set()
 
 
 @pytest.mark.parametrize("info", CHECK_CODES.values(), ids=lambda info: info.code)
