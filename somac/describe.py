@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from .check.slot_properties import BUILT_IN, PropertyInfo
-from .check.sum_types import states
+from .check.types.sum_types import states
 from .frontend import nodes as n
 from .frontend.ast_walk import walk
 from .frontend.builtins import BUILTINS

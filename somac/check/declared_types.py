@@ -14,7 +14,7 @@ from ..frontend.program import Program, sections
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..frontend.spelling import misspelt
 from .context import CheckContext, advice, error
-from .literal_types import BUILT_IN, type_mismatches
+from .types.literal_types import BUILT_IN, type_mismatches
 
 _ELSEWHERE = {
     **dict.fromkeys(("int", "integer", "long", "number"), "Int"),

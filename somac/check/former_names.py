@@ -9,7 +9,7 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..resolve.stored_names import Named, stored_name, stored_names
 from .context import CheckContext, error
-from .literal_types import type_mismatches
+from .types.literal_types import type_mismatches
 
 Group = Iterable[tuple[Named, str]]
 """Declarations, each with a stored name that no other of them may have."""

@@ -25,8 +25,8 @@ from ..frontend.text_edits import Edit
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
-from . import argument_counts
 from .context import CheckContext
+from .names import argument_counts
 
 
 def check_names(context: CheckContext) -> Iterator[Diagnostic]:

@@ -9,54 +9,54 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.editions import under_edition
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
-from .advice import advise
 from .ambiguous_names import check_ambiguous_names
 from .context import CheckContext
-from .decimal_types import check_decimals
+from .contracts.failing_invariants import check_invariants
+from .contracts.interior import check_interior
+from .contracts.model_cost import check_cost, check_models
+from .contracts.promise_checks import check_checkers, check_custom, check_promises
+from .contracts.verify_settings import check_verify_config
 from .declared_types import check_types
-from .determinism import check_determinism
 from .duplicate_declarations import check_structure
 from .each_loops import check_steps
+from .effects.determinism import check_determinism
+from .effects.job_timeouts import check_job_timeouts
+from .effects.nontransactional_effects import check_idempotency
+from .effects.progress_streams import advise_progress
+from .effects.retried_side_effects import check_irrevocable
 from .enforced_rules import check_enforced_rules
 from .face_contracts import check_faces
-from .failing_invariants import check_invariants
-from .foreign_operators import check_confusable_syntax
 from .former_names import check_former_names
-from .html_escaping import check_markup
-from .interior import check_interior
+from .handlers.advice import advise
+from .handlers.foreign_operators import check_confusable_syntax
+from .handlers.python_handlers import check_python
+from .handlers.require_statements import check_requires
+from .handlers.start_hooks import check_start_hooks
+from .http.html_escaping import check_markup
+from .http.unauthenticated_writes import check_unauthenticated_writes
 from .interpolations import check_interpolations
-from .job_timeouts import check_job_timeouts
 from .jobs import advise_later, check_later
-from .literal_types import check_values
 from .memory_budget import check_budget
 from .migrations import check_migrations
-from .model_cost import check_cost, check_models
 from .name_errors import check_names
 from .native_handlers import check_native
-from .nontransactional_effects import check_idempotency
-from .optional_chaining import check_optional_chaining
-from .progress_streams import advise_progress
-from .promise_checks import check_checkers, check_custom, check_promises
-from .python_handlers import check_python
-from .require_statements import check_requires
-from .retried_side_effects import check_irrevocable
 from .routes import check_routes, check_token_issuer
-from .scale import check_agent, check_scale, check_single_shard
 from .schedules import check_times
 from .slot_properties import check_slots
-from .start_hooks import check_start_hooks
-from .state_comparisons import check_state_comparisons
-from .sum_types import check_sum_types
-from .time_units import check_time_units
-from .transitions import check_state_machines
+from .state_machines.state_comparisons import check_state_comparisons
+from .state_machines.transitions import check_state_machines
+from .state_machines.volatile_state_machines import check_durability
+from .storage.scale import check_agent, check_scale, check_single_shard
+from .storage.unique_constraints import check_unique
 from .type_advice import check_type_misuse
-from .type_errors import with_type_errors
-from .unauthenticated_writes import check_unauthenticated_writes
-from .unique_constraints import check_unique
+from .types.decimal_types import check_decimals
+from .types.literal_types import check_values
+from .types.optional_chaining import check_optional_chaining
+from .types.sum_types import check_sum_types
+from .types.time_units import check_time_units
+from .types.type_errors import with_type_errors
 from .unknown_annotations import check_annotations, check_definitions
 from .unused_expressions import check_stray
-from .verify_settings import check_verify_config
-from .volatile_state_machines import check_durability
 
 CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 

@@ -17,7 +17,7 @@ from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import BuiltinCall
 from ..resolve.routes import EMBED, ERROR_HANDLER, START_HOOKS, STATUS, routed_handlers, status_of
 from .context import CheckContext, error
-from .unauthenticated_writes import writing_bodies
+from .http.unauthenticated_writes import writing_bodies
 
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 

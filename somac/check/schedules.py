@@ -14,7 +14,7 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..frontend.spelling import nearest
 from .context import CheckContext, error
-from .sum_types import states
+from .types.sum_types import states
 
 LONGEST_MONTH = 31
 

@@ -32,7 +32,8 @@ from ..resolve.scale_settings import (
     shards_of,
 )
 from ..resolve.unique_fields import unique_fields
-from .shard_keys import (
+from .slot_properties import implied_properties, property_table
+from .storage.shard_keys import (
     VARYING,
     BodyTerms,
     Branches,
@@ -43,7 +44,6 @@ from .shard_keys import (
     source_text,
     substituted,
 )
-from .slot_properties import implied_properties, property_table
 
 NONE, ONE, SEVERAL, ALL = "none", "one", "several", "all"
 

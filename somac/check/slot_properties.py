@@ -14,7 +14,7 @@ from ..resolve.index_queries import INDEXED
 from ..resolve.key_queries import tuple_key
 from ..resolve.scale_settings import REFERENCE
 from ..resolve.unique_fields import UNIQUE
-from .slot_property_arguments import wrong_value
+from .storage.slot_property_arguments import wrong_value
 
 UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from ..check.start_hooks import served_cell
+from ..check.handlers.start_hooks import served_cell
 from ..frontend import nodes as n
 from ..frontend.program import handlers_of, sections
 from ..resolve.access_control import PUBLIC, access_of

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..check.volatile_state_machines import volatile_machines
+from ..check.state_machines.volatile_state_machines import volatile_machines
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen

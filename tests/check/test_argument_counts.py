@@ -5,7 +5,7 @@ import inspect
 import pytest
 from checked_programs import app_of, errors
 
-from somac.check.argument_counts import METHODS
+from somac.check.names.argument_counts import METHODS
 from somac.codegen.lowering import _COUNTS as CONTEXT_CALLS
 from somac.codegen.lowering import std_name
 from somac.frontend.builtins import BUILTINS

@@ -3,7 +3,7 @@
 import pytest
 from checked_programs import findings
 
-from somac.check.volatile_state_machines import volatile_machines
+from somac.check.state_machines.volatile_state_machines import volatile_machines
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text

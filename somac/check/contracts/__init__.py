@@ -1,0 +1,1 @@
+"""Checks of faces, promises, rules and resource budgets."""

@@ -1,0 +1,1 @@
+"""Checks of side effects, jobs and schedules."""

@@ -1,0 +1,66 @@
+"""Warning W256: a job's timeout cuts short a longer one in the code that the job runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls, options
+from ...resolve.callgraph import CallGraph
+from ...resolve.jobs import DEFAULT_TIMEOUT_MS, JobCall, is_outside, job_calls, policy_of
+from ...resolve.name_resolution import BuiltinCall
+from ..context import CheckContext, warning
+from .nontransactional_effects import reachable_bodies
+
+
+def check_job_timeouts(context: CheckContext) -> Iterator[Diagnostic]:
+    """Compare the timeout of each `[outside]` job with the literal timeouts that it reaches."""
+    graph = None
+    for call in job_calls(context.program):
+        if call.cancels or call.callee is None or not is_outside(call.callee):
+            continue
+        graph = graph or CallGraph(context.program)
+        bodies = reachable_bodies(call.callee, graph)
+        longest, what = max((t for b in bodies for t in _timeouts(b, graph)), default=(0, ""))
+        allowed = _timeout_of(call)
+        if allowed is not None and allowed < longest:
+            yield warning(
+                "W256",
+                f"the timeout of this job, {_duration(allowed)}, cuts short the timeout of {what},"
+                f" {_duration(longest)}",
+                call.node,
+                f"give the job the option `timeout {_duration(longest)}`, or shorten the other",
+            )
+
+
+def _timeout_of(call: JobCall) -> int | None:
+    """Return a job's timeout in ms, or None if the option is invalid, which E251 reports."""
+    given = tuple(option for option in call.node.options if option.word == "timeout")
+    if not all(isinstance(option.value, n.Duration) for option in given):
+        return None
+    only_timeout = n.Later(call.node.name, (), given)
+    return policy_of(only_timeout, call.callee).get("timeout", DEFAULT_TIMEOUT_MS)
+
+
+def _timeouts(body: Body, graph: CallGraph) -> Iterator[tuple[int, str]]:
+    """Yield each literal timeout in a body, in ms, with a description of what it limits."""
+    nodes = graph.resolution.nodes(body)
+    for node in nodes:
+        if isinstance(node, n.PythonCall) and node.timeout is not None:
+            yield node.timeout, f"'{body.name}'"
+    for name, args, node in calls(nodes):
+        if name == "http_request" and isinstance(
+            graph.resolution.call(body, node, name, args), BuiltinCall
+        ):
+            given = options(args).get("timeout")
+            if isinstance(given, n.Duration | n.Int):
+                ms = given.value if isinstance(given, n.Int) else given.milliseconds
+                yield ms, f"the `http_request` in '{body.name}'"
+
+
+def _duration(milliseconds: int) -> str:
+    """Return a duration as a literal in the largest unit that divides it."""
+    units = (("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
+    return next(f"{milliseconds // size}{unit}" for unit, size in units if not milliseconds % size)

@@ -1,0 +1,1 @@
+"""Checks of special handlers and of misleading statements."""

@@ -1,0 +1,40 @@
+"""Detection of an `on init()` that never runs at startup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, handlers_of
+from ...resolve.callgraph import CallGraph
+from ..context import CheckContext, warning
+
+
+def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
+    """Warn of each `on init()` outside the served cell that nothing calls."""
+    program = context.program
+    served = served_cell(program)
+    hooks = [(cell, handlers_of(cell).get("init")) for cell in program.live if cell is not served]
+    idle = [(cell, hook) for cell, hook in hooks if hook and not hook.params and not hook.routes]
+    if served is None or not idle:
+        return
+    graph = CallGraph(program)
+    called = {id(edge.callee.root) for body in graph.bodies for edge in graph.steps(body)}
+    for cell, hook in idle:
+        if id(hook.body) not in called:
+            message = f"`on init()` of '{cell.name}' does not run at startup: only that of the"
+            message += f" served cell '{served.name}' does"
+            fix = (
+                f"call `{cell.name}.init()` in `on init()` of '{served.name}'; to change stored"
+                " data once, use `[was old]` or `migrate`"
+            )
+            yield warning("W383", message, hook, fix)
+
+
+def served_cell(program: Program) -> n.Cell | None:
+    """Return the cell that a node serves, as `somart.txn.program.served_cell` chooses it."""
+    cells = [cell for cell in program.live if handlers_of(cell)]
+    with_request = (cell for cell in cells if "request" in handlers_of(cell))
+    routed = (cell for cell in cells if any(one.routes for one in handlers_of(cell).values()))
+    return next(iter((*with_request, *routed, *cells)), None)

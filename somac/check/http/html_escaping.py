@@ -1,0 +1,168 @@
+"""HTML escaping checks: invalid `markup("…")` templates and unescaped data in `html("…")`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.operators import BOOLEAN_OPERATORS
+from ...frontend.slot_operations import OPERATIONS
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls, pipe_parts
+from ...resolve.html_contexts import UNWRITTEN, read_template
+from ...resolve.name_resolution import BuiltinCall
+from ...resolve.scopes import Var
+from ..context import CheckContext, advice
+
+CLEAN, STORED, MIXED = range(3)
+"""Taint levels. `CLEAN`: no external data. `STORED`: a value read from a slot, which may be a whole
+page that the program generated. `MIXED`: client input, or stored data embedded in another string.
+"""
+
+_NUMBERS = frozenset({"Int", "Nat", "Float", "Bool", "Unit"})
+_STATES = frozenset({"get_status", "valid_transitions"})  # these return state names from the source
+_HARMLESS = frozenset({"escape_html", "markup", "html", "to_int", "to_float"}) | _STATES
+_JOINING = frozenset({"concat", "join", "render", "render_each", "replace"})
+
+
+def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report errors in `markup` templates and advise on unescaped data in `html` calls."""
+    for body in context.bodies:
+        if body.native:
+            continue
+        pages: list[n.Expr] = []
+        for name, args, node in calls(context.resolution.nodes(body)):
+            if name in ("markup", "html") and args and _is_builtin(context, body, node, name, args):
+                if name == "html":
+                    pages.append(args[min(len(args), 2) - 1])
+                elif len(args) == 1:
+                    yield from _template(context, body, args[0])
+        if pages:
+            yield from _advice(_TaintAnalysis(context, body), pages)
+
+
+def _is_builtin(
+    context: CheckContext, body: Body, node: n.Node, name: str, args: tuple[n.Expr, ...]
+) -> bool:
+    return isinstance(context.resolution.call(body, node, name, args), BuiltinCall)
+
+
+def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagnostic]:
+    if not isinstance(text, n.Str):
+        fix = 'write `markup("…")`; what is markup already goes in as `{html(text)}`'
+        yield Diagnostic("E240", Severity.ERROR, UNWRITTEN, text.span, fix=fix)
+        return
+    for problem in read_template(context.resolution.scopes(body).parts(text)).problems:
+        place = text.span if problem.hole is None else problem.hole.span
+        yield Diagnostic(problem.code, Severity.ERROR, problem.message, place, fix=problem.fix)
+
+
+def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic]:
+    for page in pages:
+        if origins.of(page) == MIXED:
+            yield advice(
+                "A320",
+                "what was sent or stored goes into this page as markup: a `<script>` would run",
+                origins.hole(page) or page,
+                'write `markup("…")`, which puts values in as text',
+            )
+
+
+class _TaintAnalysis:
+    """Tracks the taint level of the values in one body."""
+
+    def __init__(self, context: CheckContext, body: Body) -> None:
+        self.resolution = context.resolution
+        self.body = body
+        self.scopes = context.resolution.scopes(body)
+        self.variables: dict[Var, int] = {}
+        handler = body.handler
+        called = CLEAN if handler is None else STORED if handler.name.startswith("_") else MIXED
+        declared = () if handler is None else handler.params
+        numbers = {p.name for p in declared if p.type is not None and p.type.name in _NUMBERS}
+        for var in self.scopes.function.variables:
+            if var.origin == "param" and var.name not in numbers:
+                self.variables[var] = called
+        nodes = context.resolution.nodes(body)
+        before = -1
+        while before != sum(self.variables.values()):  # iterate to a fixed point
+            before = sum(self.variables.values())
+            for node in nodes:
+                self._record_assignment(node)
+
+    def _record_assignment(self, node: n.Node) -> None:
+        """Propagate taint to the variable that `node` binds or assigns, if any."""
+        if isinstance(node, n.Let | n.Assign):
+            self._write(node, self.of(node.value))
+        elif isinstance(node, n.For):
+            self._write(node, self.of(node.iterable))
+        elif isinstance(node, n.Pipe | n.Call):
+            _, args = _called(node)
+            for function in args[1:]:
+                if isinstance(function, n.Lambda):
+                    self._write(function, self.of(args[0]))
+
+    def _write(self, node: n.Node, origin: int) -> None:
+        var = self.scopes.var(node)
+        if var is not None:
+            self.variables[var] = max(origin, self.variables.get(var, CLEAN))
+
+    def of(self, node: n.Node) -> int:
+        """Return the taint level of an expression."""
+        if isinstance(node, n.Name):
+            var = self.scopes.var(node)
+            return CLEAN if var is None else self.variables.get(var, CLEAN)
+        if isinstance(node, n.Str):
+            return MIXED if self.hole(node) is not None else CLEAN
+        if isinstance(node, n.Field | n.Method):
+            return self._member(node)
+        if isinstance(node, n.Call | n.Pipe):
+            return self._call(node)
+        if isinstance(node, n.Binary):
+            if node.op in BOOLEAN_OPERATORS:
+                return CLEAN
+            found = max(self.of(node.left), self.of(node.right))
+            return MIXED if found and node.op == "+" else found
+        below = list(children(node))
+        if isinstance(node, n.If | n.IfExpr | n.Match):
+            below = below[1:]  # the condition does not flow into the result
+        return max(map(self.of, below), default=CLEAN)
+
+    def hole(self, node: n.Node) -> n.Hole | None:
+        """Return the first tainted interpolation of a string literal, or None."""
+        parts = self.scopes.parts(node) if isinstance(node, n.Str) else ()
+        for part in parts:
+            if isinstance(part, n.Hole) and part.expr is not None and self.of(part.expr):
+                return part
+        return None
+
+    def _member(self, node: n.Field | n.Method) -> int:
+        if self.resolution.slot(self.body, node.target) is not None:
+            operation = OPERATIONS.get(node.name)
+            return CLEAN if operation is None or operation.result in _NUMBERS else STORED
+        return CLEAN if node.name in ("len", "length", "size") else self.of(node.target)
+
+    def _call(self, node: n.Call | n.Pipe) -> int:
+        """Return the taint level of a call. Handlers may escape their input, so count as clean."""
+        callee, args = _called(node)
+        if callee is None:
+            return CLEAN
+        name = callee.name if isinstance(callee, n.Call | n.Name) else ""
+        target = self.resolution.call(self.body, callee, name, args)
+        if not isinstance(target, BuiltinCall) or name in _HARMLESS:
+            return CLEAN
+        if target.builtin.result in _NUMBERS:
+            return CLEAN
+        if name in ("map", "reduce") and isinstance(args[-1], n.Lambda):
+            args = args[1:]  # the items reach the result only through the lambda
+        found = max(map(self.of, args), default=CLEAN)
+        return MIXED if found and name in _JOINING else found
+
+
+def _called(node: n.Call | n.Pipe) -> tuple[n.Node | None, tuple[n.Expr, ...]]:
+    if isinstance(node, n.Call):
+        return node, node.args
+    parts = pipe_parts(node)
+    return (None, ()) if parts is None else (parts[0], parts[2])

@@ -1,0 +1,1 @@
+"""Checks of names, calls and annotations."""

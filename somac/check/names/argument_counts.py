@@ -1,0 +1,101 @@
+"""Argument count checks for builtins, slot operations and methods.
+
+At run time, extra arguments are evaluated and then ignored, which is never what the author
+intended.
+"""
+
+from __future__ import annotations
+
+from ...frontend.builtins import Builtin
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.nodes import Node
+from ...frontend.slot_operations import SlotOperation
+
+METHODS: dict[str, int] = {
+    **dict.fromkeys(("get", "has", "split"), 1),
+    **dict.fromkeys(("keys", "values", "len", "length"), 0),
+}
+"""All methods of ordinary values, with the number of arguments that each takes."""
+
+DEFAULT = "a value in place of a missing one is written `… ?? value`"
+
+INSTEAD: dict[str, str] = {
+    "round": "round at a digit with `round(x * 100) / 100`",
+    "concat": 'put more than two together with `+`, or in one string: "{a}{b}{c}"',
+    **dict.fromkeys(("min", "max"), "put one call into the other for more than two values"),
+    "range": "leave out what is between with `filter`",
+    "format_date": "the date is always written YYYY-MM-DD",
+    "get": DEFAULT,
+    "nth": DEFAULT,
+}
+"""Suggestions for functions that take an extra argument in other languages."""
+
+
+def describe_arity(count: int, least: int | None = None) -> str:
+    """Return a phrase such as `takes no argument` or `takes at most 2 arguments`."""
+    most = "at most " if count and least is not None and least < count else ""
+    return f"takes {most}{_arguments(count)}"
+
+
+def builtin_arity_error(builtin: Builtin, got: int, node: Node) -> Diagnostic | None:
+    """Return an error if a call to `builtin` would ignore some of its arguments."""
+    name, most, pairs = builtin.name, builtin.max_args, builtin.pairs
+    if most is not None and got > most:
+        return too_many_arguments(
+            name, name, f"{describe_arity(most, builtin.min_args)}, got {got}", node
+        )
+    if pairs is None or got <= pairs or (got - pairs) % 2 == 0:
+        return None
+    if name == "map":
+        what = f"map() requires an even number of arguments (key-value pairs), got {got}"
+    else:
+        what = f"{name}() takes keys with their values: the last key has none"
+    return _error(what, node, f"give the last key of `{name}(…)` a value, or leave it out")
+
+
+def too_few_arguments(builtin: Builtin, got: int, node: Node) -> Diagnostic:
+    """Return the error for a call that has too few arguments to resolve to `builtin`."""
+    name, least = builtin.name, builtin.min_args
+    if builtin.lambda_only:
+        what = f"{name}() takes a list and a lambda, got {_arguments(got)}"
+        return _error(what, node, f"write `xs |> {name}(x => …)`")
+    takes = (
+        describe_arity(least)
+        if builtin.max_args == least
+        else f"takes at least {_arguments(least)}"
+    )
+    return _error(f"{name}() {takes}, got {got}", node, f"give `{name}(…)` its arguments")
+
+
+def operation_arity_error(
+    slot: str, written: str, operation: SlotOperation, got: int, node: Node
+) -> Diagnostic:
+    """Return the error for a slot operation with too many arguments."""
+    takes = f"{describe_arity(operation.arguments)}, got {got}"
+    return too_many_arguments(f"{slot}.{written}", operation.name, takes, node)
+
+
+def method_arity_error(name: str, got: int, node: Node) -> Diagnostic | None:
+    """Return an error if a method of an ordinary value gets the wrong number of arguments."""
+    takes = METHODS[name]
+    if got == takes:
+        return None
+    if got > takes:
+        return too_many_arguments(f".{name}", name, f"{describe_arity(takes)}, got {got}", node)
+    return _error(
+        f".{name}() {describe_arity(takes)}, got {got}", node, f"give `.{name}(…)` its argument"
+    )
+
+
+def too_many_arguments(shown: str, name: str, takes: str, node: Node) -> Diagnostic:
+    """Return a too-many-arguments error. `shown` is the callee as written, `name` its real name."""
+    more = f"; {INSTEAD[name]}" if name in INSTEAD else ""
+    return _error(f"{shown}() {takes}", node, f"leave out the rest, which is ignored{more}")
+
+
+def _arguments(count: int) -> str:
+    return f"{count or 'no'} argument{'s' if count > 1 else ''}"
+
+
+def _error(message: str, node: Node, fix: str) -> Diagnostic:
+    return Diagnostic("E203", Severity.ERROR, message, node.span, fix=fix)

@@ -1,0 +1,1 @@
+"""Checks of state machines and their transitions."""

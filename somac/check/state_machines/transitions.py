@@ -1,0 +1,178 @@
+"""Checks for transitions to unknown or ambiguous states, and for transitions inside guards."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import sections
+from ...frontend.spelling import nearest
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls
+from ...resolve.callgraph import CallGraph
+from ..context import CheckContext, advice, error
+from ..name_errors import inside_try
+from ..types.sum_types import states
+
+LISTED_MAX = 8  # maximum number of states listed in a hint
+
+Machines = tuple[n.Machine, ...]
+
+
+def check_state_machines(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check the state machine declarations, then the `transition` calls of each body."""
+    guards = {id(body.root): body for body in context.bodies if body.kind == "guard"}
+    graph = CallGraph(context.program) if guards else None
+    for machine in context.machines:
+        yield from _check_initial_state(machine)
+        if graph is not None:
+            yield from _guards(context, graph, machine, guards)
+    for body in context.bodies:
+        yield from _transitions(context, body)
+
+
+def _check_initial_state(machine: n.Machine) -> Iterator[Diagnostic]:
+    """Report an initial state with no outgoing transition, which makes every transition fail."""
+    sources = {arrow.source for arrow in machine.transitions}
+    if sources and not sources & {machine.initial, "*"}:
+        near = nearest(machine.initial, sources)
+        yield error(
+            "E233",
+            "other",
+            f"no transition of state machine '{machine.name}' leaves its initial state"
+            f" '{machine.initial}'",
+            machine,
+            f"write `initial: {near or sorted(sources)[0]}`, or add `{machine.initial} -> …`",
+            **({"hint": f"did you mean '{near}'?"} if near else {}),
+        )
+
+
+# --- targets -------------------------------------------------------------------------------------
+
+
+def _transitions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    targets = tuple(context.resolution.target_states(body))
+    if not targets:
+        return
+    tried = inside_try(context.nodes(body.root))
+    owner = context.resolution.machine_cell(body.cell)
+    if owner is None:
+        if not any(sections(cell, n.Machine) for cell in context.program.live):
+            yield from (_no_machine(body, node) for _, node, _ in targets if id(node) not in tried)
+        return
+    machines = sections(owner, n.Machine)
+    for state, node, has_value in targets:
+        having = tuple(m for m in machines if state in states(m))
+        if having and not has_value:
+            yield _undeclared(state, node)
+        elif not having:
+            yield _unknown(owner, machines, state, node, id(node) in tried)
+        elif any(_leads_to(machine, state) for machine in having[1:]):
+            yield _ambiguous_state(owner, having, state, node)
+
+
+def _leads_to(machine: n.Machine, state: str) -> bool:
+    return any(arrow.target == state for arrow in machine.transitions)
+
+
+def _no_machine(body: Body, node: n.Node) -> Diagnostic:
+    return error(
+        "E230",
+        "other",
+        "no state machine found: the program declares none",
+        node,
+        f"declare `state … {{ initial: … }}` in cell '{body.cell.name}'",
+    )
+
+
+def _unknown(
+    owner: n.Cell, machines: Machines, state: str, node: n.Node, tried: bool
+) -> Diagnostic:
+    """Report an unknown target state. Inside `try` it may be intentional, so it is only advice."""
+    known = {s for machine in machines for s in states(machine)}
+    near = nearest(state, known)
+    message = f"no state machine of cell '{owner.name}' has a state '{state}': "
+    message += "this transition is always refused"
+    fix = f'write "{near}"' if near else f"add `… -> {state}` to a state machine"
+    hint = f"did you mean '{near}'?" if near else _format_states(sorted(known))
+    typed = any(machine.type is not None for machine in machines)  # already reported as E183
+    if typed or tried:
+        return advice("A306", message, node, fix, hint)
+    return error("E230", "other", message, node, fix, hint=hint)
+
+
+def _undeclared(state: str, node: n.Node) -> Diagnostic:
+    """Advise on an undeclared capitalized name, whose evaluation fails before the transition."""
+    message = f"no `cell type` declares '{state}': this transition always fails"
+    return advice("A306", message, node, f'write "{state}"')
+
+
+def _format_states(names: list[str]) -> str:
+    more = ", …" if len(names) > LISTED_MAX else ""
+    return f"the states are {', '.join(names[:LISTED_MAX])}{more}"
+
+
+def _ambiguous_state(owner: n.Cell, having: Machines, state: str, node: n.Node) -> Diagnostic:
+    first, *others = (machine.name for machine in having)
+    listed = " and ".join(f"'{name}'" for name in (first, *others))
+    return error(
+        "E231",
+        "other",
+        f"state '{state}' belongs to {listed} of cell '{owner.name}':"
+        f" this transition always moves '{first}'",
+        node,
+        f"rename the state in one of them, for example to `{others[0]}_{state}`",
+    )
+
+
+# --- guards --------------------------------------------------------------------------------------
+
+
+def _guards(
+    context: CheckContext, graph: CallGraph, machine: n.Machine, guards: dict[int, Body]
+) -> Iterator[Diagnostic]:
+    for arrow in machine.transitions:
+        guard = guards.get(id(arrow.guard))
+        found = None if guard is None else _transitioning_call(context, graph, guard)
+        if found is not None:
+            node, name = found
+            by = "" if name == "transition" else f" by calling `{name}`"
+            yield error(
+                "E232",
+                "other",
+                f"the guard of {arrow.source} -> {arrow.target} moves instances of"
+                f" '{machine.name}'{by}",
+                node,
+                "let the guard only look, and call `transition` in an `effect` or in a handler",
+            )
+
+
+def _transitioning_call(
+    context: CheckContext, graph: CallGraph, guard: Body
+) -> tuple[n.Node, str] | None:
+    """Return the call in a guard that may reach a `transition` on the same cell's machines."""
+    for name, _, node in calls(context.resolution.nodes(guard)):
+        if name == "transition":
+            return node, name
+        called = [step.callee for step in graph.steps(guard) if step.node is node]
+        if _may_transition(context, graph, guard.cell, called):
+            return node, name
+    return None
+
+
+def _may_transition(
+    context: CheckContext, graph: CallGraph, owner: n.Cell, first: list[Body]
+) -> bool:
+    """Return whether a body reachable from `first` may call `transition` on `owner`'s machines."""
+    ahead, seen = list(first), set[int]()
+    while ahead:
+        body = ahead.pop()
+        if id(body.root) in seen:
+            continue
+        seen.add(id(body.root))
+        moves = any(name == "transition" for name, _, _ in calls(context.resolution.nodes(body)))
+        if moves and context.resolution.machine_cell(body.cell) is owner:
+            return True
+        ahead += [step.callee for step in graph.steps(body)]
+    return False

@@ -1,0 +1,67 @@
+"""Detection of state machines whose states are lost when the process exits."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import (
+    Program,
+    handlers_of,
+    sections,
+    slots_of,
+)
+from ...resolve.scale_settings import consistency_of, scale_of
+from ..context import CheckContext, advice
+from ..slot_properties import implied_properties, property_table
+
+SERVED = (n.Face, n.Every, n.After, n.Scale)
+"""Sections that only a served program uses."""
+
+
+def volatile_machines(program: Program) -> tuple[tuple[n.Cell, n.Machine], ...]:
+    """Return the state machines whose states are lost on restart.
+
+    All states are stored on disk if any slot of the program is persistent. Strong cells with
+    several replicas always store theirs.
+    """
+    table = property_table(program)
+    for cell in program.all_cells:
+        for slot in slots_of(cell).values():
+            written = [prop.name for prop in slot.properties]
+            if "persistent" in (*written, *implied_properties(slot, table)):
+                return ()
+    several = any(_replicas(cell) > 1 for cell in program.all_cells)
+    return tuple(
+        (cell, machine)
+        for cell in program.all_cells
+        if not (several and consistency_of(cell) == "strong")
+        for machine in sections(cell, n.Machine)
+    )
+
+
+def _replicas(cell: n.Cell) -> int:
+    return int((scale_of(cell) or {}).get("replicas", 1))
+
+
+def check_durability(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield one advice listing all volatile state machines, unless the program is a script."""
+    if _is_script(context.program):
+        return
+    forgotten = [machine for _, machine in volatile_machines(context.program)]
+    if forgotten:
+        names = " and ".join(f"'{machine.name}'" for machine in forgotten)
+        yield advice(
+            "A312",
+            f"the states of {names} are gone at a restart: no slot is [persistent]",
+            forgotten[0],
+            "write `[persistent]` on a slot: then all states are stored, too",
+        )
+
+
+def _is_script(program: Program) -> bool:
+    """Return whether the program has a `run` handler and shows no sign of being served."""
+    handlers = {name for cell in program.live for name in handlers_of(cell)}
+    served = any(sections(cell, kind) for cell in program.live for kind in SERVED)
+    return "run" in handlers and "request" not in handlers and not served

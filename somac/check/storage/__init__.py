@@ -1,0 +1,1 @@
+"""Checks of slots, schemas, migrations and sharding."""

@@ -1,0 +1,142 @@
+"""Checks of `scale` sections against the cell's slots, and of agent cells."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import sections, slots_of
+from ...frontend.spelling import nearest
+from ...resolve.scale_settings import (
+    REFERENCE,
+    SINGLE_SHARD,
+    consistency_of,
+    reference_conflict,
+    scale_entries,
+    shards_of,
+)
+from ..context import CheckContext, advice, error, warning
+from ..slot_properties import ADDED
+
+
+def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
+    """Check that `shard` and `[reference]` name slots that can be distributed as declared."""
+    entries = scale_entries(cell)
+    if names := shards_of(cell):
+        findings = [found for name in names for found in _shard(cell, name, entries)]
+        yield from findings or _strong_shards(cell, entries["shard"])
+    if context.properties.by_name[REFERENCE] in ADDED:
+        yield from _references(cell)
+
+
+def _strong_shards(cell: n.Cell, entry: n.ScaleEntry) -> Iterator[Diagnostic]:
+    if consistency_of(cell) == "strong":
+        names = ", ".join(f"'{name}'" for name in shards_of(cell))
+        yield advice(
+            "A166",
+            f"under `consistency: strong`, shard {names} needs several PostgreSQL databases:"
+            " with the embedded engine or etcd, every node stores all strong memory",
+            entry,
+            "repeat `--database` to spread the keys, or size each node for all the data",
+        )
+
+
+def _references(cell: n.Cell) -> Iterator[Diagnostic]:
+    for slot in slots_of(cell).values():
+        for prop in slot.properties:
+            if prop.name == REFERENCE and (reason := reference_conflict(cell, slot)):
+                yield warning(
+                    "W167",
+                    f"`reference` has no effect on '{slot.name}' because {reason}",
+                    prop,
+                    f"remove `reference` from the properties of slot '{slot.name}'",
+                )
+
+
+def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnostic]:
+    entry = entries["shard"]
+    slots = slots_of(cell)
+    slot = slots.get(name)
+    if slot is None:
+        near = nearest(name, slots)
+        yield error(
+            "E160",
+            "shard_not_found",
+            f"scale: shard '{name}' is not a declared memory slot in cell '{cell.name}'",
+            entry,
+            f"declare slot '{name}' in cell '{cell.name}', or name one of its slots"
+            + (f": `shard: {near}`" if near else ""),
+        )
+        return
+    written = {p.name for p in slot.properties}
+    consistency = entries["consistency"].value if "consistency" in entries else "strong"
+    if "ephemeral" in written and consistency == "strong":
+        yield error(
+            "E161",
+            "consistency_mismatch",
+            f"scale: shard '{name}' uses [ephemeral] but scale declares consistency: strong"
+            " — contradictory",
+            entry,
+            f"make slot '{name}' of cell '{cell.name}' `persistent`, or choose"
+            " `consistency: eventual`",
+        )
+    if "local" in written:
+        yield error(
+            "E162",
+            "other",
+            f"scale: shard '{name}' uses [local] — a node-local slot cannot be distributed",
+            entry,
+            f"remove `local` from slot '{name}' of cell '{cell.name}', or shard another slot",
+        )
+    replicas = entries.get("replicas")
+    if replicas is not None and replicas.value == 1 and name == entry.value:
+        yield error(
+            "E163",
+            "other",
+            f"scale: replicas: 1 with shard '{name}' in cell '{cell.name}'"
+            " — a shard needs at least 2 replicas",
+            replicas,
+            f"raise `replicas` in cell '{cell.name}' to 2 or more, or remove `shard: {name}`",
+        )
+    if "consistent" in written and consistency == "eventual":
+        yield warning(
+            "W164",
+            f"cell '{cell.name}' uses eventual consistency on shard '{name}'"
+            " — reads after writes may return stale data",
+            entry,
+            f"choose `consistency: strong` in cell '{cell.name}', or drop `consistent` from"
+            f" slot '{name}'",
+        )
+
+
+def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check that each `[single_shard]` handler stays on one shard."""
+    handlers = (body.handler for body in context.bodies if body.handler is not None)
+    marked = {handler.span: handler for handler in handlers if SINGLE_SHARD in handler.annotations}
+    if not marked:
+        return
+    from ..shard_routing import routings
+
+    for found in routings(context.program):
+        if found.causes and found.span in marked:
+            yield error(
+                "E168",
+                "other",
+                f"handler '{found.name}' is [single_shard], but it {found.verdict}",
+                marked[found.span],
+                "start all its keys with the same value, add its slots to `shard` or make them"
+                " `[reference]`, or remove `single_shard`",
+            )
+
+
+def check_agent(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
+    """Warn about an agent cell that has no state machine for `verify` to check."""
+    if cell.kind == "agent" and not sections(cell, n.Machine):
+        yield warning(
+            "W170",
+            f"agent cell '{cell.name}' has no state machine"
+            " — add a state section for verified behavior",
+            cell,
+            f"add `state {cell.name.lower()} {{ initial: … }}` to agent cell '{cell.name}'",
+        )

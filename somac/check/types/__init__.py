@@ -1,0 +1,1 @@
+"""Checks of declared and inferred types."""

@@ -1,0 +1,142 @@
+"""Warning W294: seconds from `now()` are mixed with durations or instants, in milliseconds."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from enum import Enum
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls, pipe_parts
+from ...resolve.name_resolution import BuiltinCall
+from ..context import CheckContext, warning
+
+
+class _Unit(Enum):
+    SECONDS = "seconds from `now()`"
+    INSTANT = "an instant in milliseconds"
+    DURATION = "a duration in milliseconds"
+    MILLISECONDS = "milliseconds"
+    """An instant or a duration."""
+
+
+_RESULTS = {"now": _Unit.SECONDS, "now_ms": _Unit.INSTANT, "parse_time": _Unit.INSTANT}
+_SAME_UNIT = frozenset({"+", "-", "+=", "-=", "<", "<=", ">", ">=", "==", "!="})
+_USE_NOW_MS = "write `now_ms()` instead of `now()`"
+
+_MAX_DEPTH = 40
+"""How many operators and variables a unit is followed through. This also ends cycles."""
+
+_WRONG_OPTIONS = {
+    ("in", _Unit.SECONDS): _USE_NOW_MS + ", and `at` for an instant",
+    ("in", _Unit.INSTANT): "write `at` for an instant",
+    ("at", _Unit.DURATION): "write `in` for a delay",
+}
+
+
+def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
+    """Warn about code like `now() + 2s`, which is 33 minutes ahead."""
+    for body in context.bodies:
+        nodes = context.nodes(body.root)
+        if any(type(node) is n.Duration or _is_clock_call(node) for node in nodes):
+            units = _Units(context, body)
+            for node in nodes:
+                yield from _check(node, units)
+            for name, args, node in calls(nodes):
+                is_formatted = name == "format_time" and args and units.is_builtin(node, name, args)
+                if is_formatted and units.of(args[0]) is _Unit.SECONDS:
+                    message = f"`format_time` takes milliseconds, not {_Unit.SECONDS.value}"
+                    yield warning("W294", message, args[0], _USE_NOW_MS)
+
+
+def _is_clock_call(node: n.Node) -> bool:
+    return isinstance(node, n.Call | n.Name) and node.name in _RESULTS
+
+
+def _check(node: n.Node, units: _Units) -> Iterator[Diagnostic]:
+    if isinstance(node, n.Binary) and node.op in _SAME_UNIT:
+        yield from _mixed(node, units.of(node.left), units.of(node.right))
+    elif isinstance(node, n.Assign) and node.op in _SAME_UNIT:
+        yield from _mixed(node, units.of_variable(node.name), units.of(node.value))
+    elif isinstance(node, n.Option) and (unit := units.of(node.value)) is not None:
+        fix = _WRONG_OPTIONS.get((node.word, unit))
+        if fix is not None:
+            wanted = _Unit.DURATION if node.word == "in" else _Unit.INSTANT
+            message = f"`{node.word}` takes {wanted.value}, not {unit.value}"
+            yield warning("W294", message, node, fix)
+
+
+def _mixed(node: n.Node, left: _Unit | None, right: _Unit | None) -> Iterator[Diagnostic]:
+    if left is not None and right is not None and _is_mixed(left, right):
+        other = right if left is _Unit.SECONDS else left
+        message = f"{_Unit.SECONDS.value} are mixed with {other.value}"
+        yield warning("W294", message, node, _USE_NOW_MS)
+
+
+def _is_mixed(left: _Unit, right: _Unit) -> bool:
+    return (left is _Unit.SECONDS) != (right is _Unit.SECONDS)
+
+
+class _Units:
+    """Infers the time units in one body. A variable has one if all of its values agree on it."""
+
+    def __init__(self, context: CheckContext, body: Body) -> None:
+        self._resolution = context.resolution
+        self._body = body
+        self._known: dict[str, _Unit | None] = dict.fromkeys(body.params)
+        self._values: defaultdict[str, list[n.Node]] = defaultdict(list)
+        for node in context.nodes(body.root):
+            if isinstance(node, n.Let) or (isinstance(node, n.Assign) and node.op == "="):
+                self._values[node.name].append(node.value)
+            elif isinstance(node, n.For | n.Binding | n.Assign):
+                if not (isinstance(node, n.Assign) and node.op in _SAME_UNIT):
+                    self._known[node.name] = None
+            elif isinstance(node, n.Lambda):
+                self._known[node.param] = None
+
+    def is_builtin(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
+        return isinstance(self._resolution.call(self._body, node, name, args), BuiltinCall)
+
+    def of_variable(self, name: str, depth: int = 0) -> _Unit | None:
+        if name not in self._known:
+            self._known[name] = None
+            found = {self.of(value, depth + 1) for value in self._values[name]}
+            self._known[name] = found.pop() if len(found) == 1 else None
+        return self._known[name]
+
+    def of(self, node: n.Node, depth: int = 0) -> _Unit | None:
+        """Return the unit of an expression, or None if it is unknown."""
+        if depth > _MAX_DEPTH:
+            return None
+        if isinstance(node, n.Duration):
+            return _Unit.DURATION
+        if isinstance(node, n.Name):
+            return self.of_variable(node.name, depth)
+        if isinstance(node, n.Binary):
+            return _combined(node, self.of(node.left, depth + 1), self.of(node.right, depth + 1))
+        call = pipe_parts(node) if isinstance(node, n.Pipe) else None
+        if isinstance(node, n.Call):
+            call = node, node.name, node.args
+        if call is not None and call[1] in _RESULTS and self.is_builtin(*call):
+            return _RESULTS[call[1]]
+        return None
+
+
+def _combined(node: n.Binary, left: _Unit | None, right: _Unit | None) -> _Unit | None:
+    """Return the unit of an operator's result. A mix has none, so that it is reported once."""
+    both = {left, right}
+    if node.op == "*":
+        is_scaled = isinstance(node.left, n.Float) or isinstance(node.right, n.Float)
+        return _Unit.DURATION if both == {_Unit.DURATION, None} and not is_scaled else None
+    if node.op not in ("+", "-") or both == {None} or (left and right and _is_mixed(left, right)):
+        return None
+    if _Unit.SECONDS in both:
+        return _Unit.SECONDS
+    if both == {_Unit.DURATION} or (both == {_Unit.INSTANT} and node.op == "-"):
+        return _Unit.DURATION
+    is_shifted = left is _Unit.INSTANT and right is _Unit.DURATION
+    if is_shifted or (node.op == "+" and _Unit.INSTANT in both):
+        return _Unit.INSTANT
+    return _Unit.MILLISECONDS
