@@ -20,7 +20,7 @@ from restartable_apps import compiled
 from somart import App, SomaError, StandaloneEngine
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
-from somart.backends.tables import index_journal
+from somart.backends.tables import index_file, index_journal
 from somart.backends.tables.index_redo_log import IndexLog
 from somart.backends.tables.indexes import TableIndexes
 from somart.backends.tables.reader import TableReader
@@ -259,7 +259,7 @@ def anew(indexes: TableIndexes) -> dict[Any, list[Any]]:
     """Return what the indexes would contain if they were rebuilt now."""
     table = indexes.table
     made = TableIndexes(table, indexes._trees, indexes.machine, "queued")
-    table.indexes = indexes
+    table.indexes = table.secondary = indexes
     made._on_disk = lambda: False  # type: ignore[method-assign]
     return trees(made)
 
@@ -407,6 +407,40 @@ def taken_over(folder: Path) -> bool:
         indexes.ready()
         assert trees(indexes) == anew(indexes)
         return kept
+
+
+@pytest.mark.usefixtures("few")
+@pytest.mark.parametrize("begins_on_disk", [True, False])
+@pytest.mark.parametrize("finishes", [True, False])
+def test_a_commit_during_a_build_leaves_no_partial_index_after_a_kill(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, begins_on_disk: bool, finishes: bool
+) -> None:
+    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 3)
+    engine = StandaloneEngine(tmp_path / "data", cache=0 if begins_on_disk else 10**6)
+    with App(STORED, engine) as app:
+        indexes = fill(app, 10)
+        indexes.forget()
+        assert indexes.index_some()
+        if not begins_on_disk:
+            engine._move_to_disk(indexes.table)
+        app.call("Shop", "put", LOST)
+        while finishes and indexes.index_some():
+            pass
+        copytree(tmp_path / "data", tmp_path / "killed")
+    assert taken_over(tmp_path / "killed") == finishes
+
+
+@pytest.mark.usefixtures("few")
+def test_an_index_file_of_format_3_is_rebuilt(tmp_path: Path) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(index_file, "_FORMAT", 3)
+        with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
+            indexes = fill(app, 5)
+            assert indexes.ready()
+            indexes._memory.execute("DELETE FROM i0 WHERE key > 'k001'")
+    assert not taken_over(tmp_path)
+    assert taken_over(tmp_path)
 
 
 @pytest.mark.usefixtures("few")

@@ -33,8 +33,11 @@ if TYPE_CHECKING:
     import apsw
 
 
-_FORMAT = 3
-"""The format version of an index and its log. Change it whenever a value's index key changes."""
+_FORMAT = 4
+"""The format version of an index and its log. Change it whenever a value's index key changes.
+
+Files of any other format are rebuilt. Those of format 3 may lack rows although marked as complete.
+"""
 
 Places = tuple[Place | None, ...]
 Step = tuple[int, Places | None, Places | None]
@@ -82,8 +85,10 @@ class IndexFile:
         """The changes not yet written to the redo log."""
         self._unlogged = 0
         """Commits up to this ticket are not in the redo log."""
-        self._whole = False
-        """Whether the file has all rows and could be reused by another process."""
+        self._complete = False
+        """Whether all rows are indexed, at least in the open SQLite transaction."""
+        self.reusable = False
+        """Whether the file has had a checkpoint, so that the next process will trust it."""
         self.must_rewrite = False
         """Whether the next checkpoint has to remove all traces of deleted rows."""
 
@@ -124,7 +129,7 @@ class IndexFile:
                     self.sorts.update(fresh)
                     for key, steps in changes:
                         mend(self.connection, key, steps)
-                self._whole = True
+                self._complete = self.reusable = True
                 self.keep()
                 return True
         except (apsw.Error, OSError, SomaError, ValueError, TypeError, IndexError):
@@ -148,6 +153,7 @@ class IndexFile:
 
     def complete(self) -> None:
         """Record that all rows are indexed. Changes are logged from now on."""
+        self._complete = True
         self._unlogged = self._journal.commits.last
 
     def log(self, key: Key, steps: list[Step]) -> None:
@@ -170,7 +176,9 @@ class IndexFile:
     @property
     def due(self) -> bool:
         """Whether the file is far enough behind for a checkpoint, and one is possible."""
-        if self._whole and not self.must_rewrite and len(self._since) < limits.INDEX_CHANGES:
+        if not self._complete:  # the redo log does not list the rows that a build has yet to add
+            return False
+        if self.reusable and not self.must_rewrite and len(self._since) < limits.INDEX_CHANGES:
             return False
         journal = self._journal
         return journal.sure and self._unlogged <= journal.settled and self._flushed
@@ -188,13 +196,14 @@ class IndexFile:
         """
         from .sqlite_connection import rewrite_file
 
+        assert self._complete, "a checkpoint marks the file as complete"
         late = self._undo_unstored()
-        if not self._whole:
+        if not self.reusable:
             self.connection.execute("CREATE TABLE about(id INTEGER PRIMARY KEY, mark TEXT)")
             self.connection.execute("COMMIT")
             self.connection.execute("PRAGMA journal_mode = WAL").fetchall()
             self.connection.execute("BEGIN EXCLUSIVE")
-            self._whole = True
+            self.reusable = True
         self._write_metadata()
         if self.must_rewrite:
             rewrite_file(self.connection)
@@ -246,7 +255,7 @@ class IndexFile:
         """
         if self._flushed:
             return True
-        if not self._whole:
+        if not self.reusable:
             return False
         for change in self._since:
             repair(self.connection, change.key, change.steps)
