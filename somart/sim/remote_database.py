@@ -146,7 +146,10 @@ class RemoteDatabase:
             if entry is None:
                 rows.pop(key, None)
                 ranks.pop(key, None)
+                self.histories.pop((table.name, key), None)
                 continue
+            if key in rows and 0 < rows[key].expires <= entry.written:
+                ranks.pop(key, None)  # it had expired, so this is an insertion
             rows[key] = TableEntry(entry.value, entry.written, entry.expires, self.next_number())
             if key not in ranks or table.rules.evict == "lru":
                 ranks[key] = 0, self.next_number()

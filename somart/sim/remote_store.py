@@ -187,6 +187,9 @@ class RemoteEntities:
         earlier = own.news if isinstance(own, TransitionEntry) else ()
         return TransitionEntry(move[1], move[2], (*earlier, move))
 
+    def forget(self, transaction: Overlay, entity: str) -> None:
+        """Do nothing: the database deletes a history together with its state."""
+
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
         while isinstance(reader, Overlay):
             reader = reader.base
