@@ -94,7 +94,6 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)
 
 docs: $(READY) ## write the generated pages again, run every command in the docs, make a site of them
-	$(BIN)/python -m somac.check.diagnostics_doc
 	$(BIN)/python -m somac.reference
 	$(BIN)/python -m pytest tests/docs
 	$(BIN)/python -m somac.docgen README.md CHANGELOG.md docs --out site

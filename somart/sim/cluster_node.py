@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
+from pathlib import Path
 from typing import Any
 from zlib import crc32
 
@@ -27,7 +28,7 @@ from ..storage.interface import Commit, Conflict
 from ..txn.program import ProgramSpec
 from .client_operations import RUNNING, RecordedWrite
 from .disk_adapter import SimulatedDrive
-from .machine import ProcessContext
+from .machine import Machine, ProcessContext
 from .simulated_app import FOLDER, StandaloneProcess
 
 NO_CACHE = 1
@@ -107,15 +108,19 @@ class SimulatedMember(StandaloneProcess):
     def job_ownership(self) -> JobOwnership:
         return self._parts.job_ownership()
 
+    def _storage(self, machine: Machine) -> tuple[Path, SimulatedDrive]:
+        return FOLDER, SimulatedDrive(machine)
+
     def _open(self, birth: ProcessContext, spec: ProgramSpec) -> App:
         name = birth.machine.name
+        folder, drive = self._storage(birth.machine)
         self.engine: ClusterEngine = ClusterEngine(
             spec,
             name,
-            FOLDER,
+            folder,
             shell=self,
             clock=birth.clock,
-            disk=SimulatedDrive(birth.machine),
+            disk=drive,
             config=birth.config,
             witness=WriteRecorder(lambda: self.engine.shared),
             cache=NO_CACHE if crc32(name.encode()) % 2 else limits.CACHE_BYTES,

@@ -32,6 +32,8 @@ CPU_SECONDS_PER_BURST = 3
 SMALL_LIMITS = {
     "VERSIONS_PER_SLOT": VERSIONS,
     "INDEXED_ROWS": 2,
+    "INDEX_CHANGES": 20,
+    "ROWS_PER_PAGE": 3,
     "SWEEP_SECONDS": 3.0,
 }
 """Limits that are lowered so that short runs reach them."""

@@ -13,6 +13,7 @@ from somart.backends.strong import transactions
 from somart.backends.strong.local_half import LocalHalves
 from somart.backends.strong.pending_writes import PendingWrites
 from somart.backends.tables import log_tables
+from somart.backends.tables.index_file import IndexFile
 from somart.jobs.resumable_runs import ResumableRuns
 from somart.jobs.served_ticks import ServedTicks
 from somart.jobs.state_timeouts import StateTimeout
@@ -161,3 +162,15 @@ def ttl_readers_delete(patch):
 
     for name in ("get", "len", "keys"):
         patch.setattr(Slot, name, deleting(getattr(Slot, name)))
+
+
+@bug("sqlite", "index differs from scan", first=0)
+def partial_index_is_checkpointed(patch):
+    """A commit during an index build marks the file as complete, and a kill leaves it so."""
+    plain = IndexFile.begin
+
+    def begin(self, source=None):
+        plain(self, source)
+        self._complete = True
+
+    patch.setattr(IndexFile, "begin", begin)

@@ -62,9 +62,9 @@ class SimulatedCluster(Stage):
 
         self.direct(script)
         history = histories[0] if histories else History(scenario.faults)
-        history.crashes += map(str, self.failures)
         for machine in self.up:
             machine.process.stop()
+        history.crashes += map(str, self.failures)
         return history
 
     def _is_ready(self):

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from random import Random
 
+from index_audit import IndexedMember, finish_indexes, index_mismatches
 from programs import program
 
 from somart.protocols.raft.service import ServiceConfig
@@ -40,7 +41,16 @@ class Bundled(ClusterWorkload):
 
     def member(self, birth: ProcessContext) -> SimulatedMember:
         """Create a process for a node."""
-        return SimulatedMember(birth, self.spec, service=self.service)
+        return IndexedMember(birth, self.spec, service=self.service)
+
+    def look(self) -> Sequence[str]:
+        for process in self.processes():
+            finish_indexes(process.engine.local)
+        return super().look()
+
+    def verdict(self) -> Sequence[str]:
+        engines = (process.engine.local for process in self.processes())
+        return super().verdict() or [one for engine in engines for one in index_mismatches(engine)]
 
     def results(self, handler: str, *, status: str = OK) -> list[ClientOperation]:
         """The calls of a handler that ended so."""

@@ -8,6 +8,7 @@ from random import Random
 from shutil import copytree
 
 import pytest
+from index_audit import index_mismatches
 from scripted import Stage
 from strong_clients import SHORT_LOG
 
@@ -17,7 +18,6 @@ from somac.manifest import Manifest
 from somart.backends.cluster_engine import ClusterEngine
 from somart.backends.sqlite.database import Database
 from somart.backends.tables import index_journal
-from somart.backends.tables.indexes import TableIndexes
 from somart.base import limits
 from somart.cluster.data_preflight import DataPreflight
 from somart.sim import cluster_node
@@ -121,29 +121,7 @@ class Cluster(Stage):
             indexes = self.indexes(machine)
             assert indexes.ready() or not indexes.table.visible()
             assert not indexes.table.resident
-            assert contents(indexes) == rebuilt(indexes)
-
-
-def contents(indexes):
-    """Return the entries of all indexes, except those of expired rows, which are optional."""
-    return [
-        [
-            row
-            for row in indexes._memory.execute(f"SELECT * FROM {tree.name}")
-            if indexes.table.has(row[-1]) or not indexes.table.rules.timed
-        ]
-        for tree in indexes._numbered
-    ]
-
-
-def rebuilt(indexes):
-    table, machine = indexes.table, indexes.machine
-    watchers = table.watchers, machine.watchers
-    fresh = TableIndexes(table, indexes._trees, machine, "open")
-    table.indexes, (table.watchers, machine.watchers) = indexes, watchers
-    fresh._on_disk = lambda: False
-    assert fresh.ready()
-    return contents(fresh)
+            assert not index_mismatches(self.member(machine).engine.local)
 
 
 @pytest.mark.parametrize(
@@ -164,7 +142,7 @@ def test_indexes_survive_restarts_under_load(seed, consistency, properties, tmp_
             stage.traffic(15, 400)
             await stage.wait(stage.rng.randrange(20, 400))
             stage.check([machine])
-            had_file = stage.indexes(machine)._file._whole
+            had_file = stage.indexes(machine)._file.reusable
             stage.stop(machine, ("SIGKILL", "SIGTERM")[turn % 2])
             assert stage.restart(machine) == had_file
             adopted.append(had_file)

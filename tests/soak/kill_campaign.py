@@ -2,7 +2,8 @@
 
 Eight clients, each with its own keep-alive connection, write to a built package until it is killed.
 After every restart on the same data, all acknowledged writes must be present, and no handler may be
-partly applied. Prints the campaign's statistics.
+partly applied. One run starts from a restored backup with its tables on disk, and also compares
+indexed queries with scans. Prints the campaign's statistics.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import http.client
 import json
 import random
+import secrets
 import sys
 import tempfile
 import threading
@@ -19,8 +21,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "cli"))
+sys.path += [str(Path(__file__).parents[1] / name) for name in ("cli", "cluster")]
 
+from index_probe import SMALL_CACHE, fill_probes, probe_mismatches, with_probes
+from processes import free_ports
 from servers import Server, python_module
 
 from somac.cli import run_command
@@ -194,14 +198,15 @@ def entry(life: Life, client: Client, key: str, number: int) -> None:
         life.refused += 1
 
 
-def audit_ledger(server: Server) -> dict[str, str]:
+def audit_ledger(server: Server, restored: bool = False) -> dict[str, str]:
     """Check that debits, credits, journal, states, totals and ids are consistent."""
     found = server.call("/audit")
     debits, states = dict(found["debits"]), dict(found["states"])
     assert dict(found["credits"]) == debits, "credits are not the debits"
     assert {e["id"]: e["amount"] for e in found["journal"]} == debits, "the journal differs"
     numbers = [e["number"] for e in found["journal"]]
-    assert sorted(numbers) == list(range(1, len(debits) + 1)), "ids have gaps or repeat"
+    first = min(numbers) if restored else 1  # a restore skips the ids that may have been issued
+    assert sorted(numbers) == list(range(first, first + len(debits))), "ids have gaps or repeat"
     assert set(states.values()) <= {"booked", "closed"}, "written, and still open"
     assert found["sum"] == sum(debits.values()), "the total differs"
     assert found["closed"] == sum(state == "closed" for state in states.values())
@@ -209,21 +214,48 @@ def audit_ledger(server: Server) -> dict[str, str]:
     return states
 
 
+def audit_ledger_and_indexes(server: Server) -> dict[str, str]:
+    states = audit_ledger(server, restored=True)
+    mismatches = probe_mismatches(server.call, random.Random(len(states)))
+    assert not mismatches, mismatches[0]
+    return states
+
+
+def restore_with_probes(source: Path, folder: Path) -> list[str]:
+    """Build a program with a large indexed slot, and restore a backup of it to `folder/data`."""
+    extended, backup = folder / source.name, str(folder / "backup.json")
+    extended.write_text(with_probes(source.read_text(encoding="utf-8")), encoding="utf-8")
+    command = [*build(extended, folder), *SMALL_CACHE]
+    secret, port = folder / "secret", free_ports()
+    secret.touch(0o600)
+    secret.write_text(secrets.token_hex(16), encoding="utf-8")
+    address, with_bus = f"127.0.0.1:{port}", [*command, "--cluster-secret-file", str(secret)]
+    server = Server(with_bus, folder, folder / "original", port)
+    try:
+        fill_probes(server.call)
+        assert run_command(["backup", address, "-o", backup, "--secret-file", str(secret)]) == 0
+    finally:
+        server.kill()
+    assert run_command(["restore", backup, "--data", str(folder / "data")]) == 0
+    return command
+
+
 PROGRAMS: dict[str, tuple[Path, Work, Audit]] = {
     "pricing": (ROOT / "examples" / "pricing" / "app.cell", trade, audit_trades),
     "ledger": (Path(__file__).parent / "ledger.cell", entry, audit_ledger),
+    "restored": (Path(__file__).parent / "ledger.cell", entry, audit_ledger_and_indexes),
 }
 
 
 def run(program: str, folder: Path, kills: int, seed: int) -> Tally:
     """A whole campaign on one of the programs, in an empty folder."""
     source, step, audit = PROGRAMS[program]
-    command = build(source, folder)
+    command = (restore_with_probes if program == "restored" else build)(source, folder)
     return campaign(command, folder, folder / "data", step, audit, kills, seed)
 
 
 def main() -> None:
-    """Campaigns on both programs from the command line."""
+    """Run a campaign on each program."""
     kills = int(sys.argv[1]) if len(sys.argv) > 1 else 20
     seed = int(sys.argv[2]) if len(sys.argv) > 2 else time.time_ns() % 10**9
     for program in PROGRAMS:

@@ -6,6 +6,7 @@ callback and an optional parameter. Exits with 1 unless, in each of the SETUPS:
 
 * every order ends as paid or declined, no job is left, and each accepted order is charged once;
 * each job reports its outcome once (under `eventual`: at least once), also to the added callback;
+* indexed queries return the same rows as a scan on every node;
 * no node sends more than 60 % of the requests of a cluster;
 * the provider never has two requests of one customer at a time.
 
@@ -32,6 +33,7 @@ from pathlib import Path
 
 sys.path += [str(Path(__file__).parents[1] / name) for name in ("cluster", "cli", "postgres")]
 
+from index_probe import SMALL_CACHE, cluster_mismatches, fill_probes, patient_caller, with_probes
 from postgres_server import PostgresServer
 from processes import Cluster, build
 from provider import Provider, provider
@@ -184,13 +186,14 @@ def start_nodes(stack, setup, package, folder):
     if setup == "postgres":
         shared["SOMA_DATABASE_URL"] = stack.enter_context(PostgresServer()).create_database()
     for number in range(SETUPS[setup][1]):
-        node = cluster.add(patience=2)
+        node = cluster.add(patience=2, options=SMALL_CACHE)
         node.environment = shared | {"NODE": node.name}
         node.start(*(["--join", cluster.nodes[0].bus] if number and not shared else []))
         node.wait_ready()
     cluster.settle()
     if setup == "raft":
         cluster.all_vote()
+    fill_probes(patient_caller(cluster.nodes[0]))
     return cluster.nodes
 
 
@@ -234,7 +237,7 @@ def run(setup, orders, seed, folder):
     versions, over = {}, threading.Event()
     with provider(Forgetful) as bank, ExitStack() as stack:
         stack.enter_context(redirect_stdout(StringIO()))  # the cluster prints its logs
-        source = OLD.replace("CONSISTENCY", SETUPS[setup][0]).replace("URL", bank.url)
+        source = with_probes(OLD).replace("CONSISTENCY", SETUPS[setup][0]).replace("URL", bank.url)
         nodes = start_nodes(stack, setup, build(source, folder / "old"), folder)
         for before, after in UPGRADE:
             source = source.replace(before, after)
@@ -254,7 +257,8 @@ def run(setup, orders, seed, folder):
         while (left := [job for n in nodes for job in jobs_of(n)]) and time.monotonic() < deadline:
             _PAUSE.wait(1)
         found = {order: nodes[0].get(f"/order/{order}") for order in orders}
-    wrong = [*(f"left: {job}" for job in left), *violations(setup, bank, found, versions)]
+        wrong = cluster_mismatches(nodes, faults.rng)
+    wrong += [*(f"left: {job}" for job in left), *violations(setup, bank, found, versions)]
     wrong += overlaps(bank, faults) if setup != "eventual" else ()
     shares = Counter(request["node"] for request in bank.asked)
     if setup in ("raft", "postgres") and max(shares.values()) > MAX_SHARE * len(bank.asked):

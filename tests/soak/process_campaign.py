@@ -5,6 +5,7 @@ partitioned, muted, or given a full disk or a wrong clock; occasionally all are 
 After every few faults, all data is read on every node, the histories are checked as in
 `tests/cluster`, and new ones begin. Prints statistics. If a check fails, or no node responds
 although a majority is up, it saves the histories and logs in a directory and exits with 1.
+Each node must also give the same rows for indexed queries as for a scan, in memory or on disk.
 
 Network and disk faults need root, and clock faults need libfaketime; they are skipped otherwise.
 """
@@ -26,6 +27,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "cluster"))
 
 from history_load import Load
 from history_operations import keep
+from index_probe import SMALL_CACHE, cluster_mismatches, fill_probes, patient_caller, with_probes
 from machines import Network, WallClock, full, small_disk
 from processes import Cluster, Node, build
 from strong_faults import (
@@ -130,7 +132,7 @@ def group(rng: random.Random, folder: Path) -> Iterator[Group]:
     """Nodes that have started, with as much of what is needed for faults as there is."""
     source = PROGRAM.read_text(encoding="utf-8").replace("replicas: 3", f"replicas: {NODES}")
     with ExitStack() as stack:
-        cluster = Cluster(build(source, folder / "built"), folder)
+        cluster = Cluster(build(with_probes(source), folder / "built"), folder)
         try:
             network = Network()
             stack.callback(network.remove)
@@ -149,7 +151,10 @@ def group(rng: random.Random, folder: Path) -> Iterator[Group]:
         except OSError as error:
             sys.stdout.write(f"no wrong clocks: {error}\n")
         stack.callback(end, made.nodes)  # before their disks go
+        for node in made.nodes[::2]:
+            node.options = (*node.options, *SMALL_CACHE)
         start_all(made.nodes)
+        fill_probes(patient_caller(made.nodes[0]))
         yield made
 
 
@@ -191,7 +196,7 @@ def one_round(made: Group, tally: Tally, folder: Path) -> list[str]:
         tally.rounds += 1
         tally.calls += load.outcomes()
         tally.refused += Counter(f"{n} {why}" for (n, why) in load.refused.elements())
-    return load.verdict(folder)
+    return load.verdict(folder) + cluster_mismatches(made.nodes, made.rng)
 
 
 def befall(made: Group, load: Load) -> None:

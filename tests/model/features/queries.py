@@ -1,6 +1,8 @@
 """Indexed queries, on a slot that holds one priority queue for each key."""
 
-from .base import Feature, operation
+import json
+
+from .base import KEYS, Feature, operation
 
 
 class Queue(Feature):
@@ -9,7 +11,10 @@ class Queue(Feature):
         self.rows = {}
 
     def declarations(self, event):
-        return "memory { $: Map<String, Map> [persistent] }"
+        return """memory { $: Map<String, Map> [persistent] }
+            on _$_all(k: String) {
+                $.values |> filter(r => r.queue == k) |> sort_by("rank") |> take(1000)
+            }"""
 
     def ranked(self, queue):
         """Return a queue's rows by rank, and by key where ranks are equal."""
@@ -61,6 +66,7 @@ class Queue(Feature):
     def peek(self, call):
         return [row["id"] for row in self.ranked(call.k) if row["rank"] >= call.v][:2]
 
-    @operation("$.values")
+    @operation(f"[$.values, {json.dumps(KEYS)} |> map(queue => _$_all(queue))]")
     def contents(self, call):
-        return [self.rows[key] for key in sorted(self.rows)]
+        """Return all rows twice: from a scan, and from the index."""
+        return [[self.rows[key] for key in sorted(self.rows)], list(map(self.ranked, KEYS))]
