@@ -2,6 +2,6 @@
 
 from ..frontend.text_edits import Edit, apply_edits
 from .fixes import Fix, find_fixes
-from .foreign_syntax import explain, repair_foreign_syntax
+from .token_rewrites import token_fixes
 
-__all__ = ["Edit", "Fix", "apply_edits", "explain", "find_fixes", "repair_foreign_syntax"]
+__all__ = ["Edit", "Fix", "apply_edits", "find_fixes", "token_fixes"]

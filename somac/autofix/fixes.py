@@ -45,7 +45,8 @@ def find_fixes(program: Program) -> tuple[Fix, ...]:
 
 def _misspelt_types(program: Program) -> Iterator[Fix]:
     for ref, meant in misspellings(program):
-        if ref.span.source is program.source:
+        # A `number` may be an Int, a Float or a Decimal, so the author has to choose.
+        if ref.span.source is program.source and ref.name.lower() != "number":
             start = ref.span.start
             message = f"corrected type: {ref.name} to {meant}"
             edit = Edit(start, start + len(ref.name), meant)

@@ -9,19 +9,17 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from collections.abc import Set as AbstractSet
-from dataclasses import replace
 from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import BUILTINS, NATIVE
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.foreign_syntax_loader import foreign_function_names, foreign_syntax_at
-from ..frontend.lexer import SyntaxProblem
+from ..frontend.foreign_syntax import Hint, library_hint, syntax_hint
 from ..frontend.program import handlers_of
 from ..frontend.slot_operations import OPERATIONS
+from ..frontend.source import Span
 from ..frontend.spelling import misspelt, nearest
-from ..frontend.text_edits import Edit
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
@@ -35,9 +33,17 @@ def check_names(context: CheckContext) -> Iterator[Diagnostic]:
         yield from NameChecker(context, body).check()
 
 
-_LET = re.compile(r"\blet (\w+) =")
+def undefined_names(context: CheckContext) -> Iterator[Span]:
+    """Yield every use of an undefined variable or function, outside strings and `try`."""
+    for body in context.bodies:
+        for found in NameChecker(context, body).judge(body.root, outside_strings):
+            if found.code in ("E201", "E202") and found.span is not None:
+                yield found.span
+
+
+_MODULES = ("fmt", "os", "strings", "strconv")
+_QUALIFIED_CALL = re.compile(r"[A-Z]\w*\.[\w.]+|\w+\.[\w.]+(?=\()")
 _LEAVE_LOOPS = {n.Break, n.Continue}
-NOTHING = frozenset(["null", "nil", "none", "undefined"])
 
 
 def outside_strings(node: n.Node) -> bool:
@@ -89,7 +95,7 @@ class NameChecker:
         self.handlers_below = context.handler_names
 
     def check(self) -> Iterator[Diagnostic]:
-        yield from _without_cascades(self.judge(self.body.root, outside_strings))
+        yield from _with_syntax_hints(self.judge(self.body.root, outside_strings))
         kinds = set(map(type, self.context.nodes(self.body.root)))
         if n.Try in kinds:
             yield from self._caught()
@@ -140,36 +146,26 @@ class NameChecker:
 
     def _unknown_variable(self, node: n.Node, name: str) -> Diagnostic:
         hint: str | None
-        edits: tuple[Edit, ...] = ()
+        foreign = None
         bound = {var.name for var in self.resolution.scopes(self.body).all_variables}
-        suggestion = None if name in bound else foreign_syntax_of(node)
-        if suggestion is not None:
-            edits = suggestion.edits
         known = bound | self.program.variants.keys() | self.context.slot_names
         if name in self.context.slot_names:
-            hint = f"a slot is no value: write `{name}.values`, `{name}.get(key)` …"
-            fix = f"call an operation of slot '{name}'"
-            if suggestion is not None and suggestion.edits:
-                hint, fix = suggestion.message, suggestion.fix or fix
-        elif (name in BUILTINS or name in self.handlers_below) and not edits:
-            hint = f"a function is no value: call it, `{name}(…)`"
+            hint = f"a slot is not a value: use `{name}.values` or `{name}.get(key)`"
+            fix = f"call a method of slot '{name}'"
+        elif name in BUILTINS or name in self.handlers_below:
+            hint = f"a function is not a value: call it as `{name}(…)`"
             fix = f"write `{name}(…)`"
-        elif name.lower() in NOTHING:
-            hint = "the value of nothing is written `()`"
-            fix = "write `()`"
-        elif name == "yield":
-            hint, fix = "there are no generators", "collect the items in a List, and `return` it"
-        elif suggestion is not None:
-            hint, fix = suggestion.message, suggestion.fix or "leave it out"
+        elif name in bound:
+            hint = f"'{name}' is declared in a block and is out of scope here"
+            fix = f"declare it before the block: `let {name} = …`"
         else:
             near = nearest(name, known)
             hint = f"did you mean '{near}'?" if near else None
-            fix = f"write `{near}`" if near else f"bind it first: `let {name} = …`"
-            if name in bound:
-                hint = f"'{name}' is bound in a block, and unknown outside of it"
-                fix = f"bind it before the block: `let {name} = …`"
+            fix = f"write `{near}`" if near else f"declare it first: `let {name} = …`"
+            foreign = None if misspelt(name, known) else _module_hint(node)
         fix = f"{fix} in cell '{self.body.cell.name}'"
-        found = self._error("E201", f"undefined variable: {name}", node, fix, hint, edits)
+        found = self._error("E201", f"undefined variable: {name}", node, fix, hint)
+        found = _with_hint(found, foreign)
         self.unresolved.append(UnresolvedName(name, known, found))
         return found
 
@@ -206,7 +202,7 @@ class NameChecker:
             yield from self._delegate(node, args)
         elif isinstance(target, BuiltinCall):
             if found := argument_counts.builtin_arity_error(target.builtin, len(args), node):
-                yield _with_suggestion(found, foreign_syntax_of(node))
+                yield _with_hint(found, library_hint(name) if name == "round" else None)
         elif isinstance(target, HandlerCall):
             yield from self._handler(node, target.body, len(args))
         elif (
@@ -240,21 +236,17 @@ class NameChecker:
 
     def _uncallable(self, node: n.Node, name: str, got: int) -> Diagnostic:
         if name in BUILTINS:
-            return _with_suggestion(
-                argument_counts.too_few_arguments(BUILTINS[name], got, node),
-                foreign_syntax_of(node),
-            )
+            found = argument_counts.too_few_arguments(BUILTINS[name], got, node)
+            return _with_hint(found, library_hint(name))
         if "." in name:
             return self._unknown_handler(node, *name.split("."))
         near = nearest(name, self.handlers_below | BUILTINS.keys())
-        suggestion = None if near in self.handlers_below else foreign_syntax_of(node)
-        if suggestion is not None and suggestion.edits:
-            fix = f"{suggestion.fix} in cell '{self.body.cell.name}'"
-            message = f"undefined function: {name}"
-            return self._error("E202", message, node, fix, suggestion.message, suggestion.edits)
-        elsewhere = foreign_function_names()
-        if name in elsewhere and near not in self.handlers_below:
-            near = elsewhere[name]
+        if (
+            name not in NATIVE
+            and not misspelt(name, self.handlers_below)
+            and (foreign := library_hint(name))
+        ):
+            return foreign.added_to(self._error("E202", f"undefined function: {name}", node, ""))
         if name in NATIVE:
             hint: str | None = f"'{name}' exists only in [native] handlers"
             fix = f"move the call into a handler marked [native] of cell '{self.body.cell.name}'"
@@ -263,8 +255,7 @@ class NameChecker:
             fix = f"write `{near}(…)`" if near else f"define `on {name}(…)`"
             fix = f"{fix} in cell '{self.body.cell.name}'"
         meant = f" (did you mean '{near}'?)" if near and hint is None else ""
-        edits = rename_edits(node, name, near) if near and near == elsewhere.get(name) else ()
-        return self._error("E202", f"undefined function: {name}{meant}", node, fix, hint, edits)
+        return self._error("E202", f"undefined function: {name}{meant}", node, fix, hint)
 
     def _unknown_handler(self, node: n.Node, cell: str, name: str) -> Diagnostic:
         near = nearest(name, handlers_of(self.program.cells_by_name[cell]))
@@ -294,7 +285,7 @@ class NameChecker:
         for receiver in self.resolution.receivers(self.body.cell, node.name):
             if not receiver.takes(len(node.args)):
                 message = arity_message(receiver, len(node.args))
-                fix = f"emit what `on {node.name}` of cell '{receiver.cell.name}' takes"
+                fix = f"match the parameters of `on {node.name}` in cell '{receiver.cell.name}'"
                 yield self._error("E203", message, node, fix)
 
     def record(self, node: n.Record) -> Iterator[Diagnostic]:
@@ -325,17 +316,14 @@ class NameChecker:
         elif operation is None:
             near = nearest(node.name, OPERATIONS)
             message = f"unknown method '{node.name}' on memory slot '{slot.name}'"
-            suggestion = _method_suggestion(node)
-            if suggestion is not None and suggestion.edits:
-                fix = suggestion.fix or ""
-                yield self._error("E204", message, node, fix, suggestion.message, suggestion.edits)
-                return
             hint = f"did you mean '{near}'?" if near else None
             fix = f"use one of {', '.join(OPERATIONS)} on slot '{slot.name}'"
+            foreign = library_hint(f"slot.{node.name}")
             if slot.type.name == "List":
-                hint = f"a slot of a List only grows, and is read as `{slot.name}.list`"
-                fix = "keep what is taken out again in a slot of type Map, under keys"
-            yield self._error("E204", message, node, fix, hint)
+                hint = f"a List slot is append-only; read it with `{slot.name}.list`"
+                fix = "to change or remove items, use a Map slot"
+                foreign = foreign if foreign and foreign.name == "slot-length" else None
+            yield _with_hint(self._error("E204", message, node, fix, hint), foreign)
         elif got < operation.arguments:
             fix = f"call `{slot.name}.{node.name}` with {operation.arguments} argument(s)"
             yield self._error("E203", operation.missing, node, fix)
@@ -343,7 +331,7 @@ class NameChecker:
             found_here = argument_counts.operation_arity_error(
                 slot.name, node.name, operation, got, node
             )
-            yield _with_suggestion(found_here, _method_suggestion(node))
+            yield _with_hint(found_here, library_hint(f"slot.{node.name}"))
 
     def _method(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
         """Check a method call on an ordinary value. Fields pass, as any may be a Map entry."""
@@ -357,25 +345,17 @@ class NameChecker:
         if name in argument_counts.METHODS:
             found = argument_counts.method_arity_error(name, len(node.args), node)
             if found is not None:
-                yield _with_suggestion(found, _method_suggestion(node))
-            return
-        suggestion = _method_suggestion(node)
-        if suggestion is not None and suggestion.edits:
-            fix = suggestion.fix or ""
-            message = f"no value has a method '{name}'"
-            yield self._error("E204", message, node, fix, suggestion.message, suggestion.edits)
+                yield _with_hint(
+                    found, library_hint(name) if node.args or name == "split" else None
+                )
             return
         near = nearest(name, argument_counts.METHODS)
         hint = f"did you mean '{near}'?" if near else None
         fix = f"use one of {', '.join(argument_counts.METHODS)}, or define `on {name}(…)`"
-        edits: tuple[Edit, ...] = ()
         if name in BUILTINS or name in self.handlers_below:
-            hint, fix = None, f"write `value |> {name}(…)`: functions are no methods"
-            edits = pipe_edits(node, name)
-        elif (here := foreign_function_names().get(name)) is not None:
-            hint, fix = f"here it is `{here}`", f"write `value |> {here}(…)`"
-            edits = pipe_edits(node, here)
-        yield self._error("E204", f"no value has a method '{name}'", node, fix, hint, edits)
+            hint, fix = f"`{name}` is a function, not a method", f"write `value |> {name}(…)`"
+        found = self._error("E204", f"unknown method '{name}'", node, fix, hint)
+        yield _with_hint(found, None if name in self.handlers_below else library_hint(name))
 
     def _has_unknown_root(self, node: n.Node) -> bool:
         """Return whether a member chain starts with an undefined name, as in `console.log(x)`."""
@@ -387,97 +367,45 @@ class NameChecker:
         return node.name not in known
 
     def _error(
-        self,
-        code: str,
-        message: str,
-        node: n.Node,
-        fix: str,
-        hint: str | None = None,
-        edits: tuple[Edit, ...] = (),
+        self, code: str, message: str, node: n.Node, fix: str, hint: str | None = None
     ) -> Diagnostic:
-        return Diagnostic(code, Severity.ERROR, message, node.span, hint=hint, fix=fix, edits=edits)
+        return Diagnostic(code, Severity.ERROR, message, node.span, hint=hint, fix=fix)
 
 
-def foreign_syntax_of(node: n.Node) -> SyntaxProblem | None:
-    """Return the foreign syntax that starts at `node`, or None. Strings are not examined."""
-    source, start = node.span.source, node.span.start
-    return foreign_syntax_at(source.text, start)
+def _with_hint(found: Diagnostic, hint: Hint | None) -> Diagnostic:
+    return found if hint is None else hint.added_to(found)
 
 
-def _with_suggestion(found: Diagnostic, suggestion: SyntaxProblem | None) -> Diagnostic:
-    """Return `found` with the hint, fix and edits of a foreign syntax suggestion, if any."""
-    if suggestion is None or not suggestion.edits:
-        return found
-    text = "" if found.span is None else found.span.source.text
-    edits = tuple(_minimal_edit(text, edit) for edit in suggestion.edits)
-    return replace(found, hint=suggestion.message, fix=suggestion.fix, edits=edits)
+def _module_hint(node: n.Node) -> Hint | None:
+    """Return the hint for an undefined name that starts a library call, like `Math.max(…)`."""
+    call = _QUALIFIED_CALL.match(node.span.source.text, node.span.start)
+    if call is None:
+        return None
+    module, *members = call[0].split(".")
+    if module == "String":  # Elixir's module, not a conversion
+        return library_hint(*members)
+    # A lower-case name before a method is more likely an undeclared variable than a module.
+    return library_hint(module, *(members if module in _MODULES or module.istitle() else ()))
 
 
-def _common_prefix_length(one: str, other: str) -> int:
-    pairs = enumerate(zip(one, other, strict=False))
-    return next((k for k, (a, b) in pairs if a != b), min(len(one), len(other)))
-
-
-def _minimal_edit(text: str, edit: Edit) -> Edit:
-    """Trim the unchanged ends of an edit, so it does not mask other errors on the line."""
-    old = text[edit.start : edit.end]
-    before = _common_prefix_length(old, edit.text)
-    after = _common_prefix_length(old[before:][::-1], edit.text[before:][::-1])
-    return Edit(edit.start + before, edit.end - after, edit.text[before : len(edit.text) - after])
-
-
-def _method_suggestion(node: n.Method | n.Field) -> SyntaxProblem | None:
-    """Return the foreign syntax suggestion for a method, by its name or its literal receiver."""
-    text, end = node.span.source.text, node.target.span.end
-    found = foreign_syntax_at(text, text.find(".", end))
-    if found is None and isinstance(node.target, n.Str | n.ListLit):
-        return foreign_syntax_of(node)
-    return found
-
-
-def rename_edits(node: n.Node, name: str, meant: str) -> tuple[Edit, ...]:
-    """Return the edits that rename the function in a call from `name` to `meant`."""
-    start = node.span.start
-    written = node.span.source.text.startswith(name, start)
-    return (Edit(start, start + len(name), meant),) if written else ()
-
-
-def pipe_edits(node: n.Method, function: str) -> tuple[Edit, ...]:
-    """Return the edits that rewrite `xs.map(f)` as `xs |> map(f)`."""
-    text, span, end = node.span.source.text, node.span, node.target.span.end
-    dot = text.find(".", end, span.end)
-    opener = text.find("(", dot, span.end)
-    if dot < 0 or opener < 0 or text[end:dot].strip():
-        return ()
-    alone = text[: span.start].rstrip()[-1:] in ("=", "(", "{", ",", "") or (
-        not text[text.rfind("\n", 0, span.start) + 1 : span.start].strip()
-    )
-    call = Edit(dot, opener, f" |> {function}")
-    if alone and text[span.end : span.end + 1] != ".":
-        return (call,)
-    return Edit(span.start, span.start, "("), call, Edit(span.end, span.end, ")")
-
-
-def _without_cascades(findings: Iterator[Diagnostic]) -> Iterator[Diagnostic]:
-    """Drop follow-on diagnostics that an earlier diagnostic's edits would also resolve."""
-    start = end = -1
-    bound: set[str] = set()
+def _with_syntax_hints(findings: Iterator[Diagnostic]) -> Iterator[Diagnostic]:
+    """Report a foreign construct once, although each of its words is an undefined name."""
+    reported: set[int] = set()
     for finding in findings:
-        place = -1 if finding.span is None else finding.span.start
-        if start <= place < end or finding.message.rpartition(": ")[2] in bound:
-            continue
-        bound.update(name for edit in finding.edits for name in _LET.findall(edit.text))
-        yield finding
-        if finding.edits:
-            start = min(edit.start for edit in finding.edits)
-            end = max(edit.end for edit in finding.edits)
+        span = finding.span if finding.code in ("E201", "E202") else None
+        construct = None if span is None else syntax_hint(span, finding.code)
+        if construct is None:
+            yield finding
+        elif construct.span.start not in reported:
+            reported.add(construct.span.start)
+            yield construct.hint.added_to(finding)
 
 
 def _hidden_by_try(near: str, finding: Diagnostic) -> Diagnostic:
     return Diagnostic(
         "A313",
         Severity.WARNING,
-        f"inside `try`, this fails unseen: {finding.message}",
+        f"`try` hides this error: {finding.message}",
         finding.span,
         fix=f"write `{near}`",
         counted=False,

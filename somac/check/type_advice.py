@@ -7,14 +7,14 @@ from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.text_edits import Edit
+from ..frontend.foreign_syntax import library_hint
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall
 from ..typecheck import ProgramTypes
 from ..typecheck.model import JSON_STRING, MAPS, NUMBERS
 from .context import CheckContext
-from .unused_expressions import suggest_foreign_syntax
+from .unused_expressions import foreign_idiom
 
 _FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
 _LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
@@ -62,7 +62,7 @@ def _suggest_replacement(node: n.Node, message: str, hint: str, text: str) -> Di
         hint=hint,
         fix=f"write `{text}`",
         counted=False,
-        edits=(Edit(node.span.start, node.span.end, text),),
+        foreign=True,
     )
 
 
@@ -73,15 +73,15 @@ def _property(node: n.Field, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     text = kind.kind == "String" and kind.name != JSON_STRING.name
     if kind.kind in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
         article = "an" if kind.kind == "Int" else "a"
-        message = f"{article} {kind.kind} has no field '{node.name}': this is `()`"
+        message = f"{article} {kind.kind} has no field '{node.name}', so the result is `()`"
         place = node.span.source.text.find(".", node.target.span.end)
         if node.name == "size" and kind.kind in _SIZED:
             whole = node.span.source.text[node.span.start : place]
             yield _suggest_replacement(
-                node, message, "how many there are is `.len`", f"{whole}.len"
+                node, message, "the number of items is `.len`", f"{whole}.len"
             )
-        else:
-            yield from suggest_foreign_syntax(node, message, place)
+        elif hint := library_hint(node.name):
+            yield foreign_idiom(node, message, hint)
 
 
 def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
@@ -96,20 +96,20 @@ def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
         f"({_source_text(value)})" if isinstance(value, n.Pipe | n.Binary) else _source_text(value)
     )
     if kind.absence and kind.kind != "Bool":
-        message = "`!` takes a truth value: this fails when nothing is there"
-        hint = "whether something is there is asked with `== ()`"
+        message = "`!` expects a Bool, and fails if the value is missing"
+        hint = "test for a missing value with `== ()`"
         yield _suggest_replacement(node, message, hint, f"{asked} {sign} ()")
     elif kind.kind in _SIZED:
-        hint = "what is empty has `len(x) == 0`"
-        message = "`!` takes a truth value: this fails"
+        hint = "test for an empty value with `len(x) == 0`"
+        message = "`!` expects a Bool, and fails for this value"
         yield _suggest_replacement(node, message, hint, f"len({_source_text(value)}) {sign} 0")
 
 
 def _number_in_concatenation(node: n.Binary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     for number, other in ((node.right, node.left), (node.left, node.right)):
         if kinds.of(number).kind in NUMBERS and kinds.of(other).kind == "String":
-            message = "a text and a number have no `+`: this fails when it is reached"
-            hint = "only texts are added to a text: write numbers into it, or `to_string(n)`"
+            message = "cannot add a String and a number"
+            hint = "use string interpolation, or convert the number with `to_string`"
             yield _suggest_replacement(number, message, hint, f"to_string({_source_text(number)})")
 
 
@@ -139,10 +139,8 @@ def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator
         and resolution.is_variable(body, changed)
         and isinstance(resolution.call(body, *call), BuiltinCall)
     ):
-        message = (
-            f"`{call[1]}` gives a new value, which nobody uses: `{changed.name}` stays as it is"
-        )
-        hint = "nothing can change a value: the variable gets the new one"
+        message = f"unused result of `{call[1]}`: `{changed.name}` is not modified"
+        hint = "values are immutable; assign the result to the variable"
         text = f"{changed.name} = {_source_text(value)}"
         yield replace(_suggest_replacement(value, message, hint, text), code="A372")
 
@@ -151,15 +149,15 @@ def _check_iteration(loop: n.For, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     """Advise on `for k in m { m.get(k) }` and `for letter in word { … }`."""
     whole = _source_text(loop.iterable)
     if loop.name in _LETTERS and kinds.of(loop.iterable).kind == "String":
-        message = f"`for` goes through the lines of a text: `{loop.name}` is no single character"
+        message = f"`for` iterates over the lines of a String: `{loop.name}` is not a character"
         made = f"range(0, len({whole})) |> map(i => substring({whole}, i, i + 1))"
         yield _suggest_replacement(
-            loop.iterable, message, "a character is `substring(text, i, i + 1)`", made
+            loop.iterable, message, "get one character with `substring(text, i, i + 1)`", made
         )
     asked = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
     if kinds.of(loop.iterable).kind in MAPS and any(
         map(_source_text(loop.body).__contains__, asked)
     ):
-        message = f"`{loop.name}` is a Map with `key` and `value`, and no key of `{whole}`"
+        message = f"`{loop.name}` is a Map with `key` and `value`, not a key of `{whole}`"
         hint = "the keys of a Map are `m.keys`"
         yield _suggest_replacement(loop.iterable, message, hint, f"{whole}.keys")

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import pairwise
 
 from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.foreign_syntax_loader import foreign_syntax_at
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.foreign_syntax import Hint, hints
 from .context import CheckContext, advice
+
+_DECREMENT = re.compile(r"--\s")
+_SWIFT_INTERPOLATION = re.compile(r"(?<!\\)\\\([\w.]+\)")
 
 
 def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
@@ -21,11 +25,11 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
                 for before, after in pairwise(block.statements):
                     if _touches(before, after):
                         yield from _indexing(after)
-            elif (
-                isinstance(block, n.Str)
-                and "\\(" in block.span.source.text[block.span.start : block.span.end]
+            elif isinstance(block, n.Str) and _SWIFT_INTERPOLATION.search(
+                block.span.source.text, block.span.start, block.span.end
             ):
-                yield from suggest_foreign_syntax(block, "`\\(…)` is no hole of a text")
+                message = "`\\(…)` is not string interpolation"
+                yield foreign_idiom(block, message, hints()["interpolation"])
             elif isinstance(block, n.ListLit):
                 for first, second in pairwise(block.items):
                     if isinstance(second, n.ListLit) and first.span.end == second.span.start:
@@ -33,9 +37,9 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
             elif isinstance(block, n.Binary) and block.op in ("%", "*"):
                 yield from _string_arithmetic(block)
             elif isinstance(block, n.Binary) and block.op == "-":
-                if block.span.source.text.startswith("--", block.left.span.end):
-                    message = "`--` is two minus signs, which take what follows"
-                    yield from suggest_foreign_syntax(block, message, block.left.span.end)
+                if _DECREMENT.match(block.span.source.text, block.left.span.end):
+                    message = "`--` is parsed as two minus signs, which apply to the next value"
+                    yield foreign_idiom(block, message, hints()["increment"])
             elif isinstance(block, n.Binary) and block.op == "||":
                 yield from _default(block)
             elif isinstance(block, n.Call) and builtin and id(block) not in piped:
@@ -57,14 +61,13 @@ def _default(node: n.Binary) -> Iterator[Diagnostic]:
     if isinstance(node.left, n.Binary) and node.left.op not in ("||", "+"):
         sure = node.left.op == "&&" and _is_string(node.left.right)  # Lua: `c and "a" or "b"`
     if sure and (isinstance(node.right, n.Int | n.Float | n.ListLit) or _is_string(node.right)):
-        place = node.span.source.text.find("||", node.left.span.end)
-        yield from suggest_foreign_syntax(
-            node, "`||` gives a truth value, never one of its sides", place
+        yield foreign_idiom(
+            node, "`||` returns a Bool, not one of its operands", hints()["default"]
         )
 
 
 def _indexing(node: n.Node) -> Iterator[Diagnostic]:
-    message = "these brackets are a separate List, because an index is exactly one value"
+    message = "these brackets are parsed as a separate List, because an index must be one value"
     yield advice("A340", message, node, "write one index in each pair of brackets: `grid[1][2]`")
 
 
@@ -74,45 +77,27 @@ def _single_argument_calls(node: n.Call) -> Iterator[Diagnostic]:
         return
     inner = node.args[0]
     if node.name == "range":
-        yield from _failing(node, "`range` takes two numbers", node.span.start)
+        yield foreign_idiom(node, "`range` fails with only one argument", hints()["range"])
     elif node.name in ("min", "max"):
-        yield from suggest_foreign_syntax(
-            node, f"`{node.name}` takes two numbers: one value is given back as it is"
-        )
+        message = f"`{node.name}` returns a single argument unchanged"
+        yield foreign_idiom(node, message, hints()["extremes"])
     elif node.name == "list" and isinstance(inner, n.Method) and inner.name in ("keys", "values"):
-        yield from suggest_foreign_syntax(node, "this List has one item: another List")
+        yield foreign_idiom(node, "this creates a List that contains one List", hints()["keys"])
 
 
 def _string_arithmetic(node: n.Binary) -> Iterator[Diagnostic]:
     """Advise on `%` and `*` applied to a string or List, which always fails."""
     if node.op == "%" and _is_string(node.left):
-        yield from _failing(node, "a text and a number have no `%`", node.left.span.start)
-    elif node.op == "*":
-        place = node.span.source.text.find("*", node.left.span.end)
-        if _is_string(node.left) or _is_string(node.right):
-            yield from _failing(node, "a text has no `*`", place)
-        elif isinstance(node.left, n.ListLit):
-            yield from _failing(node, "a List has no `*`", place)
+        yield foreign_idiom(node, "cannot apply `%` to a String", hints()["interpolation"])
+    elif node.op == "*" and (_is_string(node.left) or _is_string(node.right)):
+        yield foreign_idiom(node, "cannot apply `*` to a String", hints()["repeat"])
+    elif node.op == "*" and isinstance(node.left, n.ListLit):
+        yield foreign_idiom(node, "cannot apply `*` to a List", hints()["repeat"])
 
 
-def _failing(node: n.Node, what: str, place: int) -> Iterator[Diagnostic]:
-    return suggest_foreign_syntax(node, f"{what}: this fails when it is reached", place)
-
-
-def suggest_foreign_syntax(node: n.Node, message: str, place: int = -1) -> Iterator[Diagnostic]:
-    """Yield advice if the source at `place` is foreign syntax with a known Soma equivalent."""
-    suggestion = foreign_syntax_at(node.span.source.text, node.span.start if place < 0 else place)
-    if suggestion is not None and suggestion.edits:
-        yield Diagnostic(
-            "A342",
-            Severity.WARNING,
-            message,
-            node.span,
-            hint=suggestion.hint or suggestion.message,
-            fix=suggestion.fix,
-            counted=False,
-            edits=suggestion.edits,
-        )
+def foreign_idiom(node: n.Node, message: str, hint: Hint) -> Diagnostic:
+    """Return advice on code that is valid Soma, but means something else in other languages."""
+    return hint.added_to(advice("A342", message, node, ""))
 
 
 def _is_string(node: n.Node) -> bool:

@@ -5,18 +5,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.load import LoadResult
 from ..frontend.program import Program
 from ..resolve.python_modules import python_calls
 from .process_setup import with_deep_stack
 from .result_cache import CheckOutput, cached_outcome, store_outcome
 from .terminal import progress, use_colour
-
-if TYPE_CHECKING:
-    from ..manifest import Manifest
 
 
 def check_program(path: str, as_json: bool = False) -> int:
@@ -55,12 +50,12 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
 
     loaded = load(path)
     if loaded.program is None:
-        found = with_suggestions(loaded)
+        found = loaded.diagnostics
         return CheckOutput([["", _rendered(found)], ["", _explain_hint(found)]], 1), None
     manifest, about_manifest = load_manifest(path)
     wrong = [d for d in about_manifest if d.severity is Severity.ERROR]
     doubtful = [d for d in about_manifest if d.severity is not Severity.ERROR]
-    findings = with_suggestions(loaded, check(loaded.program, manifest), manifest)
+    findings = (*loaded.diagnostics, *check(loaded.program, manifest))
     advice = [*doubtful, *(d for d in findings if is_advice(d))]
     counted = [*wrong, *(d for d in findings if not is_advice(d))]
     parts = [["", _rendered(advice)]]
@@ -70,27 +65,12 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
     return CheckOutput(parts, int(failed)), _read(loaded.program)
 
 
-def with_suggestions(
-    loaded: LoadResult, found: Sequence[Diagnostic] = (), manifest: Manifest | None = None
-) -> tuple[Diagnostic, ...]:
-    """Return the diagnostics, with a single message for each use of foreign syntax."""
-    findings = (*loaded.diagnostics, *found)
-    if not any(finding.edits for finding in findings):
-        return findings  # avoid the slow import of `autofix`
-    from ..autofix import explain
-
-    return explain(loaded, found) if manifest is None else explain(loaded, found, manifest)
-
-
 def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
     """Return the diagnostics about foreign syntax, for a program that is run without `check`."""
     from ..check import check
-    from ..frontend.load import LoadResult
     from ..manifest import Manifest
 
-    return [
-        d for d in with_suggestions(LoadResult(program, ()), check(program, Manifest())) if d.edits
-    ]
+    return [d for d in check(program, Manifest()) if d.foreign]
 
 
 def _read(program: Program) -> list[str] | None:

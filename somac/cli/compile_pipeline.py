@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from ..frontend.load import load
 from ..frontend.program import Program
-from .check import with_suggestions
 from .result_cache import TemplateCache
 from .terminal import progress, report_diagnostics
 
@@ -34,7 +33,7 @@ def read(path: str) -> CompilationUnit | None:
     from ..manifest import load_manifest
 
     loaded = load(path)
-    if report_diagnostics(with_suggestions(loaded)) or loaded.program is None:
+    if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return None
     manifest, diagnostics = load_manifest(path)
     if report_diagnostics(diagnostics):

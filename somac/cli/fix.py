@@ -6,7 +6,7 @@ import json
 from functools import partial
 from pathlib import Path
 
-from ..autofix import Fix, apply_edits, find_fixes, repair_foreign_syntax
+from ..autofix import Fix, apply_edits, find_fixes, token_fixes
 from ..frontend.load import load, load_text, os_message, read_source
 from .atomic_write import write_in_place
 from .check import check_program
@@ -26,13 +26,14 @@ def _fix(path: str, as_json: bool) -> int:
     except OSError as error:
         print_error(f"cannot read '{path}': {os_message(error)}")
         return 1
-    suggestions, text = repair_foreign_syntax(text, path)
+    rewrites = token_fixes(text, path)
+    text = apply_edits(text, (e for f in rewrites for e in f.edits))
     loaded = load_text(text, path)
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return 1
     fixes = find_fixes(loaded.program)
     fixed = apply_edits(text, (e for f in fixes for e in f.edits))
-    fixes = (*suggestions, *fixes)
+    fixes = (*rewrites, *fixes)
     if fixes:
         if load_text(fixed, path).program is None:
             print_error(f"the fixes would leave '{path}' unreadable: nothing was changed")

@@ -46,8 +46,7 @@ def show_properties() -> int:
 
 def explain_code(code: str, as_json: bool = False) -> int:
     """Run `soma explain` on a diagnostic (`E012`), builtin (`split`) or line (`app.cell:41`)."""
-    from ..check.codes import CODES as CHECK_CODES
-    from ..frontend.codes import CODES
+    from ..check.codes import CODES
     from ..frontend.spelling import nearest
     from ..reference.entries import entries
     from ..reference.page import format_entry
@@ -57,13 +56,12 @@ def explain_code(code: str, as_json: bool = False) -> int:
     if as_json:
         print_error("--json applies to a file or a line, such as app.cell:41")
         return 1
-    known = {**CODES, **CHECK_CODES}
-    info = known.get(code.upper())
+    info = CODES.get(code.upper())
     if info is None and code in entries():
         print_stdout(format_entry(entries()[code]))
         return 0
     if info is None:
-        like = nearest(code.upper(), known) or nearest(code, entries())
+        like = nearest(code.upper(), CODES) or nearest(code, entries())
         what = "diagnostic" if code[-1:].isdigit() else "builtin"
         print_error(f"there is no {what} '{code}'" + (f" (did you mean '{like}'?)" if like else ""))
         return 1

@@ -229,7 +229,7 @@ def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
         name = os.path.basename(folder)
         with os.scandir(folder) as entries:
             for entry in entries:
-                if entry.name.endswith((".py", ".peg", ".j2")):
+                if entry.name.endswith((".py", ".peg", ".j2", ".toml")):
                     stat = entry.stat()
                     stats.append(f"{name}/{entry.name}:{stat.st_size}:{stat.st_mtime_ns}")
                 elif below and entry.name != "__pycache__" and entry.is_dir():

@@ -11,8 +11,6 @@ from contextlib import redirect_stderr
 from types import FrameType
 
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.load import LoadResult
-from .check import with_suggestions
 from .compile_pipeline import CompilationUnit, read_runnable
 from .file_watcher import FileWatcher
 from .terminal import print_stderr, report_diagnostics
@@ -63,9 +61,7 @@ def _errors(unit: CompilationUnit | None) -> dict[str, Diagnostic]:
 
     if unit is None:
         return {}
-    found = with_suggestions(
-        LoadResult(unit.program, ()), check(unit.program, unit.manifest), unit.manifest
-    )
+    found = check(unit.program, unit.manifest)
     return {error.message: error for error in found if error.severity is Severity.ERROR}
 
 

@@ -58,11 +58,10 @@ def programs_or_handlers(incomplete: str) -> list[str]:
 
 def explain_topics(incomplete: str) -> list[str]:
     """Complete the diagnostic codes and builtins that `soma explain` accepts."""
-    from ..check.codes import CODES as CHECK_CODES
-    from ..frontend.codes import CODES
+    from ..check.codes import CODES
     from ..reference.entries import entries
 
-    return [word for word in (*CODES, *CHECK_CODES, *entries()) if word.startswith(incomplete)]
+    return [word for word in (*CODES, *entries()) if word.startswith(incomplete)]
 
 
 def _handlers(path: str, incomplete: str) -> list[str]:

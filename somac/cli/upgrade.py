@@ -56,8 +56,8 @@ def _new_errors(main: Path, texts: dict[Path, str]) -> list[Diagnostic]:
     before, manifest = load(main), load_manifest(main)[0]
     if before.program is None:
         return list(before.diagnostics)  # what it means is unknown
-    known = {replace(d, span=None, edits=()) for d in check(before.program, manifest)}
+    known = {replace(d, span=None) for d in check(before.program, manifest)}
     after = load_text(texts.get(main.resolve()) or read_source(main), str(main), texts, LATEST)
     found = after.diagnostics if after.program is None else check(after.program, manifest)
     errors = (d for d in found if d.severity is Severity.ERROR)
-    return [d for d in errors if replace(d, span=None, edits=()) not in known]
+    return [d for d in errors if replace(d, span=None) not in known]

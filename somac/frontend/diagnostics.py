@@ -1,7 +1,7 @@
 """The `Diagnostic` type, which separates detecting a problem from reporting it.
 
 Compiler passes create diagnostics, `somac.frontend.diagnostic_renderer` renders them, and
-`somac.cli` prints them. `somac.frontend.codes` explains the codes.
+`somac.cli` prints them. `somac.check.codes` explains the codes.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from enum import Enum
 
 from .lazy_dataclass import Frozen
 from .source import Span
-from .text_edits import Edit
 
 
 class Severity(Enum):
@@ -27,7 +26,7 @@ class Diagnostic(Frozen):
     `fix` is a suggestion that describes the edit, and `notes` are additional lines.
     """
 
-    code: str  # "E012", "W003"; see somac.frontend.codes
+    code: str  # "E012", "W003"; see somac.check.codes
     severity: Severity
     message: str
     span: Span | None = None
@@ -36,7 +35,7 @@ class Diagnostic(Frozen):
     fix: str | None = None
     notes: tuple[str, ...] = ()
     counted: bool = True
-    edits: tuple[Edit, ...] = ()  # machine-applicable source edits that fix it
+    foreign: bool = False  # it explains an idiom of another language
 
 
 class CompileError(Exception):

@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 from . import limits
 from .lazy_dataclass import Frozen
-from .text_edits import Edit
 
 RESERVED = frozenset(
     [
@@ -117,7 +116,6 @@ class SyntaxProblem(Frozen):
     end: int
     hint: str | None = None
     fix: str | None = None
-    edits: tuple[Edit, ...] = ()  # source edits that fix it
 
 
 @dataclass
@@ -260,18 +258,7 @@ class _Scanner:
 
 
 _HINTS = {
-    ";": "statements need no separator: leave it out",
-    "'": 'strings are written with double quotes: "…"',
-    "&": "logical and is `&&`",
-    "|": "logical or is `||`, a pipe is `|>`",
-    "#": "comments begin with `//`",
     "\ufeff": "the file begins with a byte-order mark: save it as UTF-8 without one",
-    "→": "an arrow is written `->`",
-    "⇒": "a lambda's arrow is written `=>`",
-    "`": 'strings are written with double quotes: "…"',
-    "“": 'strings are written with straight double quotes: "…"',
-    "”": 'strings are written with straight double quotes: "…"',
-    "^": "there is no `^`: use pow(a, b) or bxor(a, b)",
     "~": "there is no `~`: use bnot(a)",
 }
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..autofix import find_fixes
+from ..autofix import find_fixes, token_fixes
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.text_edits import Edit
 from .documents import DocumentAnalysis
@@ -34,16 +34,27 @@ def quick_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
         repair = _spelling_fix(diagnostic)
         if repair is not None and diagnostic.span is not None:
             yield repair, diagnostic.span.line
+    yield from _token_fixes(found)
     if found.program is not None:
         for fix in find_fixes(found.program):
             yield QuickFix(fix.message, fix.edits), fix.line
+
+
+def _token_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
+    """Yield one fix for all foreign tokens, because they are known to be safe only together."""
+    sources = (d.span.source for d in found.diagnostics if d.foreign and d.span is not None)
+    source = next((one for one in sources if one.text == found.text), None)
+    fixes = [] if source is None else token_fixes(source.text, source.path)
+    edits = tuple(edit for fix in fixes for edit in fix.edits)
+    for line in sorted({fix.line for fix in fixes}):
+        yield QuickFix("replace tokens from other languages", edits), line
 
 
 def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
     """Return a fix that applies the diagnostic's "did you mean" suggestion, if it has one."""
     text = " ".join(filter(None, (diagnostic.message, diagnostic.hint, diagnostic.fix)))
     meant = _MEANT.search(text)
-    if meant is None or diagnostic.span is None:
+    if meant is None or diagnostic.span is None or diagnostic.kind == "misspelt_type":
         return None
     source, start = diagnostic.span.source.text, diagnostic.span.start
     wrong = re.search(r"'([^']+)'|: (\w+)", diagnostic.message)

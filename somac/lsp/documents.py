@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from ..autofix import explain
 from ..check import check
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.load import load_text
@@ -35,10 +34,10 @@ def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> Docum
         return imported
     loaded = load_text(text, path, unsaved)
     if loaded.program is None:
-        return DocumentAnalysis(text, explain(loaded))
+        return DocumentAnalysis(text, loaded.diagnostics)
     manifest, about_manifest = load_manifest(path)
     wrong = [found for found in about_manifest if found.severity is Severity.ERROR]
-    found = (*wrong, *explain(loaded, check(loaded.program, manifest), manifest))
+    found = (*wrong, *loaded.diagnostics, *check(loaded.program, manifest))
     return DocumentAnalysis(text, found, loaded.program, build_symbol_index(loaded.program))
 
 

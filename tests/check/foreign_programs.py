@@ -7,11 +7,12 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from checked_programs import app_of, errors
+from checked_programs import app_of
 
-from somac.autofix import explain, repair_foreign_syntax
+from somac.autofix import apply_edits, token_fixes
 from somac.check import check
 from somac.frontend.diagnostics import Diagnostic, Severity
+from somac.frontend.foreign_syntax import hints
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
@@ -135,7 +136,8 @@ class Case(NamedTuple):
 
     written: str
     meant: str
-    mistakes: int = 1
+    diagnostics: str
+    is_fixable: bool
     around: str = ""
 
     @property
@@ -152,24 +154,30 @@ class Case(NamedTuple):
 
 
 def read_cases(path: Path, around: str = "") -> list[Case]:
-    """Parse blocks headed by `### RESULT` and, if there are several, the number of mistakes."""
+    """Parse blocks headed by `### RESULT | DIAGNOSTICS`, and `| fixed` if `soma fix` suffices."""
     found = []
     for block in path.read_text("utf-8").split("### ")[1:]:
         head, _, written = block.partition("\n")
-        meant, _, several = head.rpartition(" ")
-        if several.isdigit() and meant:
-            found.append(Case(written.strip("\n"), meant, int(several), around))
-        else:
-            found.append(Case(written.strip("\n"), head, around=around))
+        meant, diagnostics, *is_fixable = head.split(" | ")
+        found.append(Case(written.strip("\n"), meant, diagnostics, bool(is_fixable), around))
     return found
+
+
+def summary(text: str) -> str:
+    """Return the position and code of each diagnostic, with the name or text of its hint."""
+    names = {(h.message, f"for example, `{h.example}`"): h.name for h in hints().values()}
+    return " & ".join(
+        f"{d.span.line}:{d.span.column} {d.code} {names.get((d.hint or d.message, d.fix), d.hint)}"
+        for d in messages(text)
+    )
 
 
 @cache
 def messages(text: str) -> list[Diagnostic]:
     """Return the errors that `check` reports."""
     loaded = load_text(text)
-    found = explain(loaded, check(loaded.program, Manifest()) if loaded.program else ())
-    return [d for d in found if d.severity is Severity.ERROR or d.edits]
+    found = check(loaded.program, Manifest()) if loaded.program else loaded.diagnostics
+    return [d for d in found if d.severity is Severity.ERROR or d.foreign]
 
 
 def result(text: str) -> str:
@@ -186,15 +194,6 @@ def result(text: str) -> str:
             return f'"error: {error}"'
 
 
-def fault(case: Case) -> str:
-    """Describe what is wrong with the diagnostics or the fix, or return an empty string."""
-    found = messages(case.text)
-    if len(found) != case.mistakes:
-        return f"{len(found)} messages"
-    if any(d.span is None or not (d.fix or d.hint) for d in found):
-        return "no place, or no way out"
-    _, repaired = repair_foreign_syntax(case.text, "app.cell")
-    if load_text(repaired).program is None or errors(repaired):
-        return "the repaired program is wrong"
-    got = result(repaired)
-    return "" if got == case.meant else f"it gives {got}"
+def fixed(text: str) -> str:
+    """Return the source after the token rewrites of `soma fix`."""
+    return apply_edits(text, (e for fix in token_fixes(text, "app.cell") for e in fix.edits))

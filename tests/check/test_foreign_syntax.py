@@ -1,20 +1,28 @@
-"""Each foreign construct gets one diagnostic, with a fix that compiles and is correct."""
+"""Foreign syntax gets a located hint, and `soma fix` rewrites it only where that is safe."""
 
 from __future__ import annotations
 
-import os
 import random
+import re
 from pathlib import Path
 
 import pytest
-from foreign_programs import SERVICE, SHOP, USERS, Case, fault, messages, read_cases
+from foreign_programs import (
+    SERVICE,
+    SHOP,
+    USERS,
+    Case,
+    fixed,
+    messages,
+    read_cases,
+    result,
+    summary,
+)
 
-from somac.autofix import repair_foreign_syntax
+from somac.frontend.foreign_syntax import Hint, code_only, hints
 from somac.frontend.load import load_text
-from somac.frontend.parser import repair_syntax
 
 HABITS = Path(__file__).parent / "habits.txt"
-GOLDEN = HABITS.with_name("habits_messages.txt")
 CASES = read_cases(HABITS)
 IN_A_SERVICE = read_cases(HABITS.with_name("habits_in_a_service.txt"), SERVICE)
 IN_A_SHOP = read_cases(HABITS.with_name("habits_in_a_shop.txt"), SHOP)
@@ -26,26 +34,104 @@ WITH_USERS = read_cases(HABITS.with_name("habits_with_users.txt"), USERS)
     CASES + IN_A_SERVICE + IN_A_SHOP + WITH_USERS,
     ids=lambda case: case.written.splitlines()[0][:40],
 )
-def test_foreign_syntax_is_reported_once_and_its_fix_is_correct(case: Case) -> None:
-    assert fault(case) == ""
+def test_foreign_syntax_gets_a_located_hint(case: Case) -> None:
+    assert summary(case.text) == case.diagnostics
+    assert all(found.fix for found in messages(case.text))
+    rewritten = fixed(case.text)
+    assert (not messages(rewritten)) == case.is_fixable
+    if case.is_fixable:
+        assert result(rewritten) == case.meant
 
 
-def test_expected_messages() -> None:
-    assert len(CASES) >= 80
-    shown = "\n".join(f"{case.written}\n{_told(case)}" for case in CASES)
-    if os.environ.get("UPDATE_GOLDEN"):
-        GOLDEN.write_text(shown, "utf-8")
-    assert shown == GOLDEN.read_text("utf-8")
+def program(body: str = "", section: str = "", item: str = "") -> str:
+    return f"""{item}
+cell A {{
+    memory {{ users: Map<String, Map> [persistent] }}
+    {section}
+    on notify(id: String) {{ id }}
+    on example(id: String, name: String, n: Int, ok: Bool, xs: List<Int>, user: Map) {{
+        {body}
+    }}
+}}
+"""
 
 
-def _told(case: Case) -> str:
-    lines = []
-    for found in messages(case.text):
-        assert found.span is not None
-        lines.append(f"    {found.span.line}:{found.span.column} {found.code} {found.message}\n")
-        lines += [f"        hint: {found.hint}\n"] if found.hint else []
-        lines += [f"        fix: {found.fix}\n"] if found.fix else []
-    return "".join(lines)
+@pytest.mark.parametrize("hint", hints().values(), ids=list(hints()))
+def test_examples_pass_check(hint: Hint, tmp_path: Path) -> None:
+    keyword = hint.example.split()[0]
+    if keyword == "use":
+        (tmp_path / "lib").mkdir()
+        (tmp_path / "lib" / "pricing.cell").write_text("cell Pricing { }")
+        assert load_text(program(item=hint.example), str(tmp_path / "app.cell")).program
+    elif keyword in ("cell", "test"):
+        assert messages(program(item=hint.example)) == []
+    elif keyword in ("on", "memory", "state", "every", "const"):
+        assert messages(program(section=hint.example)) == []
+    else:
+        assert messages(program(hint.example)) == []
+
+
+@pytest.mark.slow
+def test_line_patterns_do_not_match_valid_programs() -> None:
+    patterns = [h.pattern for h in hints().values() if h.pattern and not (h.at_error or h.code)]
+    for path in (Path(__file__).parents[2] / "examples").rglob("*.cell"):
+        code = code_only(path.read_text("utf-8"))
+        assert [p for p in patterns if re.search(p, code, re.MULTILINE)] == [], path
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        'round(decimal("19.899"), 2)',
+        'decimal("1.10") ** 2',
+        "name.lstrip()",
+        "push(xs, 1)  xs",
+        "xs.size",
+        'name || "nobody"',
+        'let shown = name or "nobody"',
+        "let shown = user.name or name",
+        "let count = ok and n",
+        "if user and ok { 1 }",
+        "if ok and xs |> any(x => x > 1) { 1 }",
+        "if not n == 3 { 1 }",
+        "if not ok == true { 1 }",
+        "if not xs { 1 }",
+        'require not ok && n > 1 else "no"',
+        'require !ok and n > 1 else "no"',
+        "let other = name\nNone",
+        "let other = n;\n-1",
+        "let other = n;\n(n + 1)",
+        "if ok { return;\nprint(n) }",
+        "[0; 3]",
+        "'{name}'",
+        "let nil = 1  let or = 2  nil + or + user.None",
+        '"None and True" // None or False',
+        "/* None /* and */ True; */ 1",
+    ],
+)
+def test_fix_leaves_code_whose_meaning_could_change(body: str) -> None:
+    assert fixed(program(body)) == program(body)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("if not ok and n > 1 { None }", "if !ok && n > 1 { () }"),
+        ("if not (n == 3) { 1 }", "if !(n == 3) { 1 }"),
+        ("if n or name { 1 }", "if n || name { 1 }"),
+        ('require n > 1 and ok else "no"', 'require n > 1 && ok else "no"'),
+        ("xs |> filter(x => x > 1 and x < 9)", "xs |> filter(x => x > 1 && x < 9)"),
+        ("let a = True and ok\nlet b = n or 5", "let a = true && ok\nlet b = n or 5"),
+        ("let a = 'x'; # it's None\na", 'let a = "x" // it\'s None\na'),
+    ],
+)
+def test_fix_rewrites_tokens(before: str, after: str) -> None:
+    assert fixed(program(before)) == program(after)
+
+
+def test_fix_keeps_a_variant_named_none() -> None:
+    text = program("if ok and n > 1 { None }", item="cell type Choice { variants { None, One } }")
+    assert fixed(text) == text.replace(" and ", " && ")
 
 
 @pytest.mark.slow
@@ -60,11 +146,12 @@ def test_several_foreign_constructs_in_one_file() -> None:
 """
     found = messages(text)
     assert len({d.message for d in found}) == len(found)
-    assert load_text(repair_syntax(text).text).program is not None
+    assert (found[0].span.line, found[0].message) == (1, hints()["class"].message)
+    assert fixed(text) == text
 
 
 @pytest.mark.slow
-def test_no_text_is_too_broken_for_a_message() -> None:
+def test_corrupted_programs_do_not_crash_hints_or_fixes() -> None:
     rng = random.Random(7)
     words = [word for case in CASES for word in case.written.split()]
     for _ in range(40):
@@ -74,4 +161,4 @@ def test_no_text_is_too_broken_for_a_message() -> None:
             put = rng.choice(["", "(", "}", "[", ":", "\n", f" {rng.choice(words)} "])
             text = text[:start] + put + text[start + rng.randrange(8) :]
         assert all(d.message for d in messages(text))
-        repair_foreign_syntax(text, "app.cell")
+        assert fixed(text) == text or load_text(fixed(text)).program is not None

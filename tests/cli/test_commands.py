@@ -526,7 +526,7 @@ def test_repl_reports_foreign_syntax(soma) -> None:
     ]
     done = soma("repl", stdin="\n".join([*lines, "if true: 1 +"]) + "\n")
     assert done.out == "7\n8\n"
-    assert "undefined variable: None\n  = hint: the value of nothing is written `()`" in done.err
+    assert "undefined variable: None\n  = hint: a missing value is written `()`" in done.err
     assert "commands begin with a colon: :quit" in done.err
     assert "_result" not in done.err
 
@@ -535,7 +535,7 @@ def test_a_run_that_fails_on_foreign_syntax_reports_it(soma, cell) -> None:
     done = soma("run", cell("cell A {\n    on run() {\n        return True\n    }\n}\n"))
     assert done.code == 1
     assert done.err.startswith("error: undefined variable: True\n")
-    assert done.err.endswith("  = fix: write `return true`\n")
+    assert done.err.endswith("  = fix: for example, `let done = true`\n")
 
 
 @pytest.mark.parametrize(

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import pytest
 from frontend_snippets import parse_text
 
-from somac.frontend.codes import CODES
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.diagnostics import Diagnostic, Severity
-from somac.frontend.load import load_text
 
 
 def first(text: str) -> Diagnostic:
@@ -87,14 +84,3 @@ def test_json_has_all_positions() -> None:
         "notes": [],
     }
     assert to_json(Diagnostic("X", Severity.NOTE, "m"))["line"] is None
-
-
-@pytest.mark.parametrize("code", sorted(CODES))
-def test_the_examples_of_a_code_show_it(code: str) -> None:
-    info = CODES[code]
-    assert info.code == code
-    assert info.title
-    assert info.explanation.endswith(".")
-    if info.wrong:
-        assert load_text(info.wrong).diagnostics[0].code == code
-    assert load_text(info.right).diagnostics == ()

@@ -40,7 +40,9 @@ def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             if value is not None and context.types.of(value).kind == "String":
                 text = node.span.source.text[node.span.start : node.span.end]
                 fix = f"write `{text.replace('${', '{')}`"
-                yield advice("A343", "this `$` is printed: holes have no sign", node, fix)
+                yield advice(
+                    "A343", "this `$` is printed: interpolation needs only braces", node, fix
+                )
                 break
 
 
@@ -60,7 +62,7 @@ def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         if (name in variables and known in ("Any", *NUMBERS)) or (name is None and numeric):
             text = node.span.source.text[node.span.start : node.span.end]
             made = f"{text} = " * bool(assigns) + f"idiv({text}, {divisor})"
-            message = f"`//` begins a comment: nothing is divided by {divisor}"
+            message = f"`//` starts a comment, so this does not divide by {divisor}"
             yield advice(
-                "A343", message, node, f"write `{made}`", "whole quotients are `idiv(a, b)`"
+                "A343", message, node, f"write `{made}`", "for integer division, use `idiv(a, b)`"
             )

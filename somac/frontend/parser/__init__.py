@@ -10,11 +10,11 @@ import sys
 from bisect import bisect_left
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from .. import limits
 from .. import nodes as n
 from ..diagnostics import Diagnostic, Severity
+from ..foreign_syntax import explain_syntax_errors
 from ..gc_pause import gc_paused
 from ..lazy_dataclass import Frozen
 from ..lexer import ScanResult, SyntaxProblem, describe_token, scan
@@ -25,9 +25,6 @@ from .error_recovery import Brackets
 from .expected_tokens import expectation
 from .fast_matcher import match, token_stream
 from .parse_tree import RuleMismatch
-
-if TYPE_CHECKING:
-    from ..foreign_syntax import RepairedSource
 
 _TOP_LEVEL = {"use": "use", **dict.fromkeys(("cell", "protocol", "const", "test"), "item")}
 
@@ -53,8 +50,8 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
         parser = _Parser(source, scanned)
         parser.run()
         if parser.problems:
-            found = _with_suggestions(source, parser.problems)[: limits.DIAGNOSTICS]
-            return ParseResult(None, tuple(diagnostic(source, p) for p in found))
+            errors = explain_syntax_errors([diagnostic(source, p) for p in parser.problems])
+            return ParseResult(None, tuple(errors[: limits.DIAGNOSTICS]))
         uses, items = parser.uses, parser.items
         del parser  # free the tokens before garbage collection resumes
     module = n.Module(
@@ -68,36 +65,6 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
     return ParseResult(module, ())
 
 
-def repair_syntax(text: str) -> RepairedSource:
-    """Apply the suggestions that translate foreign syntax in `text` to Soma."""
-
-    def first_problems(changed: str) -> list[SyntaxProblem]:
-        parser = _Parser(Source("", changed))
-        parser.run(thorough=False)
-        return parser.problems
-
-    from ..foreign_syntax import repair_source  # needed only for invalid programs
-
-    with _raised_recursion_limit():
-        return repair_source(text, first_problems)
-
-
-def _with_suggestions(source: Source, problems: list[SyntaxProblem]) -> list[SyntaxProblem]:
-    """Return the foreign syntax errors plus those that remain after fixing them, by position."""
-    result = repair_syntax(source.text)
-    if not result.suggestions:
-        return problems
-    parser = _Parser(Source(source.path, result.text))
-    parser.run()
-    found = list(result.suggestions)
-    lines = {source.position(p.start)[0] for p in found}
-    for problem in parser.problems:
-        start, end = result.origin[problem.start], result.origin[problem.end]
-        if source.position(start)[0] not in lines:
-            found.append(SyntaxProblem(problem.code, problem.message, start, end, problem.hint))
-    return sorted(found, key=lambda p: p.start)
-
-
 def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
     """Convert a syntax problem to an error diagnostic with a span in `source`."""
     span = Span(source, problem.start, problem.end)
@@ -108,7 +75,6 @@ def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
         span,
         hint=problem.hint,
         fix=problem.fix,
-        edits=problem.edits,
     )
 
 
@@ -146,13 +112,12 @@ class _Parser:
             self._brackets = Brackets(self.scan)
         return self._brackets
 
-    def run(self, *, thorough: bool = True) -> None:
-        """Parse all items. Unless `thorough` is set, stop at the first error."""
+    def run(self) -> None:
+        """Parse all items."""
         if self.scan.fatal:
             return
         index, tokens = 0, self.scan.tokens
-        most = limits.DIAGNOSTICS if thorough else 1
-        while index < len(tokens) and self.failures < most:
+        while index < len(tokens) and self.failures < limits.DIAGNOSTICS:
             rule = _TOP_LEVEL.get(self.scan.word(index))
             if rule == "use" and self.items:
                 rule = None
@@ -162,8 +127,6 @@ class _Parser:
                 continue
             end = self.one(rule, index)
             if end is None:
-                if not thorough:
-                    return
                 stop = self.item_end(index)
                 self.recover(rule, index, stop)
                 index = stop

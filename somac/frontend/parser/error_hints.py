@@ -51,6 +51,10 @@ _WORDS = {
     "on": "is a `}` missing before this handler?",
     "cell": "is a `}` missing before this cell?",
 }
+_MISPLACED = {
+    "use": "`use` declarations must come first in the file",
+    "on": "a handler must be inside a cell: `cell Main { on run() { … } }`",
+}
 _SIGNS = {
     "=": "only a plain variable can be assigned; a comparison is `==`",
     "=>": "a lambda is written `x => …` or `(a, b) => …`",
@@ -68,17 +72,13 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     if rule in ("CELL_END", "section"):
         return _closest(word, _SECTIONS)
     if rule == "item":
-        return _closest(word, ["cell", "protocol"]) or _misplaced_use(word)
+        return _closest(word, ["cell", "protocol"]) or _MISPLACED.get(word)
     if rule == "ARROW" and word == "=>":
         return "an arrow between states, or of a `match`, is written `->`"
     if word == "{" and index and scan.word(index - 1)[:1].isupper():
         return "a `{` behind a capitalised name opens a record: put the name in parentheses"
-    if word == "+" and "+" in (scan.word(index - 1), scan.word(index + 1)):
-        return "counting is a statement of its own: `n += 1`"
     if word in COMPARISONS:
         return "comparisons cannot be chained: use `&&`"
-    if word == "}" and index and scan.word(index - 1) == "return":
-        return "`return` needs a value: `return ()`"
     if rule == "BLOCK_END" and index and (near := _closest(scan.word(index - 1), _STATEMENTS)):
         return near
     if scan.tokens[index].kind == "percent":
@@ -87,20 +87,9 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
         return "`each` begins with the number of items in one transaction: `each 1000 row in rows`"
     if word == "," and "=>" in (scan.word(i) for i in range(index, index + 6)):
         return _SIGNS["=>"]
-    if word == ":" and (known := _colon(scan, index)):
-        return known
     if word == "=" and rule != "BLOCK_END":
         return None
     return _WORDS.get(word) or _SIGNS.get(word)
-
-
-def _colon(scan: ScanResult, index: int) -> str | None:
-    """Return a hint for a `:` that looks like a type annotation or a ternary operator."""
-    if scan.word(index - 2) == "let":
-        return "a `let` has no type: `let x = …`"
-    if "?" in (scan.word(i) for i in range(max(index - 4, 0), index)):
-        return "there is no `? :`: use `if … { … } else { … }`"
-    return None
 
 
 def _unclosed(scan: ScanResult) -> str | None:
@@ -111,10 +100,6 @@ def _unclosed(scan: ScanResult) -> str | None:
             line = brackets.lines[i] + 1
             return f"the `{brackets.words[i]}` in line {line} is not closed"
     return None
-
-
-def _misplaced_use(word: str) -> str | None:
-    return "`use` lines come before everything else" if word == "use" else None
 
 
 def _closest(word: str, candidates: list[str]) -> str | None:
