@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
 import threading
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
+from postgres_server import needs_postgres
 from processes import Answer, Cluster, Node, build, until
 
 OLD = """
@@ -62,6 +64,26 @@ def new(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return build(NEW, tmp_path_factory.mktemp("new"))
 
 
+@pytest.fixture(scope="module")
+def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """`OLD` as the previous release built it, with that release's runtime."""
+    folder = tmp_path_factory.mktemp("released")
+    archive = Path(__file__).parents[1] / "released" / "v0.2.0" / "package.tar.xz"
+    subprocess.run(["tar", "-xJf", archive, "-C", folder], check=True)
+    return folder
+
+
+def start_three(cluster: Cluster, database: str) -> Sequence[Node]:
+    if not database:
+        cluster.of(3)
+        cluster.all_vote()
+    while len(cluster.nodes) < 3:
+        node = cluster.add(options=("--database", database))
+        node.start()
+        node.wait_ready()
+    return cluster.nodes
+
+
 class Adders:
     """One client for each node, that adds 1 again and again until the block ends."""
 
@@ -114,10 +136,20 @@ def own(node: Node, name: str, owner: str) -> None:
 
 
 @pytest.mark.slow
-def test_under_load_node_by_node(old: Path, new: Path, tmp_path: Path) -> None:
-    with Cluster(old, tmp_path) as cluster:
-        nodes = cluster.of(3)
-        until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
+@pytest.mark.parametrize(
+    ("first", "backend"),
+    [
+        ("old", "raft"),
+        ("released", "raft"),
+        pytest.param("released", "postgres", marks=needs_postgres),
+    ],
+)
+def test_a_rolling_upgrade_under_load_loses_no_write(
+    first: str, backend: str, new: Path, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    database = request.getfixturevalue("database_url") if backend == "postgres" else ""
+    with Cluster(request.getfixturevalue(first), tmp_path) as cluster:
+        nodes = start_three(cluster, database)
         with Adders(nodes) as adders:
             until(lambda: min(adders.added) > 5, "all clients are served")
             for number, node in enumerate(nodes):

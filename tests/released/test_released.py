@@ -12,11 +12,12 @@ import sys
 from pathlib import Path
 
 import pytest
+from postgres_server import needs_postgres
 from soak_cases import ci_keeps
 
 HERE = Path(__file__).resolve().parent
 SOMA = Path(sys.executable).with_name("soma")
-VERSIONS = {"preview": HERE, "0.1.0": HERE / "v0.1.0"}
+VERSIONS = {"preview": HERE, "0.1.0": HERE / "v0.1.0", "0.2.0": HERE / "v0.2.0"}
 CASE_SECONDS = 300
 
 
@@ -31,9 +32,15 @@ PROGRAMS = [
     for version, folder in VERSIONS.items()
     for path in sorted((folder / "programs").glob("*.cell"))
 ]
-# Both versions wrote format 1, and the preview's language is a part of that of 0.1.0.
+# The preview and 0.1.0 wrote format 1, and the preview's language is a part of that of 0.1.0.
 STAGES_IN_CI = [one for one in STAGES if one[0] != "preview" or one[1].endswith("-stopped")]
 PROGRAMS_IN_CI = [one for one in PROGRAMS if one[0] != "preview"]
+
+
+def with_requirements(case):
+    if case.values[1].endswith(("database", "shards")):
+        return pytest.param(*case.values, marks=[*case.marks, needs_postgres])
+    return case
 
 
 def succeeds(folder: Path, *command: str | Path) -> None:
@@ -54,7 +61,9 @@ def succeeds(folder: Path, *command: str | Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("version", "stage"), ci_keeps(STAGES, *STAGES_IN_CI))
+@pytest.mark.parametrize(
+    ("version", "stage"), list(map(with_requirements, ci_keeps(STAGES, *STAGES_IN_CI)))
+)
 def test_data_are_opened_whole(version: str, stage: str, tmp_path: Path) -> None:
     succeeds(tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
 
@@ -66,4 +75,4 @@ def test_programs_print_what_they_printed(version: str, program: str, tmp_path: 
 
 
 def test_there_are_data_and_programs() -> None:
-    assert (len(STAGES), len(PROGRAMS)) == (11 + 10, 30 + 16)
+    assert (len(STAGES), len(PROGRAMS)) == (11 + 10 + 6, 30 + 16 + 10)

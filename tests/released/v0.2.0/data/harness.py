@@ -1,0 +1,136 @@
+"""A scratch folder, the `soma` command, nodes, PostgreSQL and HTTP calls for `released.py`."""
+import ctypes, glob, json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+import urllib.error, urllib.request
+
+SOMA = os.path.abspath(shutil.which(os.environ.get("SOMA", "soma")) or "soma")
+PYTHON = os.path.join(os.path.dirname(SOMA), "python")
+TMP = tempfile.mkdtemp()
+ENV = dict(os.environ, SOMA_CACHE_DIR=TMP + "/cache")
+ENV.pop("PYTHONDONTWRITEBYTECODE", None)
+PROCESSES = []
+_open = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
+
+
+class Unable(Exception):
+    """The case could not be set up."""
+
+
+def write(name, content):
+    os.makedirs(os.path.dirname(f"{TMP}/{name}"), exist_ok=True)
+    with open(f"{TMP}/{name}", "wb") as file:
+        file.write(content.encode() if isinstance(content, str) else content)
+
+
+def soma(*words, timeout=120):
+    """Run a command; return its exit code and all that it printed."""
+    done = subprocess.run([SOMA, *map(str, words)], cwd=TMP, env=ENV, text=True, timeout=timeout,
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return done.returncode, done.stdout.strip()
+
+
+def free_port():
+    while True:
+        first = random.randrange(20001, 32000)
+        try:
+            for port in range(first, first + 3):
+                with socket.socket() as probe:
+                    probe.bind(("127.0.0.1", port))
+            return first
+        except OSError:
+            pass
+
+
+def call(node, path, body=None, method=None, headers=None, timeout=60):
+    """Return the status (0 without a response) and the body; {"result": x} is unwrapped."""
+    data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+    headers = {**({"Content-Type": "application/json"} if data else {}), **(headers or {})}
+    request = urllib.request.Request(f"http://127.0.0.1:{node.port}{path}", data, headers, method=method)
+    try:
+        with _open(request, timeout=timeout) as response:
+            status, text = response.status, response.read().decode()
+    except urllib.error.HTTPError as error:
+        status, text = error.code, error.read().decode()
+    except OSError:
+        return 0, None
+    try:
+        value = json.loads(text)
+    except ValueError:
+        return status, text
+    return status, value["result"] if isinstance(value, dict) and list(value) == ["result"] else value
+
+
+def until(condition, seconds=60):
+    end = time.time() + seconds
+    while not (value := condition()) and time.time() < end:
+        time.sleep(0.1)
+    return value
+
+
+def spawn(command, port=None, **options):
+    """Start a process that ends with the case. It has .port and .log()."""
+    log = f"{TMP}/log{len(PROCESSES)}"
+    process = subprocess.Popen(list(map(str, command)), cwd=TMP, env=ENV, stdout=open(log, "w"),
+                               stderr=subprocess.STDOUT, start_new_session=True, **options)
+    process.port, process.log = port, lambda: open(log).read()
+    PROCESSES.append(process)
+    return process
+
+
+def serve(file, *options, port=None, must=True):
+    """Start a node and wait until it is ready. With must=False, look at .ready and .log()."""
+    port = port or free_port()
+    node = spawn([SOMA, "serve", file, "-p", port, *options], port)
+    node.ready = until(lambda: node.poll() is not None or call(node, "/__soma/ready")[0] == 200, 90) and node.poll() is None
+    if must and not node.ready:
+        raise Unable("a node did not become ready: " + " ".join(node.log()[-300:].split()))
+    return node
+
+
+def stop(process):
+    process.terminate()
+    process.wait(60)
+
+
+def postgres(*settings):
+    """Start a server. It has .database(name), which creates one and returns its URL, and .sql(text, name)."""
+    found = sorted(glob.glob("/usr/lib/postgresql/*/bin"))
+    if not found:
+        raise Unable("PostgreSQL is not installed")
+    tools, port = found[-1], free_port()
+    data, user = f"{TMP}/pg{port}", {"user": "postgres"} if os.getuid() == 0 else {}
+    os.chmod(TMP, 0o755)
+    os.mkdir(data, 0o700)
+    if user:
+        shutil.chown(data, "postgres")
+    subprocess.run([f"{tools}/initdb", "-N", "-A", "trust", "-U", "postgres", "-E", "UTF8", data],
+                   cwd=TMP, check=True, capture_output=True, **user)
+    settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "max_prepared_transactions=100", *settings]
+    server = spawn([f"{tools}/postgres", "-D", data, "-p", port, *(f"-c{s}" for s in settings)], port, **user)
+    url = f"postgresql://postgres@127.0.0.1:{port}/"
+    server.sql = lambda text, name="postgres": subprocess.run(
+        [f"{tools}/psql", "-XAtc", text, url + name], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout.strip()
+    server.database = lambda name="app": (server.sql(f"create database {name}"), url + name)[1]
+    server.is_database = True
+    if not until(lambda: server.sql("select 1") == "1"):
+        raise Unable("PostgreSQL did not start")
+    return server
+
+
+def main(case):
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    if shutil.which("ip") and ctypes.CDLL(None).unshare(0x40000000) == 0:  # a network of its own
+        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    try:
+        right, line = case()
+        code, line = (0, f"right: {line}") if right else (1, f"wrong: {line}")
+    except Exception as error:
+        code, line = 2, f"could not try: {error!r}"
+    finally:
+        for process in reversed(PROCESSES):
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGCONT)
+                os.killpg(process.pid, signal.SIGQUIT if hasattr(process, "is_database") else signal.SIGKILL)
+                process.wait()
+        shutil.rmtree(TMP, ignore_errors=True)
+    print(" ".join(line.split()))
+    sys.exit(code)
