@@ -12,6 +12,8 @@ FACTOR ?= 20
 SEEDS ?= 5000
 KEYS ?= 1000000
 MINUTES ?= 10
+# The seed of the property tests in `make soak`. Other targets always use the same inputs.
+SEED := $(shell date +%s)
 
 .DEFAULT_GOAL := help
 .PHONY: help venv demo quick test lint bench soak docs clean
@@ -75,7 +77,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/payment_campaign.py 1000
 	$(BIN)/python tests/soak/many_jobs.py single $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py mutants
-	$(BIN)/python tests/soak/model_campaign.py all 300
+	$(BIN)/python tests/soak/model_campaign.py all 300 $(SEED)
 	$(BIN)/python tests/soak/model_campaign.py raft-3 100 1000 --crowd 5
 	$(BIN)/python tests/soak/model_campaign.py postgres-timed 50
 	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed 50
@@ -89,9 +91,9 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/migration_campaign.py 100000
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES) --sharded
-	$(BIN)/python -m pytest -m soak
+	TEST_SEED=$(SEED) $(BIN)/python -m pytest -m soak
 	$(BIN)/python tests/soak/members_at_scale.py
-	PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)
+	TEST_SEED=$(SEED) PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)
 
 docs: $(READY) ## write the generated pages again, run every command in the docs, make a site of them
 	$(BIN)/python -m somac.reference

@@ -2,9 +2,12 @@
 
 import gc
 import os
+import random
 import signal
 
 import pytest
+from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 from own_network import own_network
 from postgres_server import database_url, postgres_server, shard_urls
 from required import pytest_runtest_makereport, pytest_terminal_summary
@@ -22,6 +25,35 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no
     # test could end a program by Ctrl-C.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+SEED = os.environ.get("TEST_SEED", "")
+"""Varies the inputs of all property tests. Without it, every run uses the same inputs."""
+
+# Deadlines and the example database would make a result depend on the load and on earlier runs.
+settings.register_profile(
+    "soma",
+    derandomize=not SEED,
+    database=None,
+    deadline=None,
+    print_blob=True,
+    suppress_health_check=[HealthCheck.too_slow],
+)
+settings.load_profile("soma")
+# Hypothesis also draws literals from all imported modules, which depend on the tests that ran
+# before. It has no setting for that.
+providers._get_local_constants = lambda: providers._local_constants
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_configure(config):
+    if SEED:
+        config.option.hypothesis_seed = SEED
+
+
+@pytest.fixture(autouse=True)
+def seeded_random(request):
+    """Give each test its own sequence of `random`, whatever ran before it."""
+    random.seed(f"{SEED} {request.node.nodeid}")
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -85,7 +85,8 @@ class Network:
         if shutil.which("ip") is None:
             raise OSError("the command `ip` is missing (iproute2)")
         self._tag = f"s{secrets.token_hex(3)}"  # the system takes its time to forget names
-        self._net = f"10.{random.randrange(60, 250)}.{random.randrange(250)}"
+        rng = random.SystemRandom()  # concurrent test runs must not choose the same network
+        self._net = f"10.{rng.randrange(60, 250)}.{rng.randrange(250)}"
         self._spaces: list[str] = []
         run("ip", "link", "add", self._tag, "type", "bridge")
         run("ip", "addr", "add", f"{self._net}.254/24", "dev", self._tag)

@@ -34,7 +34,7 @@ BELOW_EPHEMERAL = (12_000, 32_000)
 def _free_ports(number: int) -> list[int]:
     found: list[int] = []
     while len(found) < number:
-        port = random.randrange(*BELOW_EPHEMERAL)
+        port = random.SystemRandom().randrange(*BELOW_EPHEMERAL)
         with socket.socket() as probe, suppress(OSError):
             probe.bind(("127.0.0.1", port))
             if port not in found:
