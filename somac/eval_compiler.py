@@ -17,6 +17,7 @@ from typing import Any
 from .codegen import generate
 from .frontend import nodes as n
 from .frontend.ast_walk import walk
+from .frontend.builtins import Effect
 from .frontend.desugar import desugar
 from .frontend.diagnostics import CompileError, Diagnostic, Severity
 from .frontend.parser import parse
@@ -25,17 +26,16 @@ from .frontend.source import Source
 from .manifest import Manifest
 from .resolve.bodies import Body, handler_bodies
 from .resolve.call_syntax import calls
-from .resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, resolve
+from .resolve.effects import effects_of
+from .resolve.name_resolution import HandlerCall, UnresolvedCall, resolve
 
 HANDLER = "_soma_eval"
 _FILE = "eval"
 _END, _RESULT = "_soma_end", "_soma_result"
 
-_READING = frozenset(
-    {"now", "now_ms", "today", "random", "uuid", "get_status", "valid_transitions", "job_status"}
-)
-_WRITING = frozenset({"transition", "forget", "next_id"})
-_STATEMENTS = {n.Emit: "emit", n.Later: "later` or `cancel", n.Each: "each"}
+_READING = Effect.CLOCK | Effect.RANDOM | Effect.READ_STATE | Effect.READ_JOBS
+_SLOTS = Effect.READ_SLOT | Effect.WRITE_SLOT  # the node rejects these writes without --write
+_WRITING = Effect.WRITE_STATE | Effect.NEXT_ID
 _ALLOWED = "soma eval has only slots, state machines and pure builtins"
 
 
@@ -155,23 +155,18 @@ def _with(cell: n.Cell, home: n.Cell, handler: n.Handler) -> n.Cell:
 def _problems(program: Program, body: Body, write: bool) -> Iterator[tuple[n.Node, str]]:
     """Yield whatever in the code could reach beyond the memory."""
     resolution = resolve(program)
-    nodes = resolution.nodes(body)
-    for node in nodes:
-        for kind, word in _STATEMENTS.items():
-            if isinstance(node, kind):
-                yield node, f"`{word}` is not available: {_ALLOWED}"
-    for name, args, node in calls(nodes):
+    for one in effects_of(program).own(body, Effect.IMPURE & ~(_READING | _SLOTS)):
+        name = f"`{one.name}`" if one.effects & Effect.STATEMENT else f"{one.name}()"
+        if one.effects & ~_WRITING:
+            yield one.node, f"{name} is not available: {_ALLOWED}"
+        elif not write:
+            yield one.node, f"{name} changes data: pass --write"
+    for name, args, node in calls(resolution.nodes(body)):
         target = resolution.call(body, node, name, args)
         if isinstance(target, HandlerCall):
             yield node, f"the handler '{name}' cannot be called: {_ALLOWED}"
         elif isinstance(target, UnresolvedCall):
             yield node, f"undefined function: {name}"
-        elif not isinstance(target, BuiltinCall) or target.builtin.effect == "pure":
-            continue
-        elif name not in _READING | _WRITING:
-            yield node, f"{name}() is not available: {_ALLOWED}"
-        elif name in _WRITING and not write:
-            yield node, f"{name}() changes data: pass --write"
 
 
 if __name__ == "__main__":

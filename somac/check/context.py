@@ -11,6 +11,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..manifest import Manifest
 from ..resolve.bodies import Body
+from ..resolve.effects import ProgramEffects, effects_of
 from ..resolve.name_resolution import Resolution, resolve
 from ..typecheck import ProgramTypes, infer
 from .slot_properties import PropertyTable, property_table
@@ -27,6 +28,11 @@ class CheckContext:
     def resolution(self) -> Resolution:
         """The resolved names and calls of the program."""
         return resolve(self.program)
+
+    @cached_property
+    def effects(self) -> ProgramEffects:
+        """What each body reads, writes and sends."""
+        return effects_of(self.program)
 
     @cached_property
     def types(self) -> ProgramTypes:
@@ -74,6 +80,16 @@ def error(code: str, kind: str, message: str, node: n.Node, fix: str, **more: st
 def warning(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
     """Return a warning that is counted in the summary."""
     return Diagnostic(code, Severity.WARNING, message, node.span, fix=fix)
+
+
+def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix: str) -> Diagnostic:
+    """Return the error `code`, or the warning with its number for a case that 0.2 accepted.
+
+    `frontend.editions.ERRORS` makes such a warning an error in newer editions.
+    """
+    if is_error:
+        return error(code, "other", message, node, fix)
+    return warning(f"W{code[1:]}", message, node, fix)
 
 
 def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> Diagnostic:

@@ -148,6 +148,6 @@ def _defaults(params: tuple[n.Param, ...], program: Program) -> Iterator[Diagnos
     for param in params:
         if param.default is not None:
             for found in type_mismatches(param.type, param.default, program):
-                message = f"the default of '{param.name}' does not fit: {found.message}"
+                message = f"the default of '{param.name}' does not fit: {found.problem}"
                 fix = f"give '{param.name}' a default of type {param.type.name}"
                 yield error("E187", "other", message, param, fix)

@@ -12,8 +12,7 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.callgraph import CallEdge, CallGraph
+from ..resolve.callgraph import call_graph
 from ..resolve.each_loops import has_each, tail_each_nodes
 from ..resolve.each_sources import EachSources
 from ..resolve.name_resolution import Resolution, resolve
@@ -41,7 +40,7 @@ def _stale_items(program: Program) -> Iterator[Diagnostic]:
     """Warn about loops that change a slot on the basis of rows that steps cannot read again."""
     resolution = resolve(program)
     bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
-    graph = CallGraph(program) if bodies else None
+    graph = call_graph(program) if bodies else None
     for body in bodies:
         if graph is None or body.native:
             continue
@@ -164,12 +163,11 @@ def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
 
     `delegate` and `emit` with computed names fail at run time instead.
     """
-    graph = CallGraph(program)
+    graph = call_graph(program)
     for body in graph.bodies:
-        asserts = body.kind in ("assert", "property", "test")
         for step in graph.steps(body):
-            allowed = asserts and step.way == "call"
-            if id(step.callee.root) in several and _is_certain(step) and not allowed:
+            allowed = body.is_test and step.way == "call"
+            if id(step.callee.root) in several and not step.computed and not allowed:
                 name = step.callee.name
                 yield error(
                     "E223",
@@ -180,11 +178,3 @@ def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
                     f"call '{name}' from outside, or write the `each` here around a handler that"
                     " stores one item",
                 )
-
-
-def _is_certain(step: CallEdge) -> bool:
-    if step.way != "delegate":
-        return step.way in ("call", "emit")
-    if isinstance(step.node, n.Call):
-        return all(literal_string(arg) is not None for arg in step.node.args[:2])
-    return False

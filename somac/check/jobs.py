@@ -9,25 +9,23 @@ from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
 from ..frontend.diagnostics import Diagnostic
+from ..frontend.editions import under_edition
 from ..frontend.printer import params_text
 from ..frontend.program import Program, handlers_of, slots_of
-from ..frontend.slot_operations import WRITES
 from ..frontend.spelling import nearest
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
-from ..resolve.callgraph import CallEdge, CallGraph
 from ..resolve.each_loops import in_steps
+from ..resolve.effects import effects_of
 from ..resolve.jobs import DONE, FAILED, OUTSIDE, JobCall, is_outside, job_calls, policy_of
-from ..resolve.name_resolution import BuiltinCall, Resolution, resolve
-from .context import CheckContext, advice, error
+from ..resolve.name_resolution import resolve
+from .context import CheckContext, advice, error, error_or_warning
 from .name_errors import arity_message
 from .slot_properties import implied_properties
 
 STORING = ("handler", "every", "after", "effect")
 """The kinds of body that run in a transaction and may write, and so may enqueue jobs."""
-
-_WRITING = frozenset({"transition", "forget", "next_id", "publish", "sign_in", "sign_out"})
 
 
 def check_later(context: CheckContext) -> Iterator[Diagnostic]:
@@ -45,10 +43,8 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
     found += [_useless_cancel(c) for c in cancelled if c.callee and id(c.callee.root) not in wanted]
     told = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
     found += [finding for call in told.values() for finding in _check_callbacks(call)]
-    if outside:
-        graph = CallGraph(program)
-        found += [finding for body in outside for finding in _outside_writes(body, graph)]
-    return tuple(found)
+    found += [finding for body in outside for finding in _outside_writes(body, program)]
+    return tuple(under_edition(one, program.edition) for one in found)
 
 
 def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
@@ -93,11 +89,10 @@ def _params(callee: Body) -> str:
 
 def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on `[outside]` handlers that are called directly from a transaction."""
-    graph = CallGraph(context.program) if OUTSIDE in _annotations(context.program) else None
-    for body in context.bodies if graph else ():
-        if is_outside(body) or body.kind not in STORING or graph is None:
+    for body in context.bodies if any(map(is_outside, context.bodies)) else ():
+        if is_outside(body) or body.kind not in STORING:
             continue
-        for step in graph.steps(body):
+        for step in context.effects.graph.steps(body):
             if is_outside(step.callee):
                 name = step.callee.name
                 yield advice(
@@ -107,11 +102,6 @@ def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
                     step.node,
                     f"write `later {name}(…)`",
                 )
-
-
-def _annotations(program: Program) -> set[str]:
-    handlers = (h for cell in program.all_cells for h in handlers_of(cell).values())
-    return {word for handler in handlers for word in handler.annotations}
 
 
 def _has_persistent_slot(context: CheckContext) -> bool:
@@ -269,39 +259,19 @@ def _check_callbacks(call: JobCall) -> Iterator[Diagnostic]:
 # --- restrictions on `[outside]` handlers ---------------------------------------------------------
 
 
-def _outside_writes(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
+def _outside_writes(body: Body, program: Program) -> Iterator[Diagnostic]:
     """Report the first write by an `[outside]` handler, either direct or through a callee."""
-    seen = {id(body.root)}
-    queue: list[tuple[Body, CallEdge | None]] = [(body, None)]
-    for current, first in queue:
-        found = _first_write(current, graph.resolution)
-        if found is not None:
-            what, node = found
-            way = "" if first is None else f", by `{first.callee.name}`"
-            yield error(
+    for wanted in (Effect.TRANSACTIONAL & ~Effect.WRITE_JOBS, Effect.WRITE_JOBS):
+        for one, call in effects_of(program).reached(body, wanted):
+            if wanted is Effect.WRITE_JOBS and is_outside(one.body):
+                continue  # reported as E253
+            what = f"writes '{one.slot[1].name}'" if one.slot else f"uses `{one.name}`"
+            via = f" via `{call.callee.name}`" if call else ""
+            yield error_or_warning(
                 "E254",
-                "other",
-                f"'{body.name}' is [outside], in no transaction, and {what}{way}",
-                node if first is None else first.node,
-                f"return it, and write it in `on {body.name}_done(…, answer: Map)`",
+                wanted is not Effect.WRITE_JOBS,
+                f"[outside] handler '{body.name}' has no transaction, but {what}{via}",
+                (call or one).node,
+                f"return the value, and write it in `on {body.name}_done(…, result: Map)`",
             )
             return
-        for step in graph.steps(current):
-            if id(step.callee.root) not in seen:
-                seen.add(id(step.callee.root))
-                queue.append((step.callee, first or step))
-
-
-def _first_write(body: Body, resolution: Resolution) -> tuple[str, n.Node] | None:
-    nodes = resolution.nodes(body)
-    for node in nodes:
-        if isinstance(node, n.Emit):
-            return "emits a signal", node
-        if isinstance(node, n.Method) and node.name in WRITES:
-            slot = resolution.slot(body, node.target)
-            if slot is not None:
-                return f"writes '{slot[1].name}'", node
-    for name, args, node in calls(nodes):
-        if name in _WRITING and isinstance(resolution.call(body, node, name, args), BuiltinCall):
-            return f"calls `{name}`", node
-    return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.editions import LATEST
 from ..frontend.migrations import conversions_of
@@ -12,16 +13,12 @@ from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, Program, sections, slots_of
 from ..manifest import Manifest
 from ..resolve.bodies import Body, handler_body
-from ..resolve.call_syntax import calls
-from ..resolve.handler_effects import reachable_bodies
-from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scale_settings import consistency_of, is_replicated, scale_of
 from ..resolve.stored_names import stored_names
 from .context import CheckContext, error
 from .slot_properties import implied_properties
 
 _IS_LOG = "the records of a List cannot be rewritten"
-_STATEMENTS = {n.Emit: "emit", n.Later: "later", n.Cancel: "cancel", n.Each: "each"}
 
 
 def migration_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
@@ -44,8 +41,7 @@ def check_migrations(context: CheckContext) -> Iterator[Diagnostic]:
             expected = migration.number + 1
             yield from _steps(cell, migration, context)
         for _, step, handler in conversions_of(cell):
-            for body in reachable_bodies(context.program, handler_body(cell, handler)):
-                yield from _impure(step, body, context)
+            yield from _impure(step, handler_body(cell, handler), context)
 
 
 def _error(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
@@ -124,24 +120,15 @@ def _slot_problem(cell: n.Cell, name: str, context: CheckContext) -> str | None:
 
 
 def _impure(step: n.Conversion, body: Body, context: CheckContext) -> Iterator[Diagnostic]:
-    resolution = context.resolution
-    nodes = resolution.nodes(body)
-    found: list[tuple[str, n.Node]] = []
-    for name, args, node in calls(nodes):
-        target = resolution.call(body, node, name, args)
-        if isinstance(target, BuiltinCall) and target.builtin.effect != "pure":
-            found.append((f"calls '{name}'", node))
-    for node in nodes:
-        if type(node) in _STATEMENTS:
-            found.append((f"uses `{_STATEMENTS[type(node)]}`", node))
-        elif isinstance(node, n.PythonCall):
-            found.append(("calls Python", node))
-        elif isinstance(node, n.Name) and resolution.slot(body, node) is not None:
-            found.append((f"uses slot '{node.name}'", node))
-    for what, node in found:
+    for one, _ in context.effects.reached(body, Effect.IMPURE):
+        what = "calls Python" if one.effects & Effect.PYTHON else f"calls '{one.name}'"
+        if one.slot is not None:
+            what = f"uses slot '{one.slot[1].name}'"
+        elif one.effects & Effect.STATEMENT:
+            what = f"uses `{one.name}`"
         yield _error(
             "E393",
             f"the conversion of '{step.source}' {what}, but it must give the same row each time",
-            node,
+            one.node,
             "compute the new row from the old row and its key alone",
         )

@@ -21,9 +21,8 @@ from .duplicate_declarations import check_structure
 from .each_loops import check_steps
 from .effects.determinism import check_determinism
 from .effects.job_timeouts import check_job_timeouts
-from .effects.nontransactional_effects import check_idempotency
+from .effects.nontransactional_effects import check_idempotency, check_irrevocable
 from .effects.progress_streams import advise_progress
-from .effects.retried_side_effects import check_irrevocable
 from .enforced_rules import check_enforced_rules
 from .face_contracts import check_faces
 from .former_names import check_former_names
@@ -51,10 +50,9 @@ from .storage.unique_constraints import check_unique
 from .type_advice import check_type_misuse
 from .types.decimal_types import check_decimals
 from .types.literal_types import check_values
-from .types.optional_chaining import check_optional_chaining
 from .types.sum_types import check_sum_types
 from .types.time_units import check_time_units
-from .types.type_errors import with_type_errors
+from .types.type_errors import check_optional_chaining, with_type_errors
 from .unknown_annotations import check_annotations, check_definitions
 from .unused_expressions import check_stray
 

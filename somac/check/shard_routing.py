@@ -11,19 +11,19 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations, takewhile
 from typing import Any, NamedTuple
 
-from somart.base.graphs import strongly_connected_components
-
 from ..frontend import nodes as n
-from ..frontend.builtins import PROGRESS
+from ..frontend.builtins import Effect
 from ..frontend.limits import SHARD_PLACES
-from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.program import Program, sections
 from ..frontend.slot_operations import OPERATIONS
 from ..frontend.source import Span
 from ..resolve.bodies import Body
-from ..resolve.callgraph import CallEdge, CallGraph
+from ..resolve.callgraph import CallEdge, call_graph
+from ..resolve.effects import Operation, effects_of
 from ..resolve.jobs import JobCall, is_unique, job_calls
 from ..resolve.key_queries import tuple_key
 from ..resolve.name_resolution import FoundSlot
+from ..resolve.rule_reads import Read, enforced_rules, rule_reads
 from ..resolve.scale_settings import (
     REFERENCE,
     is_replicated,
@@ -51,7 +51,6 @@ FIRST = Term("database", "the first database")
 EVERY = Term("database", "all shards")
 ANY = Term("database", "any database")
 _KEYED = frozenset({"get", "has", "set", "delete"})
-_STATE_CALLS = frozenset({"transition", "get_status", "valid_transitions"})
 
 Places = Iterator[tuple[Term, str]]
 """The places that one operation uses, each with a reason unless it is obvious."""
@@ -123,6 +122,11 @@ def routings(program: Program) -> tuple[Routing, ...]:
     return found.routings
 
 
+def lenient_routings(program: Program) -> tuple[Routing, ...]:
+    """Return the verdicts without `forget` and enforced rules, which older editions accept."""
+    return _Analysis(program, lenient=True).routings
+
+
 class _Summary:
     """The first access to each place, under the branches that all accesses to it share."""
 
@@ -164,9 +168,16 @@ def _exclude_each_other(one: Access, other: Access) -> bool:
 class _Analysis:
     """The summaries of all bodies of a program, computed callees first."""
 
-    def __init__(self, program: Program) -> None:
+    def __init__(self, program: Program, lenient: bool = False) -> None:
+        self.effects = effects_of(program)
+        self.ignored = Effect.FORGET if lenient else Effect.NONE
+        self.rules = [
+            (rule.name, rule_reads(program, cell, rule).reads)
+            for cell in (() if lenient else program.all_cells)
+            for rule in enforced_rules(cell)
+        ]
         self.program = program
-        self.graph = CallGraph(program)
+        self.graph = call_graph(program)
         self.resolution = self.graph.resolution
         self.properties = property_table(program)
         self.jobs = [job for job in job_calls(program) if not job.cancels]
@@ -177,21 +188,17 @@ class _Analysis:
         self.routings = tuple(
             _Summary((*self._on_entry(body), *self.summaries[key].accesses.values())).routing(body)
             for key, body in self.bodies.items()
-            if body.cell.kind in LIVE_KINDS and body.kind in ("handler", "every", "after")
+            if body.is_entry
         )
 
     # --- Calls ------------------------------------------------------------------------------------
 
     def _follow_calls(self) -> None:
-        keys = list(self.bodies)
-        number = {key: at for at, key in enumerate(keys)}
-        edges = [list(self.graph.steps(body)) for body in self.bodies.values()]
-        callees = [[number[id(edge.callee.root)] for edge in own] for own in edges]
-        for component in strongly_connected_components(callees, [True] * len(keys)):
-            members, changed = {keys[at] for at in component}, True
+        for component in self.graph.components():
+            members, changed = {id(body.root) for body in component}, True
             while changed:
                 changed = False
-                for edge in (edge for at in component for edge in edges[at]):
+                for edge in (edge for body in component for edge in self.graph.steps(body)):
                     accesses = list(self._through(edge, id(edge.callee.root) in members))
                     changed |= self.summaries[id(edge.caller.root)].update(accesses)
 
@@ -240,29 +247,48 @@ class _Analysis:
     def _own(self, body: Body) -> Iterator[Access]:
         terms = self.terms[id(body.root)]
         for node in self.resolution.nodes(body):
-            for place, why in self._places(body, terms, node):
+            one = self.effects.at(body, node)
+            if one is None or one.effects & self.ignored:
+                continue
+            for place, why in (*self._places(one, terms), *self._enforced(one, terms)):
                 what = f"`{source_text(node)}`"
                 yield Access(place, what, why, node.span, terms.branches[id(node)])
 
-    def _places(self, body: Body, terms: BodyTerms, node: n.Node) -> Places:
-        if isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
-            if (slot := self.resolution.slot(body, node.target)) is not None:
-                yield from self._slot_operation(slot, terms, node)
-                yield from self._counted_by_invariant(body, slot, node)
-        elif isinstance(node, n.Name) and self.resolution.scopes(body).var(node) is None:
-            slot = self.resolution.bare_slot(body, node.name)
-            if slot is not None and not self._is_receiver(body, node):
-                yield from self._whole_slot(slot, "values")
+    def _places(self, one: Operation, terms: BodyTerms) -> Places:
+        body, node = one.body, one.node
+        if one.slot and isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
+            yield from self._slot_operation(one.slot, terms, node)
+            yield from self._counted_by_invariant(body, one.slot, node)
+        elif one.slot and isinstance(node, n.Name):
+            yield from self._whole_slot(one.slot, one.name)
         elif isinstance(node, n.Later):
             yield from self._job(body.cell, terms, node)
         elif isinstance(node, n.Each) and scale_of(body.cell) is not None:
             yield VARYING if shards_of(body.cell) else FIRST, "because it runs in steps"
-        elif (call := terms.builtin_call(node)) is not None:
-            yield from self._builtin(body.cell, terms, call[0], call[1])
+        else:
+            yield from self._builtin(body.cell, terms, one.effects, one.args)
 
-    def _is_receiver(self, body: Body, name: n.Name) -> bool:
-        nodes = self.resolution.nodes(body)
-        return any(isinstance(one, n.Field | n.Method) and one.target is name for one in nodes)
+    def _enforced(self, one: Operation, terms: BodyTerms) -> Places:
+        """Yield what the enforced rules read when they check a write before its commit."""
+        if not (one.effects & (Effect.WRITE_SLOT | Effect.WRITE_STATE) and one.args):
+            return
+        owner = self.resolution.machine_cell(one.body.cell) or one.body.cell
+        written = {id(one.slot[1])} if one.slot else set(map(id, sections(owner, n.Machine)))
+        for name, reads in self.rules:
+            affected = {read.rows for read in reads if id(read.member) in written}
+            key = terms.term(one.args[0]) if affected == {"key"} else VARYING
+            for read in reads if affected else ():
+                if (place := self._rule_read(read, key)) is not None:
+                    yield place, f'to enforce rule "{name}"'
+
+    def _rule_read(self, read: Read, key: Term) -> Term | None:
+        if isinstance(read.member, n.Slot):
+            storage = self._storage((read.cell, read.member))
+        else:
+            shared = "sharded" if shards_of(read.cell) else "first"
+            storage = "local" if scale_of(read.cell) is None else shared
+        shard = key if read.rows == "key" else VARYING
+        return {"sharded": shard, "first": FIRST, "reference": ANY}.get(storage)
 
     def _storage(self, found: FoundSlot) -> str:
         """Return where a slot's rows are: "local", "first", "reference" or "sharded"."""
@@ -321,19 +347,19 @@ class _Analysis:
                     yield place, "for `_slot_len` in an invariant"
 
     def _builtin(
-        self, cell: n.Cell, terms: BodyTerms, name: str, args: tuple[n.Expr, ...]
+        self, cell: n.Cell, terms: BodyTerms, effects: Effect, args: tuple[n.Expr, ...]
     ) -> Places:
         owner = self.resolution.machine_cell(cell)
-        if name in _STATE_CALLS and args and owner is not None and scale_of(owner) is not None:
+        if effects & Effect.STATE and args and owner is not None and scale_of(owner) is not None:
             yield terms.term(args[0]) if shards_of(owner) else FIRST, ""
             limits = (p.name for m in sections(owner, n.Machine) for p in m.properties)
-            if name == "transition" and shards_of(owner) and "max_instances" in limits:
+            if effects & Effect.TRANSITION and shards_of(owner) and "max_instances" in limits:
                 yield EVERY, "to check `max_instances`"
-        elif name in PROGRESS and scale_of(cell) is not None:
+        elif effects & Effect.STREAM and scale_of(cell) is not None:
             yield FIRST, ""
-        elif name == "job_status":
+        elif effects & Effect.READ_JOBS:
             yield from self._job_status()
-        elif name == "sign_out":
+        elif effects & Effect.SIGN_OUT:
             yield EVERY, "to revoke the session"
 
     # --- Jobs and timers --------------------------------------------------------------------------

@@ -12,17 +12,18 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, PROGRESS
+from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Effect
 from ..frontend.program import Program, sections
 from ..frontend.slot_operations import WRITES
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import is_irrevocable, pipe_parts
+from ..resolve.call_syntax import pipe_parts
+from ..resolve.effects import call_effects
 from ..resolve.jobs import is_unique
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, may_hold_lambda
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
 from .routines import Routine, Routines
 
 
-class Effect(NamedTuple):
+class RoutineEffect(NamedTuple):
     """The possible effects of evaluating an expression or statement."""
 
     waits: bool
@@ -35,12 +36,12 @@ class Effect(NamedTuple):
     """
 
 
-NOTHING = Effect(False, False)
+NOTHING = RoutineEffect(False, False)
 _ACTING = {n.Call, n.Pipe, n.Field, n.Method, n.Emit, n.PythonCall, n.Later, n.Cancel, n.Name}
-_ONLY_WAIT = frozenset({"sleep", "hash_password", "check_password"})
+_CHANGES = Effect.CHANGES | Effect.NETWORK
 
 
-def union(effects: Iterable[Effect]) -> Effect:
+def union(effects: Iterable[RoutineEffect]) -> RoutineEffect:
     """Return the combined effect of all `effects`."""
     waits = writes = outside = changes = False
     for one in effects:
@@ -48,12 +49,12 @@ def union(effects: Iterable[Effect]) -> Effect:
             continue
         waits, writes, outside = waits or one.waits, writes or one.writes, outside or one.outside
         changes = changes or one.changes
-    return Effect(waits, writes, outside, changes)
+    return RoutineEffect(waits, writes, outside, changes)
 
 
-def effect_of(routine: Routine) -> Effect:
+def effect_of(routine: Routine) -> RoutineEffect:
     """Return the effect of calling a routine, as inferred so far."""
-    return Effect(routine.is_async, routine.writes, routine.outside, routine.changes)
+    return RoutineEffect(routine.is_async, routine.writes, routine.outside, routine.changes)
 
 
 class EffectAnalysis:
@@ -62,7 +63,7 @@ class EffectAnalysis:
     def __init__(self, routines: Routines) -> None:
         self.routines = routines
         self.lambdas = NOTHING  # the combined effect of all lambdas that are used as values
-        self._known: dict[int, Effect] = {}
+        self._known: dict[int, RoutineEffect] = {}
         changed = True
         while changed:
             self._known.clear()
@@ -82,7 +83,7 @@ class EffectAnalysis:
                 changed = True
         return changed
 
-    def _stored_lambdas(self, routine: Routine) -> Effect:
+    def _stored_lambdas(self, routine: Routine) -> RoutineEffect:
         """Return the combined effect of the routine's lambdas that are used as values."""
         if n.Lambda not in map(type, routine.nodes):
             return NOTHING
@@ -106,7 +107,7 @@ class EffectAnalysis:
                 found.update((id(node.step), id(node.rest)))
         return found
 
-    def of(self, routine: Routine, node: n.Node) -> Effect:
+    def of(self, routine: Routine, node: n.Node) -> RoutineEffect:
         """Return the effect of evaluating the subtree at `node`."""
         found = self._known.get(id(node))
         if found is None:
@@ -114,7 +115,7 @@ class EffectAnalysis:
             found = self._known[id(node)] = union(self.single(routine, inner) for inner in nodes)
         return found
 
-    def single(self, routine: Routine, node: n.Node) -> Effect:
+    def single(self, routine: Routine, node: n.Node) -> RoutineEffect:
         """Return the effect of the node's own operation, excluding its operands."""
         if type(node) not in _ACTING or routine.source.kind == "test":  # see `scenario_lowering`
             return NOTHING
@@ -130,12 +131,12 @@ class EffectAnalysis:
         if isinstance(node, n.Emit):
             return self.emit(routine, node.name)
         if isinstance(node, n.PythonCall):
-            return Effect(True, False, True, changes=not node.pure)
+            return RoutineEffect(True, False, True, changes=not node.pure)
         if isinstance(node, n.Later):
-            return Effect(self._uses_replicated_jobs(routine, node), True, changes=True)
+            return RoutineEffect(self._uses_replicated_jobs(routine, node), True, changes=True)
         if isinstance(node, n.Name) and routine.bare and routine.scopes.var(node) is None:
             found = self.routines.resolution.bare_slot(routine.source, node.name)
-            return Effect(found is not None and self.routines.shares(*found), False)
+            return RoutineEffect(found is not None and self.routines.shares(*found), False)
         return NOTHING
 
     def _uses_replicated_jobs(self, routine: Routine, node: n.Later) -> bool:
@@ -151,14 +152,16 @@ class EffectAnalysis:
         """Return whether any cell of the program has a `scale` section."""
         return any(sections(cell, n.Scale) for cell in self.routines.program.all_cells)
 
-    def _slot(self, routine: Routine, node: n.Field | n.Method) -> Effect:
+    def _slot(self, routine: Routine, node: n.Field | n.Method) -> RoutineEffect:
         found = self.routines.slot(routine, node.target)
         if found is None:
             return NOTHING
         writes = node.name in WRITES
-        return Effect(self.routines.shares(*found), writes, changes=writes)
+        return RoutineEffect(self.routines.shares(*found), writes, changes=writes)
 
-    def _call(self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> Effect:
+    def _call(
+        self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]
+    ) -> RoutineEffect:
         target = self.routines.call(routine, node, name, args)
         if isinstance(target, HandlerCall):
             return self._of_bodies((target.body,))
@@ -168,25 +171,23 @@ class EffectAnalysis:
             return self._builtin(routine, target, name, args)
         return NOTHING
 
-    def _of_bodies(self, bodies: Iterable[Body]) -> Effect:
+    def _of_bodies(self, bodies: Iterable[Body]) -> RoutineEffect:
         """Return the combined effect of running `bodies`, as inferred so far."""
         return union(effect_of(self.routines.of(body.root)) for body in bodies)
 
     def _builtin(
         self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
-    ) -> Effect:
-        effect = target.builtin.effect
-        if effect == "async":
-            return Effect(True, True, True, changes=name not in _ONLY_WAIT)
-        if effect == "session":
-            return Effect(False, True, changes=True)
-        if effect == "context":
+    ) -> RoutineEffect:
+        convention, effects = target.builtin.convention, call_effects(target.builtin, args)
+        if convention == "context":
             return self.context(routine, name, args)
-        if is_irrevocable(name, args):
-            return Effect(False, False, changes=True)
+        if convention == "async":
+            return RoutineEffect(True, True, True, changes=bool(effects & _CHANGES))
+        if effects & _CHANGES:
+            return RoutineEffect(False, bool(effects & Effect.TRANSACTIONAL), changes=True)
         written_here = any(isinstance(a, n.Lambda) for a in args[1:])
         if name in HIGHER_ORDER and len(args) > 1 and not written_here:
-            called = may_hold_lambda(args)
+            called = effects is Effect.INDIRECT_CALL
             return self.lambdas._replace(writes=called, changes=called and self.lambdas.changes)
         return NOTHING
 
@@ -202,23 +203,23 @@ class EffectAnalysis:
 
     # --- cell operations --------------------------------------------------------------------------
 
-    def context(self, routine: Routine, name: str, args: tuple[n.Expr, ...]) -> Effect:
+    def context(self, routine: Routine, name: str, args: tuple[n.Expr, ...]) -> RoutineEffect:
         """Return the effect of a builtin that acts on the cell, such as `transition`."""
         reached = self._of_bodies(self.routines.graph.run_by_builtin(routine.source, name, args))
-        if name in ("transition", "get_status", "valid_transitions", "forget"):
+        effects = BUILTINS[name].effects
+        changes = bool(effects & _CHANGES)
+        if effects & Effect.DELEGATE:
+            return reached._replace(writes=True)
+        if effects & Effect.STATE:
             owner = self.routines.resolution.machine_cell(routine.cell)
-            shared = owner is not None and bool(sections(owner, n.Scale))
-            moves = name in ("transition", "forget")
-            return Effect(shared or reached.waits, moves, reached.outside, changes=moves)
-        if name in PROGRESS:
-            return Effect(True, True, changes=True) if name == "progress" else NOTHING
-        if name == "job_status":
-            return Effect(self.has_scale(), False)
-        if name == "next_id":  # a database server may have to reserve ids
-            return Effect(self.has_scale(), True, changes=True)
-        return reached._replace(writes=True, changes=reached.changes or name != "delegate")
+            waits = reached.waits or (owner is not None and bool(sections(owner, n.Scale)))
+        elif effects & (Effect.READ_JOBS | Effect.NEXT_ID):  # these may ask a database server
+            waits = self.has_scale()
+        else:
+            waits = bool(effects & Effect.WRITE_STREAM)
+        return RoutineEffect(waits, changes, reached.outside, changes)
 
-    def emit(self, routine: Routine, signal: str) -> Effect:
+    def emit(self, routine: Routine, signal: str) -> RoutineEffect:
         """Return the effect of emitting a signal, including that of every receiving handler."""
         receivers = self.routines.resolution.receivers(routine.cell, signal)
         return self._of_bodies(receivers)._replace(writes=True, changes=True)

@@ -1312,7 +1312,7 @@ class RoutineLowering:
     def builtin_call(
         self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
     ) -> PyExpr:
-        if target.builtin.effect == "context":
+        if target.builtin.convention == "context":
             return self._context_call(name, args)
         if name == "list":
             return self._list(args)
@@ -1340,7 +1340,7 @@ class RoutineLowering:
         listed = ", ".join(v.text for v in values)
         return self.awaited(
             f"{self.use('std')}.{std_name(name)}({listed})",
-            target.builtin.effect == "async",
+            target.builtin.convention == "async",
             kind,
         )
 

@@ -62,19 +62,9 @@ class ResponseAnalysis:
         """Return the responses that each body creates, directly or through its callees."""
         graph = self._routines.graph
         made = {id(body.root): set(self._direct_responses(body)) for body in graph.bodies}
-        if not any(made.values()):
-            return {}
-        callers: dict[int, list[int]] = {}
-        for body in graph.bodies:
-            for step in graph.steps(body):
-                callers.setdefault(id(step.callee.root), []).append(id(body.root))
-        pending = [root for root, found in made.items() if found]
-        while pending:
-            root = pending.pop()
-            for caller in callers.get(root, ()):
-                if not made[root] <= made[caller]:
-                    made[caller] |= made[root]
-                    pending.append(caller)
+        for response in set().union(*made.values()):
+            for body in graph.reaching(b for b in graph.bodies if response in made[id(b.root)]):
+                made[id(body.root)].add(response)
         return made
 
     def _direct_responses(self, body: Body) -> Iterator[str]:

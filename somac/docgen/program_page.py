@@ -10,7 +10,7 @@ from ..frontend import nodes as n
 from ..frontend.comments import comment_above
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
-from ..resolve.handler_effects import effects
+from ..resolve.effects import describe_effects
 from ..resolve.routes import unrouted_handlers
 from .state_diagram import render_diagram
 from .static_site import SitePage
@@ -127,7 +127,9 @@ def _handler(program: Program, cell: n.Cell, handler: n.Handler) -> Iterator[str
     who = f" [{', '.join(handler.annotations)}]" if handler.annotations else ""
     yield f"```soma\non {handler.name}({params_text(handler.params)}){returns}{who}\n```"
     yield _comment(handler)
-    yield "\n".join(f"- {_escape_markdown(effect)}" for effect in effects(program, cell, handler))
+    yield "\n".join(
+        f"- {_escape_markdown(effect)}" for effect in describe_effects(program, cell, handler)
+    )
 
 
 def _escape_markdown(text: str) -> str:

@@ -21,6 +21,7 @@ from somart.std.clock import ClockOverride
 from somart.std.http_streaming import STREAM_OPTIONS
 from somart.values import Value, text
 
+from ..frontend.builtins import BUILTINS, Effect
 from .trace_step import CLOCK, FAILURE, HTTP, PYTHON, RANDOM, Draw, Script
 
 LOST = "no answer (the explorer lets it fail)"
@@ -91,7 +92,7 @@ class StubEnvironment(ClockOverride):
                 return
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
-        if name in ("now", "now_ms", "today"):
+        if name in BUILTINS and BUILTINS[name].effects is Effect.CLOCK:
             self.simulated.add(CLOCK)
             return super().take(name, draw)
         if name == "uuid":

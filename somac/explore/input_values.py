@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect, builtins_with
 from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, sections
 from ..resolve import resolve
@@ -55,7 +56,7 @@ FORMATTED = (
 
 _PARSERS = {**dict.fromkeys(("to_int", "to_float", "decimal"), NUMERALS), "parse_time": INSTANTS}
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
-_INSTANCES = frozenset({"transition", "get_status", "valid_transitions", "forget"})
+_INSTANCES = builtins_with(Effect.STATE)
 _AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
 _NORMALIZING = frozenset({"lowercase", "uppercase", "trim"})
 _NAMED = n.Name | n.Field

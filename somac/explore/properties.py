@@ -20,12 +20,13 @@ from somart.values import text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
+from ..frontend.builtins import Effect, builtins_with
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..frontend.spelling import nearest
 from ..manifest import DATA_KEYS, Manifest
-from ..resolve.call_syntax import literal_string
+from ..resolve.call_syntax import calls, literal_string
 from ..verify.data_rules import id_is_only_a_key, manifest_line, uses_id
 from .external_stubs import COMPARED
 from .input_values import TEXTS
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
 
 RULE_COST = 5
 """The nominal microseconds that it takes to check a property for one id."""
-_OF_STATES = frozenset({"get_status", "valid_transitions"})
+_OF_STATES = builtins_with(Effect.READ_STATE)
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 Test = Callable[[Sequence[str]], str]
 
@@ -159,7 +160,7 @@ class StateProperties:
 
     def _reads(self, rule: n.DataRule) -> frozenset[str] | None:
         nodes = list(walk(rule.value))
-        called = {node.name for node in nodes if isinstance(node, n.Call)}
+        called = {name.rpartition(".")[2] for name, _, _ in calls(nodes)}
         names = {node.name for node in nodes if isinstance(node, n.Name | n.Field)}
         handlers = {name for cell in self._world.app.cells.values() for name in cell.soma_handlers}
         if "delegate" in called or called & handlers:

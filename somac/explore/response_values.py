@@ -11,8 +11,8 @@ from ..frontend import nodes as n
 from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program
 from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve import CallGraph
 from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
 from .input_values import TEXTS, combinations_simplest_first
 
 RESPONSES_MAX = 64
@@ -36,7 +36,7 @@ class ResponseShape:
     """The fields that a program reads from responses and Python results, with example values."""
 
     def __init__(self, program: Program) -> None:
-        self._graph = CallGraph(program)
+        self._graph = call_graph(program)
         self._held: dict[Hashable, set[Path]] = defaultdict(set)
         self._examples: dict[Path, list[object]] = {}
         self._analyzed = False

@@ -4,23 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from somart.model.retry_policy import DONE, FAILED
+from somart.model.retry_policy import DONE
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import LIVE_KINDS, Program
-from ..frontend.slot_operations import WRITES
-from ..resolve import CallGraph
 from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
+from ..resolve.effects import Operation, effects_of
+from ..resolve.jobs import job_targets
 
 STATES = "#states"
 """A pseudo slot name that stands for all state machines."""
 _JOBS = "#jobs"
-_READERS = {
-    **dict.fromkeys(("get_status", "valid_transitions", "transition"), STATES),
-    "job_status": _JOBS,
-}
 
 
 class Footprint(Frozen):
@@ -46,28 +44,36 @@ class Slice(Frozen):
     python: tuple[str, ...]
 
 
-def slots_written(root: n.Node) -> Iterator[str]:
-    """Yield the slots that `root` itself may write."""
-    for node in walk(root):
-        match node:
-            case n.Method(n.Name(slot) | n.Field(_, slot), name, _) if name in WRITES:
-                yield slot
-            case n.Call("transition" | "forget", _):
-                yield STATES
+def slots_written(operations: Iterable[Operation]) -> frozenset[str]:
+    """Return the slots that `operations` may write."""
+    return _slots(operations, Effect.WRITE_SLOT | Effect.WRITE_STATE)
+
+
+def _slots(operations: Iterable[Operation], wanted: Effect) -> frozenset[str]:
+    return frozenset(
+        one.slot[1].name if one.slot else STATES if one.effects & Effect.STATE else _JOBS
+        for one in operations
+        if one.effects & wanted
+    )
+
+
+def slots_read(operations: Iterable[Operation]) -> frozenset[str]:
+    """Return the slots on which the results of `operations` may depend, as that of `delete`."""
+    reading = (one for one in operations if one.name not in ("set", "append"))
+    return _slots(reading, Effect.READ_SLOT | Effect.WRITE_SLOT | Effect.STATE | Effect.READ_JOBS)
 
 
 class Slicer:
     """The footprints of a program's handlers, timers and rules."""
 
     def __init__(self, program: Program) -> None:
-        self._graph = CallGraph(program)
-        self._slots = program.slots.keys()
-        self._own: dict[int, Footprint] = {}
-        self._callees: dict[int, list[Body]] = {}
+        self._graph = call_graph(program)
+        self._effects = effects_of(program)
+        self._jobs = job_targets(program)
+        self._python = {id(body.root): self._python_results(body) for body in self._graph.bodies}
         bodies = [body for body in self._graph.bodies if body.cell.kind in LIVE_KINDS]
         self._rules = [body for body in bodies if body.kind == "rule"]
-        starts = (body for body in bodies if body.kind in ("handler", "every", "after"))
-        self._starts = [(body, self._footprint(body)) for body in starts]
+        self._starts = [(body, self._footprint(body)) for body in bodies if body.is_entry]
 
     def of_rule(self, rule: n.DataRule | None) -> Footprint:
         """Return the footprint of a rule, or for None that of a property of state machines."""
@@ -90,36 +96,23 @@ class Slicer:
         writers = frozenset((b.cell.name, b.name) for b, one in found if one.writes & own.reads)
         return Slice(own.reads, writers, handlers, tuple(sorted(python)))
 
-    def _footprint(self, body: Body) -> Footprint:
-        found, todo = {id(body.root): self._own_footprint(body)}, [body]
-        while todo:
-            for callee in self._callees[id(todo.pop().root)]:
-                if id(callee.root) not in found:
-                    found[id(callee.root)] = self._own_footprint(callee)
-                    todo.append(callee)
-        return Footprint(
-            frozenset(name for one in found.values() for name in one.reads),
-            frozenset(name for one in found.values() for name in one.writes),
-            frozenset(name for one in found.values() for name in one.python),
-        )
+    def _footprint(self, start: Body) -> Footprint:
+        graph = self._graph
+        bodies = graph.reachable([start], lambda b: graph.callees(b) + self._jobs[id(b.root)])
+        found = self._effects.in_bodies(bodies)
+        python = frozenset(name for body in bodies for name in self._python[id(body.root)])
+        return Footprint(slots_read(found), _slots(found, Effect.WRITE_DATA), python)
 
-    def _own_footprint(self, body: Body) -> Footprint:
-        if id(body.root) not in self._own:
-            nodes = self._graph.resolution.nodes(body)
-            jobs = [node.name for node in nodes if isinstance(node, n.Later)]
-            edges = list(self._graph.steps(body))
-            self._callees[id(body.root)] = [
-                *(edge.callee for edge in edges),
-                *self._handlers(body, (job + end for job in jobs for end in ("", DONE, FAILED))),
-            ]
-            used = [edge.callee for edge in edges if not _is_discarded(edge.node, body, nodes)]
-            used += self._handlers(body, (job for job in jobs if self._result_is_read(body, job)))
-            self._own[id(body.root)] = Footprint(
-                frozenset(self._reads(nodes)),
-                frozenset((*slots_written(body.root), *([_JOBS] if jobs else []))),
-                frozenset(target for callee in used for target in _impure_functions(callee)),
-            )
-        return self._own[id(body.root)]
+    def _python_results(self, body: Body) -> list[str]:
+        """Return the impure Python functions whose results `body` or its job callbacks use."""
+        nodes = self._graph.resolution.nodes(body)
+        writes = bool(slots_written(self._effects.own(body)))
+        jobs = (node.name for node in nodes if isinstance(node, n.Later))
+        edges = self._graph.steps(body)
+        used = [edge.callee for edge in edges if not _is_discarded(edge.node, body, nodes, writes)]
+        used += self._handlers(body, (job for job in jobs if self._result_is_read(body, job)))
+        found = self._effects.in_bodies(used, Effect.PYTHON)
+        return [one.name for one in found if one.effects & Effect.SEND]
 
     def _handlers(self, body: Body, names: Iterable[str]) -> Iterator[Body]:
         return filter(None, (self._graph.resolution.handler(body.cell, name) for name in names))
@@ -128,25 +121,12 @@ class Slicer:
         callbacks = (done for done in self._handlers(body, [job + DONE]) if done.params)
         return any(n.Name(done.params[-1]) in walk(done.root) for done in callbacks)
 
-    def _reads(self, nodes: tuple[n.Node, ...]) -> Iterator[str]:
-        methods = (node for node in nodes if isinstance(node, n.Method))
-        overwritten = {id(one.target) for one in methods if one.name in ("set", "put", "append")}
-        for node in nodes:
-            if isinstance(node, n.Name | n.Field) and id(node) not in overwritten:
-                yield from [node.name] if node.name in self._slots else []
-            elif isinstance(node, n.Call) and node.name in _READERS:
-                yield _READERS[node.name]
 
-
-def _impure_functions(body: Body) -> Iterator[str]:
-    return (one.target for one in walk(body.root) if isinstance(one, n.PythonCall) and not one.pure)
-
-
-def _is_discarded(call: n.Node, body: Body, nodes: tuple[n.Node, ...]) -> bool:
+def _is_discarded(call: n.Node, body: Body, nodes: tuple[n.Node, ...], writes: bool) -> bool:
     """Return whether `call` is a statement whose value nothing can use."""
     blocks = (node for node in nodes if isinstance(node, n.Block))
     statements = [one for block in blocks for one in block.statements[:-1]]
-    if isinstance(body.root, n.Block) and any(slots_written(body.root)):
+    if isinstance(body.root, n.Block) and writes:
         is_helper = body.name.startswith("_")  # Other results go to clients.
         statements += () if is_helper else body.root.statements[-1:]
     values = (one.value for one in statements if isinstance(one, n.ExprStmt))

@@ -19,6 +19,7 @@ from somart.txn.job_status import record_end
 from somart.txn.transaction import CURRENT
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect, builtins_with
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..resolve import resolve
@@ -39,7 +40,7 @@ DAY = 86_400_000
 STARTED = "started"
 """The key of the time of the last restart, in the clock's table."""
 _RETRY_OPTIONS = ("pause", "timeout")
-_CLOCKS = ("now", "now_ms", "today")
+_CLOCKS = builtins_with(Effect.CLOCK)
 _TIMED = {n.Call, n.Property, n.Option, n.Duration}
 
 

@@ -15,8 +15,9 @@ from ..frontend.ast_walk import child_fields, walk
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import LIVE_KINDS, Program
 from ..frontend.source import Span
-from ..resolve import CallGraph
 from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
+from ..resolve.effects import effects_of
 from .external_stubs import PASSED
 from .slicing import slots_written
 
@@ -42,9 +43,8 @@ def instrument_coverage(program: Program) -> tuple[Program, list[CoverageBlock]]
 
 class _Instrumenter:
     def __init__(self, program: Program) -> None:
-        self._graph = graph = CallGraph(program)
+        self._graph = graph = call_graph(program)
         bodies = [body for body in graph.bodies if body.cell.kind in LIVE_KINDS]
-        self._runs = {id(b.root): [step.callee for step in graph.steps(b)] for b in bodies}
         self._bodies = {id(body.root): body for body in self._running(program, bodies)}
         self._writes = {root: self._written(b, b.root) for root, b in self._bodies.items()}
         self.parts: list[CoverageBlock] = []
@@ -61,34 +61,17 @@ class _Instrumenter:
             public = id(body.cell) in top and not body.name.startswith("_")
             return public or body.name.startswith(stored)
 
-        found = self._with_callees(list(filter(begins, bodies)))
+        found = self._graph.reachable(filter(begins, bodies))
         return (body for body in found if body.kind in _STATEMENTS and not body.native)
-
-    def _with_callees(self, bodies: list[Body]) -> list[Body]:
-        found = {id(body.root): body for body in bodies}
-        todo = list(found.values())
-        while todo:
-            for callee in self._runs.get(id(todo.pop().root), ()):
-                if id(callee.root) not in found:
-                    found[id(callee.root)] = callee
-                    todo.append(callee)
-        return list(found.values())
 
     def _written(self, body: Body, part: n.Node) -> Written:
         """Return the slots that `part` may write, directly or through its callees."""
-        steps = (step for node in walk(part) for step in self._graph.edges_at(body, node))
-        others = self._with_callees([step.callee for step in steps])
-        roots = (part, *(other.root for other in others))
-        return frozenset(name for root in roots for name in slots_written(root))
+        return slots_written(effects_of(self._graph.program).within(body, walk(part)))
 
     def _dependent_writes(self, body: Body) -> Written:
         """Return the slots that may be written with a value that `body` computes."""
         own = self._writes[id(body.root)]
-        callers = (
-            writes
-            for root, writes in self._writes.items()
-            if any(callee.root is body.root for callee in self._runs[root])
-        )
+        callers = (self._writes.get(id(edge.caller.root), ()) for edge in self._graph.callers(body))
         return own or own.union(*callers)
 
     # --- Tree rewriting ---------------------------------------------------------------------------

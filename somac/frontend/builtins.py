@@ -7,6 +7,7 @@ continues with the handlers. Each builtin is documented in `somac/reference/buil
 from __future__ import annotations
 
 from collections.abc import Iterable
+from enum import Flag
 from typing import Any
 
 from .lazy_dataclass import Frozen
@@ -15,11 +16,64 @@ MODEL_CALLS = "model calls"
 LINEAR_ALGEBRA = "linear algebra and risk functions"
 
 
+class Effect(Flag):
+    """What an operation does besides computing its result. See `somac.resolve.effects`."""
+
+    NONE = 0
+    READ_SLOT = 1 << 0
+    WRITE_SLOT = 1 << 1
+    READ_STATE = 1 << 2  # the first argument of a builtin with a state effect is the entity's id
+    TRANSITION = 1 << 3
+    FORGET = 1 << 4
+    NEXT_ID = 1 << 5
+    READ_JOBS = 1 << 6
+    ENQUEUE = 1 << 7
+    CANCEL = 1 << 8
+    EMIT = 1 << 9
+    PUBLISH = 1 << 10
+    SIGN_IN = 1 << 11
+    SIGN_OUT = 1 << 12
+    READ_STREAM = 1 << 13
+    WRITE_STREAM = 1 << 14
+    COMMIT = 1 << 15  # `each` commits between its steps
+    CLOCK = 1 << 16
+    RANDOM = 1 << 17
+    ENVIRONMENT = 1 << 18  # depends on the node's configuration or on the running job
+    PRINT = 1 << 19
+    SLEEP = 1 << 20
+    WORKER = 1 << 21  # waits for a worker thread
+    READ_FILE = 1 << 22
+    WRITE_FILE = 1 << 23
+    NETWORK = 1 << 24
+    SEND = 1 << 25  # may change another system
+    SUBSCRIBE = 1 << 26  # lets a peer call handlers
+    DELEGATE = 1 << 27
+    PYTHON = 1 << 28
+    INDIRECT_CALL = 1 << 29  # may call a lambda that was created elsewhere
+
+    ANY = 2 * INDIRECT_CALL - 1  # INDIRECT_CALL stays the highest bit
+    IMPURE = ANY & ~INDIRECT_CALL  # a lambda's effects count where it is created
+    WRITE_STATE = TRANSITION | FORGET
+    STATE = READ_STATE | WRITE_STATE
+    WRITE_JOBS = ENQUEUE | CANCEL
+    SESSION = SIGN_IN | SIGN_OUT
+    STREAM = READ_STREAM | WRITE_STREAM
+    STATEMENT = EMIT | WRITE_JOBS | COMMIT
+    WRITE_DATA = WRITE_SLOT | WRITE_STATE | WRITE_JOBS
+    TRANSACTIONAL = WRITE_DATA | NEXT_ID | EMIT | PUBLISH | SESSION
+    """The changes that need a transaction."""
+    IRREVOCABLE = SEND | WRITE_FILE | SUBSCRIBE
+    """The changes that survive a rollback, and are repeated if the transaction is retried."""
+    CHANGES = TRANSACTIONAL | IRREVOCABLE | WRITE_STREAM
+    REPEATABLE = READ_SLOT | READ_STATE | CLOCK | ENVIRONMENT
+    """The reads that a filter may make if the compiler is to repeat or skip it."""
+
+
 class Builtin(Frozen):
     """The compile-time properties of a builtin function.
 
-    * `effect` is "pure", "print", "clock", "random", "file" or "session" for plain calls, "context"
-      for methods of the cell, or "async".
+    * `convention` is how generated code calls it: "plain", "async", or "context" for a method of
+      the cell.
     * `result` is the result type, or None if it varies.
     * `pipe` is False if the name cannot be the right side of a pipe.
     * Arguments beyond `max_args` are evaluated and ignored.
@@ -31,7 +85,7 @@ class Builtin(Frozen):
 
     name: str
     min_args: int = 0
-    effect: str = "pure"
+    effects: Effect = Effect.NONE
     result: str | None = None
     family: str = "core"
     native_only: bool = False
@@ -41,6 +95,12 @@ class Builtin(Frozen):
     pairs: int | None = None
     lambda_only: bool = False
     late: bool = False
+    convention: str = "plain"
+
+    @property
+    def effect(self) -> str:
+        """The calling convention, or "pure" for a builtin without effects."""
+        return self.convention if self.effects else "pure"
 
 
 # Each entry is a builtin's name, its minimum number of arguments and its result type.
@@ -82,28 +142,41 @@ _PURE: dict[str, str] = {
     "templates": "render 0 String, render_each 0 String",
 }
 
-_EFFECTS: dict[tuple[str, str], str] = {
-    ("core", "print"): "print 0 Unit",
-    ("time", "clock"): "now 0 Int, now_ms 0 Int, today 0 String",
-    ("randomness", "random"): "random 0, uuid 0 String",
-    ("surroundings", "clock"): "env 1",
-    ("files", "file"): """
-        read_file 0, write_file 0, read_csv 0, write_csv 0, read_files 0 List,
-        par_read_files 0 List""",
-    ("templates", "file"): "load_template 0 String, load 0 String, include 0 String",
-    ("state machines", "context"): """
-        transition 0 Map, get_status 0 String, valid_transitions 0 List, forget 1 Bool""",
-    ("core", "context"): "next_id 0 Int",
-    ("events", "context"): "publish 0 Unit, delegate 0",
-    ("background jobs", "context"): "job_status 1, progress 2 Unit, sse_progress 1 Map",
-    ("time", "async"): "sleep 0 Unit",
-    ("HTTP client", "async"): "http_get 0, http_post 0, http_request 2 Map",
-    ("authentication", "session"): "sign_in 1 Unit, sign_out 0 Unit",
-    ("authentication", "clock"): "issue_token 1 String",
-    ("background jobs", "clock"): "call_key 0",
-    ("authentication", "async"): "hash_password 1 String, check_password 2 Bool",
-    ("events", "async"): "link 0 Map, subscribe 0 Map, ws_connect 0 Map, ws_send 0 Unit",
-}
+# Each row has a family, a calling convention, the effects, and entries as above.
+_IMPURE = (
+    ("core", "plain", Effect.PRINT, "print 0 Unit"),
+    ("time", "plain", Effect.CLOCK, "now 0 Int, now_ms 0 Int, today 0 String"),
+    ("randomness", "plain", Effect.RANDOM, "random 0, uuid 0 String"),
+    ("surroundings", "plain", Effect.ENVIRONMENT, "env 1"),
+    ("files", "plain", Effect.READ_FILE, "read_file 0, read_csv 0"),
+    ("files", "plain", Effect.WRITE_FILE, "write_file 0, write_csv 0"),
+    ("files", "plain", Effect.READ_FILE, "read_files 0 List, par_read_files 0 List"),
+    ("templates", "plain", Effect.READ_FILE, "load_template 0 String, load 0 String"),
+    ("templates", "plain", Effect.READ_FILE, "include 0 String"),
+    ("state machines", "context", Effect.TRANSITION, "transition 0 Map"),
+    ("state machines", "context", Effect.READ_STATE, "get_status 0 String"),
+    ("state machines", "context", Effect.READ_STATE, "valid_transitions 0 List"),
+    ("state machines", "context", Effect.FORGET, "forget 1 Bool"),
+    ("core", "context", Effect.NEXT_ID, "next_id 0 Int"),
+    ("events", "context", Effect.PUBLISH, "publish 0 Unit"),
+    ("events", "context", Effect.DELEGATE, "delegate 0"),
+    ("background jobs", "context", Effect.READ_JOBS, "job_status 1"),
+    ("background jobs", "context", Effect.WRITE_STREAM, "progress 2 Unit"),
+    ("background jobs", "context", Effect.READ_STREAM, "sse_progress 1 Map"),
+    ("time", "async", Effect.SLEEP, "sleep 0 Unit"),
+    ("HTTP client", "async", Effect.NETWORK, "http_get 0"),
+    ("HTTP client", "async", Effect.NETWORK | Effect.SEND, "http_post 0, http_request 2 Map"),
+    ("authentication", "plain", Effect.SIGN_IN, "sign_in 1 Unit"),
+    ("authentication", "plain", Effect.SIGN_OUT, "sign_out 0 Unit"),
+    ("authentication", "plain", Effect.CLOCK | Effect.ENVIRONMENT, "issue_token 1 String"),
+    ("background jobs", "plain", Effect.ENVIRONMENT, "call_key 0"),
+    ("authentication", "async", Effect.WORKER | Effect.RANDOM, "hash_password 1 String"),
+    ("authentication", "async", Effect.WORKER, "check_password 2 Bool"),
+    ("events", "async", Effect.NETWORK, "link 0 Map, ws_connect 0 Map"),
+    ("events", "async", Effect.NETWORK | Effect.SUBSCRIBE, "subscribe 0 Map"),
+    ("events", "async", Effect.NETWORK | Effect.SEND, "ws_send 0 Unit"),
+)
+_NATIVE_EFFECTS = {"read_stdin": Effect.READ_FILE, "write_str": Effect.PRINT}
 
 _LATE = """
     issue_token
@@ -185,6 +258,7 @@ def _builtin(name: str, least: int, **more: Any) -> Builtin:
         least,
         max_args=_MOST_OF.get(name),
         pairs=_PAIRS.get(name),
+        pipe=name not in AFTER_PIPE_EXCLUDED,
         late=name in _LATE_NAMES,
         **more,
     )
@@ -194,10 +268,11 @@ def _catalogue() -> Iterable[Builtin]:
     for family, table in _PURE.items():
         for name, least, result in _rows(table):
             yield _builtin(name, least, result=result, family=family)
-    for (family, effect), table in _EFFECTS.items():
+    for family, convention, effects, table in _IMPURE:
         for name, least, result in _rows(table):
-            pipe = name not in AFTER_PIPE_EXCLUDED
-            yield _builtin(name, least, effect=effect, result=result, family=family, pipe=pipe)
+            yield _builtin(
+                name, least, effects=effects, result=result, family=family, convention=convention
+            )
     for name, least, result in _rows(_LAMBDA_ONLY):
         yield _builtin(name, least, result=result, family="higher order", lambda_only=True)
     for family, table in ((MODEL_CALLS, _MODEL), (LINEAR_ALGEBRA, _MATRICES)):
@@ -209,7 +284,9 @@ BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
 """The builtins of ordinary (not `[native]`) handlers, by name."""
 
 NATIVE: dict[str, Builtin] = {
-    name: Builtin(name, least, result=result, family="native", native_only=True)
+    name: Builtin(
+        name, least, _NATIVE_EFFECTS.get(name, Effect.NONE), result, "native", native_only=True
+    )
     for name, least, result in _rows(_NATIVE)
 }
 """The builtins of `[native]` handlers. Other handlers have their own `regex_…` builtins."""
@@ -217,7 +294,7 @@ NATIVE: dict[str, Builtin] = {
 TEST_REQUEST = "test request"  # no program can write this name
 
 IN_TESTS: dict[str, Builtin] = {
-    name: Builtin(name, least, "clock", result, "tests", max_args=most)
+    name: Builtin(name, least, Effect.ENVIRONMENT, result, "tests", max_args=most)
     for name, least, most, result in (
         ("as_user", 1, 2, "Unit"),
         ("advance_clock", 1, 1, "Unit"),
@@ -238,18 +315,14 @@ HIGHER_ORDER: frozenset[str] = frozenset(
     {"map"} | {b.name for b in BUILTINS.values() if b.lambda_only}
 )
 
-PROGRESS: frozenset[str] = frozenset({"progress", "sse_progress"})
-"""The builtins that use a cell's progress streams."""
 
-IRREVOCABLE: frozenset[str] = frozenset(
-    {"http_post", "http_request", "write_file", "write_csv", "ws_send", "subscribe"}
-)
-"""Builtins whose external effects survive a rollback and are repeated if the transaction is
-retried.
+def builtins_with(effects: Effect) -> frozenset[str]:
+    """Return the names of the builtins that have any of `effects`, for unresolved code."""
+    return frozenset(name for name, builtin in BUILTINS.items() if builtin.effects & effects)
 
-The other builtins print, only read (`http_get`, `read_file`), are idempotent (`link`,
-`ws_connect`), or are deferred until the commit (`publish`, `emit`).
-"""
+
+PROGRESS = builtins_with(Effect.STREAM)
+
 
 _SUGGESTIONS = """
     print len push map list filter sort_by filter_by to_string to_int to_float from_json to_json

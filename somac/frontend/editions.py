@@ -22,6 +22,7 @@ ERRORS: Mapping[str, str] = {
     **dict.fromkeys(("W108", "W109"), "2027"),  # `unique` without effect
     "W167": "2027",  # `reference` without effect
     **dict.fromkeys(("A341", "A370", "A371", "A372"), "2027"),  # types
+    **dict.fromkeys(("W168", "W190", "W232", "W254"), "2028"),  # effects
 }
 """The codes that are warnings in older editions, and the edition that makes each an error."""
 

@@ -10,6 +10,7 @@ from ..frontend.program import Program, handlers_of
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import BuiltinCall, resolve
+from ..typecheck import infer
 
 WARNING, INFO = "warning", "info"
 
@@ -30,6 +31,7 @@ class LintContext:
 
     def __init__(self, program: Program, body: Body) -> None:
         self.body = body
+        self.types = infer(program)
         self._resolution = resolve(program)
 
     @cached_property

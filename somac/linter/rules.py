@@ -9,10 +9,27 @@ from pathlib import Path
 from ..frontend import nodes as n
 from ..frontend.program import LIVE_KINDS, Program
 from ..resolve.bodies import statement_bodies
+from ..typecheck.context import quoted
+from ..typecheck.model import Absence
 from .cell_structure import empty_handler, if_chain, private_helper
-from .findings import Lint, LintContext
+from .findings import WARNING, Lint, LintContext
 from .redundant_json import redundant_from_json, redundant_to_json
-from .unchecked_get import unchecked_get
+
+
+def unchecked_get(context: LintContext) -> Iterator[Lint]:
+    """Report each `get` whose result, according to the type checker, is used without a test.
+
+    These are the ones that `check` reports, and those on slots with no specific value type.
+    """
+    for node in filter(context.types.is_used_untested, context.nodes):
+        is_typed = context.types.of(node).absence is Absence.CHECKED
+        if isinstance(node, n.Method) and node.name == "get":
+            name = quoted(node.target)
+            if is_typed or context.slot_call(node, "get"):
+                message = f"unchecked {name}.get(): it returns () if the key is missing"
+                fix = f"give a default (`{name}.get(key) ?? …`) or compare with () first"
+                yield Lint("unchecked_get", WARNING, node.span.line, message, fix)
+
 
 PLACE_RULES: tuple[Callable[[LintContext], Iterator[Lint]], ...] = (
     redundant_to_json,

@@ -7,7 +7,7 @@ from dataclasses import replace
 from fractions import Fraction
 
 from ..frontend import nodes as n
-from ..frontend.builtins import HIGHER_ORDER, Builtin
+from ..frontend.builtins import HIGHER_ORDER, Builtin, Effect
 from . import assumptions
 from . import terms as t
 from . import values as v
@@ -40,7 +40,7 @@ class Builtins:
         args = [code.value(arg) for arg in written]
         if not all(arg.cases for arg in args):
             return v.NOTHING
-        if builtin.effect == "context":
+        if builtin.convention == "context":
             return self._of_cell(builtin, args, written, node)
         if name == "map" and not (args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)):
             return self._with(v.of_map({}, t.ZERO), args, node)
@@ -89,7 +89,7 @@ class Builtins:
         if used is t.FALSE:
             return v.NOTHING
         types = (builtin.result,) if builtin.result in v.ANY else _RESULTS.get(builtin.name, v.ANY)
-        if builtin.effect != "pure":
+        if builtin.effects:
             self._run.may_fail(t.FALSE if builtin.name in _NEVER_FAIL else used)
             return self._run.unknown(types)
         if any(tuple(arg.cases) not in ((INT,), (STRING,)) for arg in args):
@@ -122,7 +122,7 @@ class Builtins:
                 if is_literal and cell.literal and name.literal and len(callees) == 1:
                     return code.call(callees[0], rest, node)
                 return code.unknown_call("`delegate` with a computed name", node, callees)
-            case "transition" | "forget" | "next_id", _:
+            case _ if builtin.effects & (Effect.WRITE_DATA | Effect.NEXT_ID):
                 raise Unmodelled(f"`{builtin.name}` with these arguments", node)
         return self._ops.opaque(TRUE, f"`{builtin.name}`", node)
 

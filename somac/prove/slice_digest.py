@@ -28,7 +28,7 @@ def slice_digest(model: ProgramModel, manifest: Manifest) -> str:
         body for body in context.graph.bodies if body.kind == "rule" or body.name in START_HOOKS
     ]
     roots += (step.body for step in steps if step.body is not None)
-    needed = {id(body.root) for body in context.reachable(roots)}
+    needed = {id(body.root) for body in context.graph.reachable(roots)}
 
     def blanked(section: n.Section) -> n.Section:
         if isinstance(section, n.Handler | n.Every | n.After | n.Test):

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.printer import calendar_text
-from ..frontend.program import handlers_of, sections
+from ..frontend.program import LIVE_KINDS, handlers_of, sections
 
 RULE_NAMES = ("_id",)
 MACHINE_NAMES = ("_from", "_to", "_id")
@@ -43,6 +43,16 @@ class Body(Frozen):
     def takes(self, count: int) -> bool:
         """Return whether a call may pass `count` arguments."""
         return self.least <= count <= len(self.params)
+
+    @property
+    def is_entry(self) -> bool:
+        """Whether the runtime can start this body: it is a handler or timer of a live cell."""
+        return self.cell.kind in LIVE_KINDS and self.kind in ("handler", "every", "after")
+
+    @property
+    def is_test(self) -> bool:
+        """Whether this is test code, which makes calls but is never called."""
+        return self.kind in ("assert", "property", "test")
 
     @property
     def native(self) -> bool:

@@ -5,10 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from ..frontend import nodes as n
-from ..frontend.builtins import IRREVOCABLE
-
-READING = frozenset({"GET", "HEAD", "OPTIONS"})
-"""The safe (read-only) HTTP methods."""
 
 
 def calls(nodes: Iterable[n.Node]) -> Iterator[tuple[str, tuple[n.Expr, ...], n.Node]]:
@@ -37,13 +33,6 @@ def pipe_parts(node: n.Pipe) -> tuple[n.Node, str, tuple[n.Expr, ...]] | None:
 def is_piped(node: n.Node, args: Sequence[n.Node]) -> bool:
     """Return whether the first of `args` was piped in. `node` is the callee node."""
     return not isinstance(node, n.Call) or len(node.args) < len(args)
-
-
-def is_irrevocable(name: str, args: Sequence[n.Node]) -> bool:
-    """Return whether a builtin call may have an external effect that cannot be rolled back."""
-    if name == "http_request" and args:
-        return (literal_string(args[0]) or "").upper() not in READING
-    return name in IRREVOCABLE
 
 
 def literal_string(node: n.Node) -> str | None:

@@ -7,7 +7,10 @@ runs the invariants of its memory block.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
+
+from somart.base.graphs import strongly_connected_components
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -15,7 +18,7 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, sections
 from ..frontend.slot_operations import WRITES
 from .bodies import Body, all_bodies
-from .call_syntax import pipe_parts
+from .call_syntax import literal_string, pipe_parts
 from .name_resolution import BuiltinCall, HandlerCall, resolve
 
 
@@ -23,6 +26,7 @@ class CallEdge(Frozen):
     """A call from `caller` to `callee` at `node`.
 
     `way` is "call", "delegate", "emit", "transition" or "invariant". The last two have no `args`.
+    A `computed` edge leads to one of the candidates of a `delegate` whose target is not a literal.
     """
 
     caller: Body
@@ -30,6 +34,15 @@ class CallEdge(Frozen):
     node: n.Node
     way: str
     args: tuple[n.Node, ...] = ()
+    computed: bool = False
+
+
+def call_graph(program: Program) -> CallGraph:
+    """Return the program's call graph, creating and caching it on first use."""
+    found = program.answers.get(CallGraph)
+    if not isinstance(found, CallGraph):
+        found = program.answers[CallGraph] = CallGraph(program)
+    return found
 
 
 class CallGraph:
@@ -42,17 +55,71 @@ class CallGraph:
         for cell in program.all_cells:
             for body in all_bodies(cell):
                 self._by_root[id(body.root)] = body
-        self._callees: dict[int, tuple[Body, ...]] = {}  # Lazy cache, by id of the body's root.
+        self._edges: dict[int, tuple[CallEdge, ...]] = {}  # by id of the body's root.
 
     @property
     def bodies(self) -> tuple[Body, ...]:
         """All bodies, cell by cell."""
         return tuple(self._by_root.values())
 
-    def steps(self, body: Body) -> Iterator[CallEdge]:
-        """Yield the edges to everything that `body` may call directly."""
-        for node in self.resolution.nodes(body):
-            yield from self.edges_at(body, node)
+    def steps(self, body: Body) -> tuple[CallEdge, ...]:
+        """Return the edges to everything that `body` may call directly."""
+        if id(body.root) not in self._edges:
+            edges = (e for node in self.resolution.nodes(body) for e in self.edges_at(body, node))
+            self._edges[id(body.root)] = tuple(edges)
+        return self._edges[id(body.root)]
+
+    def callees(self, body: Body) -> list[Body]:
+        """Return the bodies that `body` may call directly."""
+        return [edge.callee for edge in self.steps(body)]
+
+    def named_callees(self, body: Body) -> list[Body]:
+        """Return the callees without the candidates of a computed `delegate`, for warnings."""
+        return [edge.callee for edge in self.steps(body) if not edge.computed]
+
+    def callers(self, body: Body) -> Sequence[CallEdge]:
+        """Return the edges that lead to `body`."""
+        return self._incoming.get(id(body.root), ())
+
+    @cached_property
+    def _incoming(self) -> dict[int, list[CallEdge]]:
+        found: dict[int, list[CallEdge]] = {}
+        for body in self.bodies:
+            for edge in self.steps(body):
+                found.setdefault(id(edge.callee.root), []).append(edge)
+        return found
+
+    def reachable(
+        self, bodies: Iterable[Body], successors: Callable[[Body], Iterable[Body]] | None = None
+    ) -> list[Body]:
+        """Return `bodies` and their transitive `successors`, by default callees, nearest first."""
+        found: dict[int, Body] = {}
+        queue = list(bodies)
+        for body in queue:  # grows during iteration
+            if id(body.root) not in found:
+                found[id(body.root)] = body
+                queue += (successors or self.callees)(body)
+        return list(found.values())
+
+    def reaching(self, bodies: Iterable[Body]) -> list[Body]:
+        """Return `bodies` and all that may run one of them, nearest first."""
+        return self.reachable(bodies, lambda body: (edge.caller for edge in self.callers(body)))
+
+    def paths_from(self, start: Body) -> Iterator[tuple[Body, CallEdge | None]]:
+        """Yield the bodies reachable from `start`, each with the first edge of a shortest path."""
+        first: dict[int, CallEdge | None] = {id(start.root): None}
+        for body in self.reachable([start]):
+            yield body, first[id(body.root)]
+            for edge in self.steps(body):
+                first.setdefault(id(edge.callee.root), first[id(body.root)] or edge)
+
+    def components(self) -> list[list[Body]]:
+        """Return the groups of mutually recursive bodies, callees first."""
+        bodies = self.bodies
+        number = {root: at for at, root in enumerate(self._by_root)}
+        successors = [[number[id(one.root)] for one in self.callees(body)] for body in bodies]
+        found = strongly_connected_components(successors, [True] * len(bodies))
+        return [[bodies[at] for at in component] for component in found]
 
     def edges_at(self, body: Body, node: n.Node) -> Iterator[CallEdge]:
         """Yield the edges that start at `node`, excluding those of its descendants."""
@@ -71,23 +138,8 @@ class CallGraph:
 
     def returns(self, body: Body, part: n.Node) -> bool:
         """Return whether `part` may call `body` again, directly or indirectly."""
-        pending = [step.callee for node in walk(part) for step in self.edges_at(body, node)]
-        seen = {id(callee.root) for callee in pending}
-        while pending:
-            current = pending.pop()
-            if current.root is body.root:
-                return True
-            for callee in self._run_by(current):
-                if id(callee.root) not in seen:
-                    seen.add(id(callee.root))
-                    pending.append(callee)
-        return False
-
-    def _run_by(self, body: Body) -> tuple[Body, ...]:
-        found = self._callees.get(id(body.root))
-        if found is None:
-            found = self._callees[id(body.root)] = tuple(step.callee for step in self.steps(body))
-        return found
+        callees = (edge.callee for node in walk(part) for edge in self.edges_at(body, node))
+        return any(one.root is body.root for one in self.reachable(callees))
 
     def _called(
         self, body: Body, node: n.Node, name: str, args: tuple[n.Node, ...]
@@ -97,8 +149,9 @@ class CallGraph:
             yield CallEdge(body, target.body, node, "call", args)
         elif isinstance(target, BuiltinCall):
             given = args[2:] if name == "delegate" else ()
+            computed = name == "delegate" and None in map(literal_string, args[:2])
             for callee in self.run_by_builtin(body, name, args):
-                yield CallEdge(body, callee, node, name, given)
+                yield CallEdge(body, callee, node, name, given, computed)
 
     def run_by_builtin(self, body: Body, name: str, args: Sequence[n.Node]) -> Iterator[Body]:
         """Yield the bodies that a builtin may run. Only `delegate` and `transition` run any."""

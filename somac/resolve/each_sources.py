@@ -11,12 +11,14 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import HIGHER_ORDER, Effect
 from ..frontend.printer import type_text
 from ..frontend.slot_operations import OPERATIONS
 from .bodies import Body
-from .call_syntax import calls, pipe_parts
+from .call_syntax import pipe_parts
 from .callgraph import CallGraph
-from .name_resolution import BuiltinCall, FoundSlot, LocalCall
+from .effects import combined, effects_of
+from .name_resolution import BuiltinCall, FoundSlot
 from .scopes import Var
 
 _FILTERS = frozenset({"filter", "filter_by"})
@@ -26,8 +28,6 @@ _SELECTIONS = _FILTERS | {
 }
 """The builtins that return some of their input's items unchanged."""
 _ROWS = frozenset({"values", "list"})
-_REPEATABLE = frozenset({"pure", "clock"})
-_STATE_READS = frozenset({"get_status", "valid_transitions"})
 
 
 class Stage(NamedTuple):
@@ -54,7 +54,7 @@ class RowSource(NamedTuple):
 class _SlotUse(NamedTuple):
     slot: n.Slot
     operation: str
-    node: n.Field | n.Method
+    node: n.Node
     writes: bool
 
 
@@ -62,7 +62,7 @@ class EachSources:
     """The sources of the `each` loops in one body."""
 
     def __init__(self, graph: CallGraph, body: Body) -> None:
-        self._graph = graph
+        self._effects = effects_of(graph.program)
         self._body = body
         self._resolution = graph.resolution
         self._scopes = self._resolution.scopes(body)
@@ -157,7 +157,11 @@ class EachSources:
         would drop rows that the program has selected.
         """
         nodes = [node for arg in stage.args[1:] for node in self._walk(self._inlined(arg))]
-        if not all(self._is_pure(body, node) for body, node in self._reached(nodes)):
+        # A lambda that is passed to a higher-order builtin is judged where it is written.
+        found = (
+            op for op in self._effects.within(self._body, nodes) if op.name not in HIGHER_ORDER
+        )
+        if combined(found) not in Effect.REPEATABLE:
             return False
         if self._order[id(stage.node)] < self._order[id(each)] and self._may_differ(nodes, between):
             return False
@@ -185,52 +189,21 @@ class EachSources:
         written = {id(use.slot) for use in self._slot_uses(between) if use.writes}
         if any(id(use.slot) in written for use in self._slot_uses(nodes)):
             return True
-        moves = not {"transition", "forget"}.isdisjoint(self._called(between))
-        return moves and bool(_STATE_READS & self._called(nodes))
+        changes, reads = (combined(self._effects.within(self._body, p)) for p in (between, nodes))
+        return bool(changes & Effect.WRITE_STATE and reads & Effect.READ_STATE)
 
-    def _is_row_lookup(self, node: n.Field | n.Method) -> bool:
+    def _is_row_lookup(self, node: n.Node) -> bool:
         """Return whether a slot is read by a key that depends on the filter's row."""
         args = node.args if isinstance(node, n.Method) else ()
         used = (self._scopes.var(inner) for arg in args for inner in self._walk(arg))
         return any(var is not None and var.origin == "lambda" for var in used)
-
-    def _is_pure(self, body: Body, node: n.Node) -> bool:
-        if isinstance(node, n.Emit | n.Later | n.PythonCall):
-            return False
-        if isinstance(node, n.Method | n.Field):
-            operation = OPERATIONS.get(node.name)
-            is_write = operation is not None and operation.writes
-            return not is_write or self._resolution.slot(body, node.target) is None
-        if isinstance(node, n.Call) and id(node) in self._resolution.scopes(body).piped:
-            return True  # judged with its pipe
-        for name, args, callee in calls([node]):
-            target = self._resolution.call(body, callee, name, args)
-            if isinstance(target, BuiltinCall):
-                return target.builtin.effect in _REPEATABLE or name in _STATE_READS
-            return not isinstance(target, LocalCall)
-        return True
 
     # --- Effects ----------------------------------------------------------------------------------
 
     def _walk(self, node: n.Node) -> Iterator[n.Node]:
         return iter(walk(node, self._scopes.runs))
 
-    def _reached(self, nodes: Iterable[n.Node]) -> list[tuple[Body, n.Node]]:
-        """Return `nodes` and the nodes of all bodies that they may call, each with its body."""
-        found, seen = [(self._body, node) for node in nodes], set()
-        for body, node in found:  # The list grows during iteration.
-            for edge in self._graph.edges_at(body, node):
-                if id(edge.callee.root) not in seen:
-                    seen.add(id(edge.callee.root))
-                    found += [(edge.callee, one) for one in self._resolution.nodes(edge.callee)]
-        return found
-
-    def _called(self, nodes: Iterable[n.Node]) -> set[str]:
-        return {name for name, _, _ in calls(node for _, node in self._reached(nodes))}
-
     def _slot_uses(self, nodes: Iterable[n.Node]) -> Iterator[_SlotUse]:
-        for body, node in self._reached(nodes):
-            if isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
-                slot, operation = self._resolution.slot(body, node.target), OPERATIONS[node.name]
-                if slot is not None:
-                    yield _SlotUse(slot[1], operation.name, node, operation.writes)
+        for one in self._effects.within(self._body, nodes):
+            if one.slot is not None:
+                yield _SlotUse(one.slot[1], one.name, one.node, one.effects is Effect.WRITE_SLOT)

@@ -12,18 +12,17 @@ from somart.model.program_spec import IN_VALUES
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, walk
+from ..frontend.builtins import Effect
 from ..frontend.program import Program, sections
 from .bodies import Body
-from .call_syntax import calls
-from .callgraph import CallGraph
-from .name_resolution import BuiltinCall
+from .callgraph import call_graph
+from .effects import effects_of
 from .stored_names import stored_names
 
 Origins = set[tuple[str, str]]
 """The counters from which a value may come, each with the name of the body that draws from it."""
 
 _RESULT = ""
-_STORES = ("set", "put", "append", "push")
 
 
 def id_sources(program: Program) -> dict[str, dict[str, str]]:
@@ -40,8 +39,9 @@ def id_sources(program: Program) -> dict[str, dict[str, str]]:
 class _IdFlow:
     def __init__(self, program: Program) -> None:
         self._program = program
-        self._graph = CallGraph(program)
+        self._graph = call_graph(program)
         self._resolution = self._graph.resolution
+        self._effects = effects_of(program)
         self._names = stored_names(program)
         self._bodies = [body for body in self._graph.bodies if body.cell.kind != "test"]
         self._held: defaultdict[tuple[int, str], Origins] = defaultdict(set)
@@ -96,25 +96,20 @@ class _IdFlow:
         return found
 
     def _draws(self, body: Body, node: n.Node) -> bool:
-        if not (isinstance(node, n.Call) and node.name == "next_id"):
-            return False
-        return isinstance(self._resolution.call(body, node, node.name, node.args), BuiltinCall)
+        operation = self._effects.at(body, node)
+        return operation is not None and Effect.NEXT_ID in operation.effects
 
     def _is_slot_operation(self, body: Body, node: n.Node) -> bool:
         return isinstance(node, n.Method) and self._resolution.slot(body, node.target) is not None
 
     def _keys(self, body: Body) -> Iterator[tuple[str, n.Node]]:
         """Yield the table and the key of each write in a body, and its value."""
-        nodes = self._resolution.nodes(body)
-        for node in nodes:
-            if not (isinstance(node, n.Method) and node.name in _STORES and node.args):
-                continue
-            if (slot := self._resolution.slot(body, node.target)) is not None:
-                *keys, value = node.args
+        for *_, name, args, slot in self._effects.own(body, Effect.WRITE_SLOT | Effect.TRANSITION):
+            if slot is not None and args and name != "delete":
+                *keys, value = args
                 yield from ((self._names.of(*slot), key) for key in keys[:1])
                 yield self._names.of(*slot) + IN_VALUES, value
-        for name, args, _ in calls(nodes):
-            if name == "transition" and args:
+            elif slot is None and args:
                 owners = [body.cell] if sections(body.cell, n.Machine) else self._program.live
                 for cell in owners:
                     for machine in sections(cell, n.Machine):

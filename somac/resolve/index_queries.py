@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect, builtins_with
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, sections
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
@@ -41,7 +42,7 @@ _FEW = frozenset({"find", "any"})
 """The filters that stop at the first matching row."""
 _FIRST = frozenset({"top", "take", "first"})
 _TURNED = {"==": "==", "<": ">", ">": "<", "<=": ">=", ">=": "<="}
-_QUIET = frozenset({"pure", "clock"})
+_STATE_READS = builtins_with(Effect.READ_STATE)
 
 
 class ColumnPredicate(Frozen):
@@ -404,7 +405,7 @@ class QueryFinder:
                 return False
             if isinstance(node, n.Field) and self.resolution.slot(self.body, node.target):
                 return False
-            if isinstance(node, n.Call) and node.name == "get_status":
+            if isinstance(node, n.Call) and node.name in _STATE_READS:
                 return False
         return True
 
@@ -424,7 +425,7 @@ class QueryFinder:
         target = self.resolution.call(self.body, node, node.name, node.args)
         if not isinstance(target, BuiltinCall):
             return False
-        return target.builtin.effect in _QUIET or node.name == "get_status"
+        return target.builtin.effects in Effect.REPEATABLE
 
 
 _WAYS: tuple[list[str | None], ...] = ([], ["desc"], ["asc"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
@@ -62,6 +63,15 @@ def job_calls(program: Program) -> tuple[JobCall, ...]:
         for node in resolution.nodes(body)
         if isinstance(node, n.Later)
     )
+
+
+def job_targets(program: Program) -> defaultdict[int, list[Body]]:
+    """Map the id of each body's root to the handlers and callbacks of the jobs it enqueues."""
+    found: defaultdict[int, list[Body]] = defaultdict(list)
+    for call in job_calls(program):
+        if not call.cancels:
+            found[id(call.caller.root)] += filter(None, (call.callee, call.done, call.failed))
+    return found
 
 
 def _job_call(resolution: Resolution, body: Body, node: n.Later) -> JobCall:

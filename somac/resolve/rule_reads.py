@@ -7,20 +7,19 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect
 from ..frontend.program import Program, sections
-from ..frontend.slot_operations import OPERATIONS
 from .bodies import Body, rule_body
 from .call_syntax import calls
+from .effects import Operation, effects_of
 from .key_queries import tuple_key
 from .name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
 from .scopes import Var
 
 RULE_HANDLER = "_soma_rule_"
 """The name prefix of the handlers into which the verifier converts rules."""
-_STATE_READS = ("get_status", "valid_transitions")
 _SELECTIONS = ("filter", "count", "any", "find")
 """The builtins whose result does not depend on the items for which their lambda is false."""
-_EFFECTS = {n.Emit: "emit", n.Later: "later", n.Cancel: "cancel", n.Each: "each"}
 
 
 class Read(NamedTuple):
@@ -87,8 +86,8 @@ class _BodyReads:
             if isinstance(target, HandlerCall):
                 positions = tuple(at for at, arg in enumerate(args) if self._take_id(arg))
                 callees.append((target.body, positions))
-            elif isinstance(target, BuiltinCall):
-                self._builtin(target, args, node)
+            elif isinstance(target, BuiltinCall) and name in _SELECTIONS and len(args) == 2:
+                self._selection(*args)
         for node in nodes:  # parents first, so a slot operation comes before its key
             self._node(node)
         return callees
@@ -103,21 +102,11 @@ class _BodyReads:
             self._accounted.add(id(node))
         return self._is_id(node)
 
-    def _builtin(self, target: BuiltinCall, args: tuple[n.Expr, ...], node: n.Node) -> None:
-        name = target.builtin.name
-        if name in _STATE_READS:
-            rows = "key" if args and self._take_id(args[0]) else "any"
-            owner = self._resolution.machine_cell(self._body.cell)
-            if owner is not None:
-                self._found.reads.append(Read(owner, sections(owner, n.Machine)[0], node, rows))
-        elif target.builtin.effect != "pure":
-            self._found.effects.append((node, name))
-        elif name in _SELECTIONS and len(args) == 2 and isinstance(args[1], n.Lambda):
-            self._selection(args[0], args[1])
-
-    def _selection(self, source: n.Expr, test: n.Lambda) -> None:
+    def _selection(self, source: n.Expr, test: n.Expr) -> None:
         """Recognize `slot.values |> filter(row => row.field == _id && …)`."""
-        if not isinstance(source, n.Field) or source.name != "values":
+        if not (
+            isinstance(source, n.Field) and source.name == "values" and isinstance(test, n.Lambda)
+        ):
             return
         slot = self._resolution.slot(self._body, source.target)
         for left, right in _equalities(test.body) if slot is not None else ():
@@ -139,22 +128,22 @@ class _BodyReads:
             return
         if self._is_id(node) or (isinstance(node, n.Assign) and node.name in self._names):
             self._found.other_uses.append(node)
-        elif type(node) in _EFFECTS or isinstance(node, n.PythonCall):
-            self._found.effects.append((node, _EFFECTS.get(type(node), "python")))
-        elif isinstance(node, n.Field | n.Method):
-            slot = self._resolution.slot(self._body, node.target)
-            if slot is not None:
-                self._slot_operation(*slot, node)
+        elif operation := effects_of(self._resolution.program).at(self._body, node):
+            self._operation(operation)
 
-    def _slot_operation(self, cell: n.Cell, slot: n.Slot, node: n.Field | n.Method) -> None:
-        operation = OPERATIONS.get(node.name)
-        args = node.args if isinstance(node, n.Method) else ()
-        if operation is not None and operation.writes:
-            self._found.effects.append((node, f"{slot.name}.{node.name}"))
-            return
-        is_lookup = operation is not None and operation.name in ("get", "has") and bool(args)
-        by_key = is_lookup and not tuple_key(slot) and self._take_id(args[0])
-        self._found.reads.append(Read(cell, slot, node, "key" if by_key else "any"))
+    def _operation(self, operation: Operation) -> None:
+        _, node, effects, name, args, slot = operation
+        if effects is Effect.READ_STATE:
+            rows = "key" if args and self._take_id(args[0]) else "any"
+            owner = self._resolution.machine_cell(self._body.cell)
+            if owner is not None:
+                self._found.reads.append(Read(owner, sections(owner, n.Machine)[0], node, rows))
+        elif effects is Effect.READ_SLOT and slot is not None:
+            is_lookup = name in ("get", "has") and bool(args) and not tuple_key(slot[1])
+            rows = "key" if is_lookup and self._take_id(args[0]) else "any"
+            self._found.reads.append(Read(*slot, node, rows))
+        elif effects & Effect.IMPURE:
+            self._found.effects.append((node, f"{slot[1].name}.{name}" if slot else name))
 
 
 def _equalities(condition: n.Node) -> Iterator[tuple[n.Expr, n.Expr]]:

@@ -69,11 +69,16 @@ class BodyChecker:
             rule = _RULES.get(type(node))
             found = rule(self.context, node) if rule else _FLOW.get(type(node), _other)(self, node)
             self._depth -= 1
-            if found.absence is Absence.CHECKED and isinstance(node, _PATHS):
-                tested = self.narrowing.holds(self.narrowing.path(node))
-                found = found.present if tested else found._replace(cause=found.cause or id(node))
+            if (found.cause or found.absence is Absence.CHECKED) and isinstance(node, _PATHS):
+                found = self._narrowed(node, found)
         self.context.types[id(node)] = found
         return found
+
+    def _narrowed(self, node: n.Node, found: Type) -> Type:
+        """Return the type of a value that may be `()`, given the tests that precede it."""
+        if self.narrowing.holds(self.narrowing.path(node)):
+            return found.present if found.absence is Absence.CHECKED else found._replace(cause=0)
+        return found._replace(cause=id(node)) if found.cause in (0, t.LOOKUP) else found
 
     # --- Variables --------------------------------------------------------------------------------
 
@@ -89,7 +94,7 @@ class BodyChecker:
     def _write(self, node: n.Node, kind: Type) -> Var | None:
         var = self.context.scopes.var(node)
         if var is not None:
-            self.flow.set(var, t.ANY if kind.dynamic else kind)
+            self.flow.set(var, t.ANY._replace(cause=kind.cause) if kind.dynamic else kind)
             self.narrowing.invalidate(var)
         return var
 
@@ -106,6 +111,7 @@ class BodyChecker:
         before = self.flow.get(context.scopes.var(node)) or t.ANY
         divisor = found if node.op == "/=" else None
         if node.op != "=":
+            context.untested.add(before.cause)
             if before.absence is Absence.CHECKED:
                 message = f"`{node.op}`: `{node.name}` may be `()`, as its type is {before}"
                 context.reject(node, message, "give it a default with `??`")

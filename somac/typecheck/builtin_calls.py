@@ -385,7 +385,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "select": _select,
     "agg": _agg,
     "join": _joined,
-    "nth": lambda call: call.item.optional(Absence.UNCHECKED),
+    "nth": lambda call: call.item.optional(Absence.UNCHECKED)._replace(cause=t.LOOKUP),
     "enumerate": lambda call: t.list_of(t.shape({"index": t.INT, "value": call.item})),
     "zip": lambda call: t.list_of(t.shape({"left": call.item, "right": call.type(1).element})),
     "distinct": lambda call: t.list_of(call.column().present) if call.args[1:] else call.items,

@@ -49,6 +49,7 @@ class BodyContext:
         self.flow = Flow()
         self.narrowing = Narrowing(resolution, body, self.flow)
         self.mismatches: list[Mismatch] = []
+        self.untested: set[int] = set()
 
     def type(self, node: n.Node) -> Type:
         """Return the type that has been inferred for `node`."""
@@ -67,6 +68,8 @@ class BodyContext:
     def present(self, node: n.Node, use: str) -> Type:
         """Return the type of a value that must not be `()`, and report if it may be."""
         found = self.type(node)
+        if self.flow.reachable:
+            self.untested.add(found.cause)
         if found.absence is Absence.CHECKED:
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"

@@ -154,31 +154,37 @@ class Declarations:
         if value.kind == "Map":
             return None
         if value.kind == "Shape":
-            return self._field_misfit(value, wanted.name)
+            return next(self.field_misfits(value, wanted.name), None)
         pair = value.name, wanted.name
         if value.name != wanted.name and pair not in self._compared:
             self._compared[pair] = None  # assumed while comparing, as records may be recursive
-            if self._field_misfit(value, wanted.name) is not None:
+            if next(self.field_misfits(value, wanted.name), None) is not None:
                 self._compared[pair] = _different(value.present, wanted.present)
         return self._compared.get(pair)
 
-    def _field_misfit(self, value: Type, record: str) -> Misfit | None:
+    def field_misfits(self, value: Type, record: str) -> Iterator[Misfit]:
+        """Yield the mismatched, unknown and missing fields of a value that must be a `record`."""
+        misspelled = set()
         given, fields = self.fields(value) or {}, self._fields[record]
         for name, field in given.items():
             if name in fields:
                 if found := self.misfit(field, fields[name]):
-                    return _inside(f"field '{name}' of '{record}'", found, field)
+                    yield _inside(f"field '{name}' of '{record}'", found, field)
             elif name != RECORD_MARK:
                 near = nearest(name, fields)
                 meant = f" (did you mean '{near}'?)" if near else ""
                 fix = f"use a field of {record}: {', '.join(fields)}"
-                return Misfit(f"'{record}' has no field '{name}'{meant}", fix, field.origin)
+                misspelled.add(near)
+                yield Misfit(f"'{record}' has no field '{name}'{meant}", fix, field.origin)
         for name, field in fields.items():
             is_omissible = value.kind == "Shape" and (record, name) in self._omissible
-            if name not in given and not (field.absence or field.dynamic or is_omissible):
+            if (
+                name not in given
+                and name not in misspelled
+                and not (field.absence or field.dynamic or is_omissible)
+            ):
                 problem = f"field '{name}' of '{record}' is missing"
-                return Misfit(problem, f"add '{name}', of type {field}", value.origin)
-        return None
+                yield Misfit(problem, f"add '{name}', of type {field}", value.origin)
 
 
 def _inside(place: str, found: Misfit, field: Type) -> Misfit:

@@ -127,7 +127,9 @@ def looked_up(item: Type) -> Type:
     """
     checked = t.is_specific(item) and item.kind != "Bool"
     found = t.ANY if item.dynamic else item
-    return found.optional(Absence.CHECKED if checked else Absence.UNCHECKED)
+    if checked:
+        return found.optional(Absence.CHECKED)
+    return found.optional(Absence.UNCHECKED)._replace(cause=0 if item.kind == "Bool" else t.LOOKUP)
 
 
 def end_item(context: BodyContext, items: n.Node, owner: Type) -> Type:

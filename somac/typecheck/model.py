@@ -12,6 +12,8 @@ from ..frontend.source import Span
 NUMBERS = ("Int", "Float", "Decimal")
 SCALARS = (*NUMBERS, "String", "Bool", "Bytes")
 MAPS = ("Map", "Record", "Shape")
+LOOKUP = -1
+"""The `cause` that a typing rule gives to a lookup. It is then replaced with the node's id."""
 _LEVEL = 10  # the size of a List or Map itself, so that `TYPE_SIZE` also bounds the nesting
 
 
@@ -37,7 +39,7 @@ class Type(NamedTuple):
     literals alone. `origin` is where a Shape or the value of a field was written. `key_of`
     identifies the slot or Map in which a value is known to be a key, and a `filled` List is
     known to have an item. `cause` identifies the expression that made the type optional, which is
-    reported only once.
+    reported only once. A lookup has one even if its absence is unchecked, until it is tested.
     """
 
     kind: str
@@ -73,7 +75,7 @@ class Type(NamedTuple):
         """The type without `()`."""
         if self.kind == "Unit":
             return ANY
-        return self._replace(absence=Absence.NEVER, cause=0) if self.absence else self
+        return self._replace(absence=Absence.NEVER, cause=0) if self.absence or self.cause else self
 
     def optional(self, absence: Absence = Absence.CHECKED) -> Type:
         """Return the type that also contains `()`."""
@@ -159,7 +161,8 @@ def join(a: Type, b: Type) -> Type:
     members = [member.present for member in a.options]
     for new in b.options:
         _add_member(members, new.present)
-    return _union(members)._replace(absence=max(a.absence, b.absence), cause=a.cause or b.cause)
+    cause = (b.cause if b.absence > a.absence else a.cause) or a.cause or b.cause
+    return _union(members)._replace(absence=max(a.absence, b.absence), cause=cause)
 
 
 def is_specific(kind: Type) -> bool:

@@ -130,6 +130,14 @@ class Narrowing:
                 self.forget(tested)
             case _:
                 self._tested(condition, truth)
+                for argument in condition.args if isinstance(condition, n.Call) else ():
+                    self._passed_to_predicate(self.variable(argument))
+
+    def _passed_to_predicate(self, var: Var | None) -> None:
+        """Trust `if exists(x)` to test a value whose type does not require a test."""
+        known = self._flow.get(var)
+        if known is not None and known.cause and known.absence is not t.Absence.CHECKED:
+            self._flow.set(var, known._replace(cause=0))
 
     def _tested(self, condition: n.Node, truth: bool) -> None:
         var = self.variable(condition)

@@ -44,11 +44,13 @@ class ProgramTypes:
         self.declarations = Declarations(program)
         self._types: dict[int, Type] = {}
         self.mismatches: list[Mismatch] = []
+        self._untested: set[int] = set()
         for body in resolution.bodies():
             if not body.native:
                 context = BodyContext(resolution, self.declarations, body, self._types)
                 BodyChecker(context).run()
                 self.mismatches += _first_of_each_cause(context.mismatches)
+                self._untested.update(context.untested, (one.cause for one in context.mismatches))
         for job in job_calls(program):
             if job.callee is not None:
                 result = self.declarations.result(job.callee)
@@ -58,6 +60,10 @@ class ProgramTypes:
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""
         return self._types.get(id(node), t.ANY)
+
+    def is_used_untested(self, lookup: n.Node) -> bool:
+        """Return whether the `()` of a failed lookup may reach a use that needs a value."""
+        return id(lookup) in self._untested
 
     def _callback(self, job: Body, callback: Body | None, outcome: Type) -> Iterator[Mismatch]:
         """Check that a callback accepts the job's arguments, followed by its `outcome`."""

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
+from ..frontend.builtins import Effect, builtins_with
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
@@ -15,7 +16,7 @@ from ..frontend.source import Source, Span
 from ..manifest import Manifest, span_of_key
 from ..resolve.rule_reads import RULE_HANDLER
 
-_BY_KEY = frozenset({"get_status", "valid_transitions", "get", "has"})
+_BY_KEY = builtins_with(Effect.READ_STATE) | {"get", "has"}
 
 
 class ClientCall(NamedTuple):

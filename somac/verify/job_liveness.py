@@ -18,8 +18,8 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..frontend.source import Span
-from ..resolve import CallGraph
 from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
 from ..resolve.jobs import JobCall, is_outside, job_calls, policy_of
 from ..resolve.name_resolution import HandlerCall
 from .kripke import Kripke, members
@@ -45,7 +45,7 @@ class JobProgress:
         self.life = life
         self.moves = moves
         self.calls = {id(c.node): c for c in job_calls(program) if c.callee and not c.cancels}
-        self.graph = CallGraph(program) if self.calls else None
+        self.graph = call_graph(program)
         self.remarks: list[Diagnostic] = []
 
     def graph_with_stuck_states(self, graph: Kripke) -> tuple[Kripke, frozenset[int]]:
@@ -124,7 +124,6 @@ class JobProgress:
 
         It may be enqueued by an enclosing block or, for a private handler, by all its callers.
         """
-        assert self.graph is not None
         if id(body.root) in seen:
             return False
         seen.add(id(body.root))
@@ -132,12 +131,7 @@ class JobProgress:
             around = isinstance(block, n.Block) and any(p.span == place for p in walk(block))
             if around and self._always_enqueues(block, state):
                 return True
-        steps = [
-            step
-            for caller in self.graph.bodies
-            for step in self.graph.steps(caller)
-            if step.callee.root is body.root
-        ]
+        steps = self.graph.callers(body)
         private = body.name.startswith("_")
         return (
             private
@@ -216,7 +210,7 @@ class JobProgress:
                 return False
             case n.Binary(op, left) if op in ("&&", "||", "??"):
                 return again(left)
-        if isinstance(node, n.Call) and body is not None and self.graph is not None:
+        if isinstance(node, n.Call) and body is not None:
             target = self.graph.resolution.call(body, node, node.name, node.args)
             if isinstance(target, HandlerCall) and id(target.body.root) not in seen:
                 seen.add(id(target.body.root))
@@ -227,7 +221,6 @@ class JobProgress:
     # --- Diagnostics ------------------------------------------------------------------------------
 
     def _enclosing_body(self, node: n.Node) -> Body | None:
-        assert self.graph is not None
         bodies = self.graph.bodies
         return next((b for b in bodies if any(part is node for part in walk(b.root))), None)
 

@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect
 from ..frontend.program import LIVE_KINDS, Program, sections
 from ..resolve.bodies import Body, all_bodies, statement_bodies
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall, resolve
+from ..resolve.effects import effects_of
+from ..resolve.name_resolution import resolve
 from .constant_propagation import ConstantPropagation
 from .reachable_code import Reachability
 from .state_graph import state_names
@@ -62,26 +63,17 @@ class MachineOwner:
     @cached_property
     def forgets(self) -> bool:
         """Whether the program may `forget` an instance, which returns it to the initial state."""
-        resolution = resolve(self.program)
-        return any(
-            name == "forget" and isinstance(resolution.call(body, node, name, args), BuiltinCall)
-            for body in resolution.bodies()
-            if body.cell.kind in LIVE_KINDS and self._is_driven_by(body.cell)
-            for name, args, node in calls(resolution.nodes(body))
-        )
+        effects = effects_of(self.program)
+        cells = (one.body.cell for one in effects.in_bodies(effects.graph.bodies, Effect.FORGET))
+        return any(cell.kind in LIVE_KINDS and self._is_driven_by(cell) for cell in cells)
 
     def _transitioning_bodies(self, cell: n.Cell) -> list[Body]:
         """Return the bodies that may call `transition` directly, including such guards.
 
         A handler that a guard calls is a body of its own.
         """
-        resolution = resolve(self.program)
-        guards = [
-            body
-            for body in all_bodies(cell)
-            if body.kind == "guard"
-            and any(name == "transition" for name, _, _ in calls(resolution.nodes(body)))
-        ]
+        own = effects_of(self.program).own
+        guards = (b for b in all_bodies(cell) if b.kind == "guard" and own(b, Effect.TRANSITION))
         return [*statement_bodies(cell), *guards]
 
     def _transition_calls(self, body: Body) -> list[TransitionCall]:

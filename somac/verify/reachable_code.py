@@ -10,67 +10,43 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect
 from ..frontend.program import Program, handlers_of, sections
-from ..resolve.bodies import Body
-from ..resolve.jobs import internal_handlers, job_calls
-from .callgraph import CallGraph
+from ..resolve.bodies import Body, handler_bodies
+from ..resolve.effects import effects_of
+from ..resolve.jobs import internal_handlers, job_targets
 
 
 class Reachability:
     """The reachable bodies of one program, computed from its call graph."""
 
-    def __init__(self, program: Program, graph: CallGraph) -> None:
+    def __init__(self, program: Program) -> None:
         self.program = program
-        self.graph = graph
-        self._number = {id(piece.root): at for at, piece in enumerate(graph.pieces)}
-        self._stored = _job_targets(program)
-        self._unasked = self._reached(later=False)
-        self._found = self._reached(later=True) if self._stored else self._unasked
-
-    def _reached(self, later: bool) -> set[int]:
-        """Return the reachable bodies, following jobs only if `later` is set."""
-        graph, number = self.graph, self._number
-        todo = [number[id(root)] for root in _entry_points(self.program)]
-        found: set[int] = set()
-        while todo:
-            new = set(graph.called_from(todo.pop())) - found
-            found |= new
-            for at in new:
-                piece = graph.pieces[at]
-                todo += [number[id(root)] for root in self._socket_targets(piece)]
-                if later:
-                    todo += [number[id(root)] for root in self._stored.get(id(piece.root), ())]
-        return found
+        self._effects = effects_of(program)
+        graph, jobs = self._effects.graph, job_targets(program)
+        self._bodies = {id(body.root): body for body in graph.bodies if not body.is_test}
+        entries = [self._bodies[id(root)] for root in _entry_points(program)]
+        direct = graph.reachable(entries, self._callees)
+        found = graph.reachable(entries, lambda body: self._callees(body) + jobs[id(body.root)])
+        self._needs_job = self._bodies.keys() - {id(body.root) for body in direct}
+        self._unreachable = self._bodies.keys() - {id(body.root) for body in found}
 
     def runs_without_job(self, root: n.Node) -> bool:
         """Return whether a body is reachable other than through a job."""
-        at = self._number.get(id(root))
-        return at is None or at in self._unasked
+        return id(root) not in self._needs_job
 
     def can_run(self, root: n.Node) -> bool:
         """Return whether a body is reachable. A node that is not a body counts as reachable."""
-        at = self._number.get(id(root))
-        return at is None or at in self._found
+        return id(root) not in self._unreachable
 
     def may_transition(self, root: n.Node) -> bool:
         """Return whether a body may call `transition`, directly or indirectly."""
-        found = [self.graph.pieces[at] for at in self.graph.called_from(self._number[id(root)])]
-        return any(self.graph.calls_builtin(piece, "transition") for piece in found)
+        return Effect.TRANSITION in self._effects.summary(self._bodies[id(root)])
 
-    def _socket_targets(self, piece: Body) -> Iterator[n.Node]:
-        """Yield all handlers if `piece` subscribes to a socket, as the peer chooses the handler."""
-        if self.graph.calls_builtin(piece, "subscribe"):
-            for cell in self.program.live:
-                yield from (handler.body for handler in handlers_of(cell).values())
-
-
-def _job_targets(program: Program) -> dict[int, list[n.Node]]:
-    """Map the id of each body's root to the handlers and callbacks of the jobs it enqueues."""
-    found: dict[int, list[n.Node]] = {}
-    for call in job_calls(program):
-        bodies = () if call.cancels else (call.callee, call.done, call.failed)
-        found.setdefault(id(call.caller.root), []).extend(b.root for b in bodies if b is not None)
-    return found
+    def _callees(self, body: Body) -> list[Body]:
+        """Return the callees, and all handlers if `body` subscribes, as the peer chooses one."""
+        cells = self.program.live if self._effects.own(body, Effect.SUBSCRIBE) else ()
+        return self._effects.graph.callees(body) + [b for c in cells for b in handler_bodies(c)]
 
 
 def _entry_points(program: Program) -> Iterator[n.Node]:

@@ -19,11 +19,9 @@ from functools import cached_property
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import Program
-from ..resolve import resolve
 from ..resolve.bodies import Body, handler_bodies
 from ..resolve.call_syntax import calls
-from .callgraph import CallEdge, CallGraph
-from .kripke import Kripke, components
+from ..resolve.callgraph import CallEdge, call_graph
 from .report import CheckResult, CheckSubject, advisory, passed, warned
 
 FOR = "for-loop with unbounded iterator (add [loop_bound(N)] or use range(0, N) with literal N)"
@@ -39,75 +37,47 @@ class TerminationChecker:
     """Termination checker for the cells of one program, which share a call graph."""
 
     def __init__(self, program: Program) -> None:
-        self.program = program
+        self._graph = call_graph(program)
+        self._bodies = [body for body in self._graph.bodies if not body.is_test]
 
     @cached_property
-    def graph(self) -> CallGraph:
-        return CallGraph(self.program)
-
-    @cached_property
-    def recursive(self) -> set[int]:
-        """The directly or mutually recursive bodies that have no termination proof."""
-        unproven: set[int] = set()
-        for circle in _cycles(self.graph):
-            if not _decreases(self.graph.pieces, circle):
-                unproven |= {call.caller for call in circle}
-        return unproven
-
-    @cached_property
-    def _loops(self) -> list[list[str]]:
-        """For each body, the reasons why its own code may not terminate."""
-        written = resolve(self.program).written
-        return [list(_loops(written(piece.root))) for piece in self.graph.pieces]
+    def _reasons(self) -> dict[int, list[str]]:
+        """The reasons why a body's own loops or recursion may not terminate, by id of its root."""
+        graph = self._graph
+        found = {id(b.root): list(_loops(graph.resolution.written(b.root))) for b in self._bodies}
+        for component in graph.components():
+            roots = {id(body.root) for body in component}
+            cycle = [e for b in component for e in graph.steps(b) if id(e.callee.root) in roots]
+            if cycle and not _decreases(component, cycle):
+                for root in roots:
+                    found[root].append(RECURSION)
+        return found
 
     def checks(self, cell: n.Cell) -> Iterator[CheckResult]:
         """Yield one pass for all handlers of a cell, or one warning per possible problem."""
         handlers = handler_bodies(cell)
-        doubts = [
-            f"handler `{piece.name}`: {reason}"
-            for at, piece in enumerate(self.graph.pieces)
-            if piece.cell is cell
-            for reason in [*self._loops[at], *([RECURSION] if at in self.recursive else [])]
+        problems = [
+            f"handler `{body.name}`: {reason}"
+            for body in self._bodies
+            if body.cell is cell
+            for reason in self._reasons[id(body.root)]
         ]
-        doubts = doubts or list(self._inconclusive_callees(cell))
-        if doubts:
-            for doubt in doubts:  # `for` is only an advisory, since every list is finite.
-                yield (advisory if doubt.endswith(FOR) else warned)(doubt)
+        problems = problems or list(self._inconclusive_callees(cell))
+        if problems:
+            for problem in problems:  # `for` is only an advisory, since every list is finite.
+                yield (advisory if problem.endswith(FOR) else warned)(problem)
         elif handlers:
             text = f"termination: all {len(handlers)} handlers structurally terminate"
             yield passed(text, CheckSubject("every handler ends"))
 
     def _inconclusive_callees(self, cell: n.Cell) -> Iterator[str]:
         """Report the cell's bodies that call a possibly non-terminating body of another cell."""
-        pieces = self.graph.pieces
-        for at, piece in enumerate(pieces):
-            if piece.cell is cell:
-                for other in self.graph.called_from(at):
-                    found = pieces[other]
-                    if other in self.recursive or self._loops[other]:
-                        name = f"{found.cell.name}.{found.name}"
-                        yield f"handler `{piece.name}`: calls `{name}`, {UNSURE}"
-                        break
-
-
-def _cycles(graph: CallGraph) -> Iterator[list[CallEdge]]:
-    """Yield the calls within each recursive component of the call graph."""
-    size = len(graph.pieces)
-    if not size:
-        return
-    successors: list[list[int]] = [[] for _ in range(size)]
-    for call in graph.calls:
-        successors[call.caller].append(call.callee)
-    kripke = Kripke([piece.name for piece in graph.pieces], successors)
-    component_of = [0] * size
-    for number, component in enumerate(components(kripke, bytearray(b"\x01" * size))):
-        for at in component:
-            component_of[at] = number
-    circles: dict[int, list[CallEdge]] = {}
-    for call in graph.calls:
-        if component_of[call.caller] == component_of[call.callee]:
-            circles.setdefault(component_of[call.caller], []).append(call)
-    yield from circles.values()
+        suspects = [body for body in self._bodies if self._reasons[id(body.root)]]
+        for body in self._bodies if suspects else ():
+            if body.cell is cell:
+                reached = {id(one.root) for one in self._graph.reachable([body])}
+                if found := next((one for one in suspects if id(one.root) in reached), None):
+                    yield f"handler `{body.name}`: calls `{found.cell.name}.{found.name}`, {UNSURE}"
 
 
 def _loops(nodes: Sequence[n.Node]) -> Iterator[str]:
@@ -141,17 +111,16 @@ def _passes_functions(nodes: Sequence[n.Node]) -> bool:
     )
 
 
-def _decreases(pieces: Sequence[Body], circle: list[CallEdge]) -> bool:
+def _decreases(bodies: Sequence[Body], cycle: list[CallEdge]) -> bool:
     """Return whether a cycle has a base case and its arguments decrease lexicographically."""
-    callers = {call.caller for call in circle}
-    if not any(_has_base_case(pieces[at]) for at in callers):
+    if not any(map(_has_base_case, bodies)):
         return False
-    fixed = {at: _unchanged_params(pieces[at]) for at in callers}
-    left = list(circle)
+    fixed = {id(body.root): _unchanged_params(body) for body in bodies}
+    left = list(cycle)
     while left:
-        width = min(len(pieces[call.caller].params) for call in left)
+        width = min(len(call.caller.params) for call in left)
         steps = [
-            [_step(call, position, fixed[call.caller]) for call in left]
+            [_step(call, position, fixed[id(call.caller.root)]) for call in left]
             for position in range(width)
         ]
         best = next((s for s in steps if -1 in s and 1 not in s), None)
@@ -176,22 +145,22 @@ def _step(call: CallEdge, position: int, params: list[str]) -> int:
     return 1
 
 
-def _unchanged_params(piece: Body) -> list[str]:
+def _unchanged_params(body: Body) -> list[str]:
     """Return the parameter names by position, with "" for each one that the body rebinds."""
     bound: set[str] = set()
-    for node in walk(piece.root):
+    for node in walk(body.root):
         if isinstance(node, n.Let | n.Assign | n.For | n.Binding):
             bound.add(node.name)
         elif isinstance(node, n.Lambda):
             bound.add(node.param)
         elif isinstance(node, n.PrefixPattern):
             bound.add(node.rest)
-    return ["" if name in bound else name for name in piece.params]
+    return ["" if name in bound else name for name in body.params]
 
 
-def _has_base_case(piece: Body) -> bool:
+def _has_base_case(body: Body) -> bool:
     """Return whether a body has conditional code, so that a recursive call may be skipped."""
-    for node in walk(piece.root):
+    for node in walk(body.root):
         if isinstance(node, n.If | n.IfExpr | n.Match | n.Require | n.Ensure | n.For | n.Lambda):
             return True
         if isinstance(node, n.Binary) and node.op in ("&&", "||", "??"):

@@ -8,7 +8,7 @@ from checked_programs import app_of, errors
 from somac.check.names.argument_counts import METHODS
 from somac.codegen.lowering import _COUNTS as CONTEXT_CALLS
 from somac.codegen.lowering import std_name
-from somac.frontend.builtins import BUILTINS
+from somac.frontend.builtins import BUILTINS, Effect
 from somac.frontend.slot_operations import OPERATIONS
 from somart import std
 from somart.errors import SomaError
@@ -106,7 +106,8 @@ LIBRARY = {
     name: builtin
     for name, builtin in BUILTINS.items()
     if builtin.supported
-    and builtin.effect not in ("context", "session")
+    and builtin.convention != "context"
+    and not builtin.effects & Effect.SESSION
     and name not in NETWORK | DRAWN | {"issue_token"}  # it needs an app, like those of a session
 }
 

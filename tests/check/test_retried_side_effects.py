@@ -33,7 +33,7 @@ def advice(folder: Path, consistency: str) -> list[str]:
 def test_the_place_in_another_file_is_reported(tmp_path: Path) -> None:
     (message,) = advice(tmp_path, "strong")
     assert "handler 'buy' of cell 'Shop' reaches 'http_post' (" in message
-    assert "bank.cell, line 2, by `pay`)" in message
+    assert "bank.cell, line 2, via `pay`)" in message
 
 
 def test_handlers_that_are_never_retried_get_no_warning(tmp_path: Path) -> None:

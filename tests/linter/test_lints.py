@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.load import load_text
 from somac.linter import json_report, lint
+from somac.manifest import Manifest
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -178,11 +180,36 @@ def test_the_command_always_succeeds_on_a_program(
         ("jobqueue", [63]),
         ("chat", []),
         ("kv", []),
-        ("inventory", []),
-        ("orders", []),
+        ("inventory", [54]),
+        ("orders", [80]),
     ],
 )
 def test_lints_of_the_examples(name: str, lines: list[int]) -> None:
     text = (ROOT / "examples" / name / "app.cell").read_text("utf-8")
     told = [row for row in rules(text) if row[0] != "private_helper"]
     assert told == [("unchecked_get", line) for line in lines]
+
+
+@pytest.mark.parametrize(
+    ("body", "unchecked"),
+    [
+        ('require s.get(k) != () else 404 "unknown"  s.get(k) + 1', False),
+        ("if s.get(k) == () { return 0 }  s.get(k) + 1", False),
+        ("s.get(k) != () && s.get(k) > 1", False),
+        ("s.set(k, 1)  s.get(k) + 1", False),
+        ("for key in s.keys { print(s.get(key) + 1) }", False),
+        ("let x = s.get(k)  let known = x != ()  if known { x + 1 }", False),
+        ("let x = s.get(k)  if x == () { x = 0 }  x + 1", False),
+        ('if s.has("other") { s.get(k) + 1 }', True),
+        ("if s.has(k) { s.delete(k)  s.get(k) + 1 }", True),
+        ("let x = s.get(k)  let y = x + 1  if x != () { y }", True),
+        ("let x = s.get(k)  let y = x  y + 1", True),
+        ("let x = s.get(k)  x += 1", True),
+    ],
+)
+def test_lint_and_check_agree_on_missing_values(body: str, unchecked: bool) -> None:
+    text = "cell A { memory { s: %s } on f(k: String) { %s } }"
+    typed, untyped = text % ("Map<String, Int>", body), text % ("Map", body)
+    codes = {found.code for found in check(load_text(typed).program, Manifest())}
+    assert bool(codes & {"A370", "A371"}) == unchecked
+    assert rules(typed) == rules(untyped) == [("unchecked_get", 1)] * unchecked

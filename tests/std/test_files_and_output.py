@@ -164,8 +164,8 @@ def test_omitted_families_name_themselves() -> None:
 
 
 def test_the_catalog_and_the_library_agree() -> None:
-    asynchronous = {name for name, b in BUILTINS.items() if b.effect == "async"}
-    of_cells = {name for name, b in BUILTINS.items() if b.effect == "context"}
+    asynchronous = {name for name, b in BUILTINS.items() if b.convention == "async"}
+    of_cells = {name for name, b in BUILTINS.items() if b.convention == "context"}
     for name in BUILTINS.keys() - of_cells:
         function = getattr(std, "with_" if name == "with" else name)
         assert inspect.iscoroutinefunction(function) == (name in asynchronous)

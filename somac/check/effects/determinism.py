@@ -5,63 +5,86 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.slot_operations import WRITES
 from ...resolve.bodies import Body, handler_bodies
 from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import HandlerCall, Resolution
-from ..context import CheckContext, error
+from ...resolve.name_resolution import HandlerCall
+from ..context import CheckContext, error, warning
 
-_NAMES = {
-    "reads wall-clock time": "now now_ms timestamp today date_now",
-    "reads a non-deterministic source": "random rand uuid next_id job_status",
-    "calls the LLM (output is not a function of the prompt)": "think think_json",
-    "reads the environment of its node": "env",
-    "performs network I/O": """http_get http_post http_request http_put http_patch http_delete fetch
-        fetch_json""",
-    "performs file I/O": "read_file write_file append_file delete_file",
-    "invokes another cell (state outside this handler)": "delegate",
+_ALLOWED = Effect.READ_SLOT | Effect.READ_STATE | Effect.READ_STREAM | Effect.PRINT | Effect.WORKER
+_FORBIDDEN = Effect.IMPURE & ~(_ALLOWED | Effect.PYTHON | Effect.COMMIT)
+_REASONS = {
+    Effect.CLOCK | Effect.SLEEP: "reads wall-clock time",
+    Effect.RANDOM | Effect.NEXT_ID | Effect.READ_JOBS: "reads a non-deterministic source",
+    Effect.ENVIRONMENT: "reads the environment of its node",
+    Effect.NETWORK: "performs network I/O",
+    Effect.READ_FILE | Effect.WRITE_FILE: "performs file I/O",
+    Effect.DELEGATE: "invokes another cell (state outside this handler)",
+    Effect.EMIT: "raises a signal (cross-cell effect)",
+    Effect.PYTHON: "runs Python that is not marked `pure`",
+    Effect.WRITE_JOBS: "changes the job queue",
+    Effect.WRITE_SLOT | Effect.WRITE_STATE: "mutates persistent storage",
+    Effect.ANY: "has a side effect",
 }
-REASONS = {name: why for why, names in _NAMES.items() for name in names.split()}
-MUTATING = WRITES | {"clear"}
+_MODEL_REASON = "calls the LLM (output is not a function of the prompt)"
+_REJECTED_NAMES = {
+    name: effect
+    for effect, names in {
+        Effect.CLOCK: "now now_ms timestamp today date_now",
+        Effect.RANDOM: "random rand uuid next_id job_status",
+        Effect.ENVIRONMENT: "env",
+        Effect.NETWORK: """http_get http_post http_request http_put http_patch http_delete fetch
+            fetch_json""",
+        Effect.READ_FILE: "read_file write_file append_file delete_file",
+        Effect.DELEGATE: "delegate",
+        Effect.NONE: "think think_json",
+    }.items()
+    for name in names.split()
+}
+"""The names that every edition rejects, whether or not they are builtins. This set is frozen."""
 
 
 def check_determinism(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Report one error for each forbidden call."""
+    """Report each forbidden operation of a handler, and each call that leads to one."""
     for body in handler_bodies(cell):
-        handler = body.handler
-        if handler is None or "deterministic" not in handler.annotations:
+        if body.handler is None or "deterministic" not in body.handler.annotations:
             continue
-        for name, why, node in _forbidden(context.resolution, body):
-            yield error(
-                "E190",
-                "other",
-                f"handler '{handler.name}' is [deterministic] but calls '{name}' — {why}",
-                node,
-                f"pass what '{name}' yields to handler '{handler.name}' of cell '{cell.name}' as a"
-                " parameter, or remove [deterministic]",
-            )
+        head = f"handler '{body.name}' is [deterministic] but calls"
+        fix = f"move this to the caller of '{body.name}', or remove [deterministic]"
+        reported = set()
+        for name, effects, node in _always_rejected(context, body):
+            reported.add(id(node))
+            yield error("E190", "other", f"{head} '{name}' — {_reason(effects)}", node, fix)
+        for one, call in context.effects.reached(body, _FORBIDDEN):
+            node = (call or one).node
+            if id(node) not in reported:
+                reported.add(id(node))
+                name = f"{one.slot[1].name}.{one.name}" if one.slot else one.name
+                via = f" via '{call.callee.name}'" if call else ""
+                yield warning("W190", f"{head} '{name}'{via} — {_reason(one.effects)}", node, fix)
 
 
-def _forbidden(resolution: Resolution, body: Body) -> Iterator[tuple[str, str, n.Node]]:
-    """Yield the name, reason and node of each forbidden operation in `body`.
+def _reason(effects: Effect) -> str:
+    return next((why for kind, why in _REASONS.items() if kind & effects), _MODEL_REASON)
 
-    Calls to user handlers that merely share a name with a forbidden function are allowed.
-    """
-    nodes = resolution.nodes(body)
+
+def _always_rejected(context: CheckContext, body: Body) -> Iterator[tuple[str, Effect, n.Node]]:
+    """Yield the operations that are errors in every edition, which are recognized by spelling."""
+    nodes = context.resolution.nodes(body)
     named = {
-        id(node): (name, REASONS[name])
+        id(node): name
         for name, args, node in calls(nodes)
-        if name in REASONS and not isinstance(resolution.call(body, node, name, args), HandlerCall)
+        if name in _REJECTED_NAMES
+        and not isinstance(context.resolution.call(body, node, name, args), HandlerCall)
     }
     for node in nodes:
         if id(node) in named:
-            yield (*named[id(node)], node)
-        elif isinstance(node, n.Emit):
-            yield "emit", "raises a signal (cross-cell effect)", node
-        elif isinstance(node, n.PythonCall) and not node.pure:
-            yield node.target, "runs Python that is not marked `pure`", node
-        elif isinstance(node, n.Later):
-            yield "later", "stores a call", node
-        elif isinstance(node, n.Method) and node.name in MUTATING:
-            yield f".{node.name}", "mutates persistent storage", node
+            yield named[id(node)], _REJECTED_NAMES[named[id(node)]], node
+        elif isinstance(node, n.Method) and node.name in (*WRITES, "clear"):
+            yield f".{node.name}", Effect.WRITE_SLOT, node
+        elif isinstance(node, n.Emit | n.Later | n.PythonCall):
+            one = context.effects.at(body, node)
+            if one is not None and one.effects & _FORBIDDEN:
+                yield one.name, one.effects, node

@@ -5,25 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, options
-from ...resolve.callgraph import CallGraph
+from ...resolve.call_syntax import options
+from ...resolve.effects import ProgramEffects
 from ...resolve.jobs import DEFAULT_TIMEOUT_MS, JobCall, is_outside, job_calls, policy_of
-from ...resolve.name_resolution import BuiltinCall
 from ..context import CheckContext, warning
-from .nontransactional_effects import reachable_bodies
 
 
 def check_job_timeouts(context: CheckContext) -> Iterator[Diagnostic]:
     """Compare the timeout of each `[outside]` job with the literal timeouts that it reaches."""
-    graph = None
     for call in job_calls(context.program):
         if call.cancels or call.callee is None or not is_outside(call.callee):
             continue
-        graph = graph or CallGraph(context.program)
-        bodies = reachable_bodies(call.callee, graph)
-        longest, what = max((t for b in bodies for t in _timeouts(b, graph)), default=(0, ""))
+        longest, what = max(_timeouts(call.callee, context.effects), default=(0, ""))
         allowed = _timeout_of(call)
         if allowed is not None and allowed < longest:
             yield warning(
@@ -44,20 +40,16 @@ def _timeout_of(call: JobCall) -> int | None:
     return policy_of(only_timeout, call.callee).get("timeout", DEFAULT_TIMEOUT_MS)
 
 
-def _timeouts(body: Body, graph: CallGraph) -> Iterator[tuple[int, str]]:
-    """Yield each literal timeout in a body, in ms, with a description of what it limits."""
-    nodes = graph.resolution.nodes(body)
-    for node in nodes:
-        if isinstance(node, n.PythonCall) and node.timeout is not None:
-            yield node.timeout, f"'{body.name}'"
-    for name, args, node in calls(nodes):
-        if name == "http_request" and isinstance(
-            graph.resolution.call(body, node, name, args), BuiltinCall
-        ):
-            given = options(args).get("timeout")
-            if isinstance(given, n.Duration | n.Int):
-                ms = given.value if isinstance(given, n.Int) else given.milliseconds
-                yield ms, f"the `http_request` in '{body.name}'"
+def _timeouts(job: Body, effects: ProgramEffects) -> Iterator[tuple[int, str]]:
+    """Yield each literal timeout that a job reaches, in ms, with a description of its call."""
+    bodies = effects.graph.reachable([job], effects.graph.named_callees)
+    for one in effects.in_bodies(bodies, Effect.PYTHON | Effect.NETWORK):
+        given = options(one.args).get("timeout") if one.name == "http_request" else None
+        if isinstance(one.node, n.PythonCall) and one.node.timeout is not None:
+            yield one.node.timeout, f"'{one.body.name}'"
+        elif isinstance(given, n.Duration | n.Int):
+            ms = given.value if isinstance(given, n.Int) else given.milliseconds
+            yield ms, f"the `http_request` in '{one.body.name}'"
 
 
 def _duration(milliseconds: int) -> str:

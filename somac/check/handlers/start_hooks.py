@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, handlers_of
-from ...resolve.callgraph import CallGraph
+from ...resolve.bodies import handler_body
 from ..context import CheckContext, warning
 
 
@@ -19,10 +19,8 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
     idle = [(cell, hook) for cell, hook in hooks if hook and not hook.params and not hook.routes]
     if served is None or not idle:
         return
-    graph = CallGraph(program)
-    called = {id(edge.callee.root) for body in graph.bodies for edge in graph.steps(body)}
     for cell, hook in idle:
-        if id(hook.body) not in called:
+        if not context.effects.graph.callers(handler_body(cell, hook)):
             message = f"`on init()` of '{cell.name}' does not run at startup: only that of the"
             message += f" served cell '{served.name}' does"
             fix = (

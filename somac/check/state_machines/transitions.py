@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
 from ...frontend.spelling import nearest
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
-from ...resolve.callgraph import CallGraph
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, advice, error, error_or_warning
 from ..name_errors import inside_try
 from ..types.sum_types import states
 
@@ -23,11 +22,11 @@ Machines = tuple[n.Machine, ...]
 def check_state_machines(context: CheckContext) -> Iterator[Diagnostic]:
     """Check the state machine declarations, then the `transition` calls of each body."""
     guards = {id(body.root): body for body in context.bodies if body.kind == "guard"}
-    graph = CallGraph(context.program) if guards else None
     for machine in context.machines:
         yield from _check_initial_state(machine)
-        if graph is not None:
-            yield from _guards(context, graph, machine, guards)
+        for edge in machine.transitions:
+            if id(edge.guard) in guards:
+                yield from _check_guard(context, machine, guards[id(edge.guard)])
     for body in context.bodies:
         yield from _transitions(context, body)
 
@@ -129,50 +128,14 @@ def _ambiguous_state(owner: n.Cell, having: Machines, state: str, node: n.Node) 
 # --- guards --------------------------------------------------------------------------------------
 
 
-def _guards(
-    context: CheckContext, graph: CallGraph, machine: n.Machine, guards: dict[int, Body]
-) -> Iterator[Diagnostic]:
-    for arrow in machine.transitions:
-        guard = guards.get(id(arrow.guard))
-        found = None if guard is None else _transitioning_call(context, graph, guard)
-        if found is not None:
-            node, name = found
-            by = "" if name == "transition" else f" by calling `{name}`"
-            yield error(
-                "E232",
-                "other",
-                f"the guard of {arrow.source} -> {arrow.target} moves instances of"
-                f" '{machine.name}'{by}",
-                node,
-                "let the guard only look, and call `transition` in an `effect` or in a handler",
-            )
-
-
-def _transitioning_call(
-    context: CheckContext, graph: CallGraph, guard: Body
-) -> tuple[n.Node, str] | None:
-    """Return the call in a guard that may reach a `transition` on the same cell's machines."""
-    for name, _, node in calls(context.resolution.nodes(guard)):
-        if name == "transition":
-            return node, name
-        called = [step.callee for step in graph.steps(guard) if step.node is node]
-        if _may_transition(context, graph, guard.cell, called):
-            return node, name
-    return None
-
-
-def _may_transition(
-    context: CheckContext, graph: CallGraph, owner: n.Cell, first: list[Body]
-) -> bool:
-    """Return whether a body reachable from `first` may call `transition` on `owner`'s machines."""
-    ahead, seen = list(first), set[int]()
-    while ahead:
-        body = ahead.pop()
-        if id(body.root) in seen:
-            continue
-        seen.add(id(body.root))
-        moves = any(name == "transition" for name, _, _ in calls(context.resolution.nodes(body)))
-        if moves and context.resolution.machine_cell(body.cell) is owner:
-            return True
-        ahead += [step.callee for step in graph.steps(body)]
-    return False
+def _check_guard(context: CheckContext, machine: n.Machine, guard: Body) -> Iterator[Diagnostic]:
+    """Report the first call in a guard that may change a state of the same cell's machines."""
+    for effect in (Effect.TRANSITION, Effect.FORGET):
+        for one, call in context.effects.reached(guard, effect):
+            if context.resolution.machine_cell(one.body.cell) is guard.cell:
+                via = f" by calling `{call.callee.name}`" if call else ""
+                message = f"the {guard.name} changes a state of '{machine.name}'{via}"
+                fix = f"keep the guard read-only, and call `{one.name}` in an `effect` or a handler"
+                is_error = effect is Effect.TRANSITION and not (call and call.way == "invariant")
+                yield error_or_warning("E232", is_error, message, (call or one).node, fix)
+                return

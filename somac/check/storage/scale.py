@@ -16,7 +16,7 @@ from ...resolve.scale_settings import (
     scale_entries,
     shards_of,
 )
-from ..context import CheckContext, advice, error, warning
+from ..context import CheckContext, advice, error, error_or_warning, warning
 from ..slot_properties import ADDED
 
 
@@ -116,13 +116,14 @@ def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
     marked = {handler.span: handler for handler in handlers if SINGLE_SHARD in handler.annotations}
     if not marked:
         return
-    from ..shard_routing import routings
+    from ..shard_routing import lenient_routings, routings
 
     for found in routings(context.program):
         if found.causes and found.span in marked:
-            yield error(
+            others = lenient_routings(context.program)
+            yield error_or_warning(
                 "E168",
-                "other",
+                any(other.causes for other in others if other.span == found.span),
                 f"handler '{found.name}' is [single_shard], but it {found.verdict}",
                 marked[found.span],
                 "start all its keys with the same value, add its slots to `shard` or make them"

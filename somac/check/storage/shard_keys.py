@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
-from ...frontend.builtins import HIGHER_ORDER
+from ...frontend.builtins import HIGHER_ORDER, Effect
 from ...frontend.limits import SHARD_KEY_SIZE
 from ...frontend.printer import expr_text
 from ...resolve.bodies import Body
@@ -158,13 +158,13 @@ class BodyTerms:
             if name in _VISITS and len(args) == 2 and isinstance(args[1], n.Lambda):
                 self._items_of[self._scopes.var(args[1])] = args[0]
 
-    def builtin_call(self, node: n.Node) -> tuple[str, tuple[n.Expr, ...], str] | None:
+    def builtin_call(self, node: n.Node) -> tuple[str, tuple[n.Expr, ...], Effect] | None:
         """Return the name, arguments and effect of the builtin that `node` calls, if any."""
         if id(node) not in self._scopes.piped:
             for name, args, callee in calls([node]):
                 target = self._resolution.call(self._body, callee, name, args)
                 if isinstance(target, BuiltinCall):
-                    return name, args, target.builtin.effect
+                    return name, args, target.builtin.effects
         return None
 
     def _prefixes(self) -> Mapping[int, n.Expr]:
@@ -204,7 +204,7 @@ class BodyTerms:
             case n.Binary(op, left, right):
                 return Term("operator", f"({{}} {op} {{}})", terms(left, right))
         call = self.builtin_call(node)
-        if call is None or call[2] != "pure" or not call[1]:
+        if call is None or call[2] or not call[1]:
             return None
         return _applied(call[0], terms(*call[1]))
 

@@ -6,93 +6,55 @@ Only definite mismatches are reported. A computed value may have any type.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.diagnostics import Diagnostic
-from ...frontend.printer import type_text
+from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
-from ...frontend.slot_operations import OPERATIONS
-from ...frontend.spelling import nearest
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import literal_string
-from ...resolve.name_resolution import BuiltinCall
-from ..context import CheckContext, error
+from ...typecheck import model as t
+from ...typecheck.declarations import Declarations, Misfit
+from ...typecheck.model import Type
+from ..context import CheckContext
 
 BUILT_IN = frozenset({"String", "Int", "BigInt", "Float", "Bool", "List", "Map"})
-RECORD_MARK = "_type"
-_LITERALS: dict[type[n.Node], str] = {
-    **n.SCALAR_LITERAL_TYPES,
-    n.ListLit: "List",
-    n.Unit: "()",
-}
-_ALSO = {"BigInt": ("Int",), "Float": ("Int",)}
-"""The other types that each type accepts."""
+_LITERALS: dict[type[n.Node], str] = {**n.SCALAR_LITERAL_TYPES, n.ListLit: "List", n.Unit: "Unit"}
 
 
-class TypeMismatch(NamedTuple):
-    """A type mismatch, with its location and suggested fix."""
+class LiteralTypes(Declarations):
+    """The type checker's rules, restricted to the types whose literals every edition checks."""
 
-    node: n.Node
-    message: str
-    fix: str
+    def type(self, ref: n.TypeRef | None) -> Type:
+        is_checked = ref is not None and (ref.name in BUILT_IN or ref.name in self.program.records)
+        return super().type(ref) if is_checked else t.ANY
+
+    def misfits(self, value: n.Node, wanted: Type, prefix: str = "") -> Iterator[Misfit]:
+        """Yield every part of a literal that does not fit `wanted`, each with its `origin`."""
+        fields = literal_fields(value, self.program)
+        if fields is not None and wanted.kind == "Record":
+            for key, inner in dict(fields).items():
+                declared = self._fields[wanted.name].get(key, t.ANY)
+                yield from self.misfits(inner, declared, f"field '{key}' of '{wanted.name}': ")
+            keys = {key: t.ANY._replace(origin=inner.span) for key, inner in fields}
+            with self.storing():
+                shape = Type("Shape", fields=keys, origin=value.span)
+                found = list(self.field_misfits(shape, wanted.name))
+            yield from found
+        elif isinstance(value, n.ListLit) and wanted.kind == "List":
+            for item in value.items:
+                yield from self.misfits(item, wanted.element)
+        else:
+            kind = "Map" if fields is not None else _LITERALS.get(type(value), "Any")
+            if misfit := self.misfit(Type(kind), wanted):
+                yield misfit._replace(problem=prefix + misfit.problem, origin=value.span)
 
 
-def is_checked(ref: n.TypeRef, program: Program) -> bool:
-    """Return whether values are validated against this type. Other names are documentation."""
-    return ref.name in BUILT_IN or ref.name in program.records
-
-
-def type_mismatches(wanted: n.TypeRef, value: n.Node, program: Program) -> Iterator[TypeMismatch]:
+def type_mismatches(wanted: n.TypeRef, value: n.Node, program: Program) -> Iterator[Misfit]:
     """Yield the parts of `value` that definitely do not match the type `wanted`."""
-    if isinstance(value, n.Unit) and wanted.optional:
-        return
-    record = program.records.get(wanted.name)
-    fields = literal_fields(value, program)
-    if record is not None and fields is not None:
-        yield from _record(wanted.name, record, value, fields, program)
-        return
-    written = "Map" if fields is not None else _LITERALS.get(type(value))
-    if written is None:
-        return
-    if is_checked(wanted, program) and written not in (wanted.name, *_ALSO.get(wanted.name, ())):
-        shown = type_text(wanted)
-        yield TypeMismatch(
-            value, f"expected {shown}, got {written}", f"write a value of type {shown}"
-        )
-    elif isinstance(value, n.ListLit) and wanted.name == "List" and wanted.args:
-        for item in value.items:
-            yield from type_mismatches(wanted.args[-1], item, program)
-
-
-def _record(
-    name: str,
-    record: n.RecordFields,
-    value: n.Node,
-    given: Sequence[tuple[str, n.Node]],
-    program: Program,
-) -> Iterator[TypeMismatch]:
-    """Yield a record literal's unknown fields, missing fields and mismatched field values."""
-    fields = {field.name: field for field in record.fields}
-    values = dict(given)
-    meant_keys = set()
-    for key, inner in values.items():
-        if key in fields:
-            for found in type_mismatches(fields[key].type, inner, program):
-                place = f"field '{key}' of '{name}': " if found.node is inner else ""
-                yield found._replace(message=f"{place}{found.message}")
-        elif key != RECORD_MARK:
-            near = nearest(key, fields)
-            meant_keys.add(near)
-            meant = f" (did you mean '{near}'?)" if near else ""
-            fix = f"use a field of {name}: {', '.join(fields)}"
-            yield TypeMismatch(inner, f"'{name}' has no field '{key}'{meant}", fix)
-    for key, field in fields.items():
-        if key in meant_keys:
-            continue  # reported as a misspelling
-        if key not in values and not field.may_be_missing and is_checked(field.type, program):
-            message = f"field '{key}' of '{name}' is missing"
-            yield TypeMismatch(value, message, f"add '{key}', of type {type_text(field.type)}")
+    types = program.answers.get(LiteralTypes)
+    if not isinstance(types, LiteralTypes):
+        types = program.answers[LiteralTypes] = LiteralTypes(program)
+    return types.misfits(value, types.type(wanted))
 
 
 def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Node]] | None:
@@ -111,12 +73,12 @@ def check_values(context: CheckContext) -> Iterator[Diagnostic]:
     if not context.program.records:
         return
     for body in context.bodies:
-        told: set[int] = set()
+        reported = set()
         for wanted, value in _expected(context, body):
-            for node, message, fix in type_mismatches(wanted, value, context.program):
-                if id(node) not in told:
-                    told.add(id(node))
-                    yield error("E186", "other", message, node, fix)
+            for problem, fix, span, _ in type_mismatches(wanted, value, context.program):
+                if span not in reported:
+                    reported.add(span)
+                    yield Diagnostic("E186", Severity.ERROR, problem, span, "other", fix=fix)
 
 
 def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.Node]]:
@@ -126,19 +88,7 @@ def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.
         if isinstance(node, n.Record) and node.name in records:
             if node.name not in context.program.variants:
                 yield n.TypeRef(node.name), node
-        elif isinstance(node, n.Method) and node.args:
-            found = context.resolution.slot(body, node.target)
-            operation = OPERATIONS.get(node.name)
-            if found is None or operation is None or not operation.writes:
-                continue
-            wanted = found[1].type.args[-1:] if operation.name != "delete" else ()
-            if wanted and wanted[0].name in records and _is_data(context, body, node.args[-1]):
-                yield wanted[0], node.args[-1]
-
-
-def _is_data(context: CheckContext, body: Body, value: n.Node) -> bool:
-    """Return False if `value` calls something other than a builtin, such as a `map` handler."""
-    if not isinstance(value, n.Call):
-        return True
-    target = context.resolution.call(body, value, value.name, value.args)
-    return isinstance(target, BuiltinCall)
+        elif (one := context.effects.at(body, node)) and one.slot and one.name in ("set", "append"):
+            wanted = one.slot[1].type.args
+            if one.args and wanted and wanted[-1].name in records:
+                yield wanted[-1], one.args[-1]

@@ -1,14 +1,16 @@
-"""The type checker's mismatches as diagnostics: A341, A370 and A371."""
+"""The type checker's mismatches as diagnostics: A341, A347, A370 and A371."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.printer import expr_text
 from ...frontend.source import Source, Span
 from ...typecheck.context import ABSENT, FIELD, MISMATCH
-from ..context import CheckContext
+from ..context import CheckContext, advice
 
 _CODES = {FIELD: "A341", MISMATCH: "A370", ABSENT: "A371"}
 _FOREIGN_SYNTAX = ("A340", "A342", "A347")
@@ -37,6 +39,17 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
         elif context.program.edition is not None:
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
     return result
+
+
+def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:
+    """Advise on JavaScript-style `x?.name`, which fails in Soma if `x` is missing."""
+    for node in (node for body in context.bodies for node in context.resolution.nodes(body)):
+        if isinstance(node, n.Field | n.Method) and isinstance(node.target, n.Propagate):
+            value = node.target.value
+            if context.types.of(value).cause:
+                text = expr_text(value)
+                message = f"`?` does not skip `()`: `.{node.name}` fails if `{text}` is missing"
+                yield advice("A347", message, node, f"write `({text} ?? map()).{node.name}`")
 
 
 def _is_habit(diagnostic: Diagnostic) -> bool:

@@ -1,0 +1,181 @@
+"""The effects of each body, derived from the builtin catalogue and the call graph.
+
+This is the only module that decides what a node reads, writes or sends. Other passes select
+operations by `Effect` and never by name, so a new builtin is declared only in the catalogue.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.builtins import HIGHER_ORDER, Builtin, Effect
+from ..frontend.program import Program
+from ..frontend.slot_operations import OPERATIONS, WRITES
+from .bodies import Body, handler_body
+from .call_syntax import calls, literal_string
+from .callgraph import CallEdge, call_graph
+from .name_resolution import BuiltinCall, FoundSlot, LocalCall, may_hold_lambda
+
+_SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
+_STATEMENTS: dict[type[n.Node], tuple[Effect, str]] = {
+    n.Emit: (Effect.EMIT, "emit"),
+    n.Later: (Effect.ENQUEUE, "later"),
+    n.Cancel: (Effect.CANCEL, "cancel"),
+    n.Each: (Effect.COMMIT, "each"),
+}
+
+
+class Operation(NamedTuple):
+    """A node of `body` that has effects of its own, apart from its operands and callees.
+
+    `name` is that of the builtin, statement or Python function, or the canonical name of an
+    operation on `slot`. `args` include a piped value.
+    """
+
+    body: Body
+    node: n.Node
+    effects: Effect
+    name: str
+    args: tuple[n.Expr, ...] = ()
+    slot: FoundSlot | None = None
+
+
+def effects_of(program: Program) -> ProgramEffects:
+    """Return the program's effects, creating and caching them on first use."""
+    found = program.answers.get(ProgramEffects)
+    if not isinstance(found, ProgramEffects):
+        found = program.answers[ProgramEffects] = ProgramEffects(program)
+    return found
+
+
+def call_effects(builtin: Builtin, args: tuple[n.Expr, ...]) -> Effect:
+    """Return the effects of calling a builtin with these arguments."""
+    method = literal_string(args[0]) if builtin.name == "http_request" and args else None
+    if method is not None and method.upper() in _SAFE_METHODS:
+        return Effect.NETWORK
+    if builtin.name in HIGHER_ORDER and may_hold_lambda(args):
+        return Effect.INDIRECT_CALL
+    return builtin.effects
+
+
+class ProgramEffects:
+    """The operations of a program's bodies. A lambda's belong to the body that creates it."""
+
+    def __init__(self, program: Program) -> None:
+        self.graph = call_graph(program)
+        self.resolution = self.graph.resolution
+        self._operations: dict[int, dict[int, Operation]] = {}
+
+    def at(self, body: Body, node: n.Node) -> Operation | None:
+        """Return the operation of one node. That of a piped call is at the pipe."""
+        return self._by_node(body).get(id(node))
+
+    def own(self, body: Body, wanted: Effect = Effect.ANY) -> list[Operation]:
+        """Return the operations with a `wanted` effect in `body` itself, in source order."""
+        return [one for one in self._by_node(body).values() if one.effects & wanted]
+
+    def in_bodies(self, bodies: Iterable[Body], wanted: Effect = Effect.ANY) -> list[Operation]:
+        """Return the operations with a `wanted` effect in `bodies`, without their callees."""
+        return [one for body in bodies for one in self.own(body, wanted)]
+
+    def summary(self, body: Body) -> Effect:
+        """Return the effects of `body` and of all that it may run in its transaction."""
+        return self._summaries[id(body.root)]
+
+    def reached(self, body: Body, wanted: Effect) -> Iterator[tuple[Operation, CallEdge | None]]:
+        """Yield the operations behind `summary(body) & wanted`, nearest first.
+
+        Each comes with the call in `body` that leads to it, or None if it is in `body` itself.
+        """
+        if self.summary(body) & wanted:
+            for callee, first in self.graph.paths_from(body):
+                yield from ((one, first) for one in self.own(callee, wanted))
+
+    def within(self, body: Body, nodes: Iterable[n.Node]) -> list[Operation]:
+        """Return the operations of some nodes of `body`, and of all that those nodes may run."""
+        nodes = list(nodes)
+        callees = (edge.callee for node in nodes for edge in self.graph.edges_at(body, node))
+        own = filter(None, (self.at(body, node) for node in nodes))
+        return [*own, *self.in_bodies(self.graph.reachable(callees))]
+
+    @cached_property
+    def _summaries(self) -> dict[int, Effect]:
+        found = {id(body.root): combined(self.own(body)) for body in self.graph.bodies}
+        pending = list(self.graph.bodies)
+        while pending:
+            callee = pending.pop()
+            for edge in self.graph.callers(callee):
+                if found[id(callee.root)] not in found[id(edge.caller.root)]:
+                    found[id(edge.caller.root)] |= found[id(callee.root)]
+                    pending.append(edge.caller)
+        return found
+
+    def _by_node(self, body: Body) -> dict[int, Operation]:
+        if id(body.root) not in self._operations:
+            found = self._operations[id(body.root)] = {}
+            covered = set(self.resolution.scopes(body).piped)
+            for node in self.resolution.nodes(body):
+                if id(node) not in covered and (one := self._classify(body, node)):
+                    found[id(node)] = one
+                    if isinstance(node, n.Field | n.Method):
+                        covered.add(id(node.target))  # `m.get(k)` does not also read all of `m`
+        return self._operations[id(body.root)]
+
+    def _classify(self, body: Body, node: n.Node) -> Operation | None:
+        if type(node) in _STATEMENTS:
+            return Operation(body, node, *_STATEMENTS[type(node)])
+        match node:
+            case n.Name() if body.kind == "guard":  # only guards can read a slot as a Map
+                if slot := self.resolution.slot(body, node):
+                    return Operation(body, node, Effect.READ_SLOT, "values", (), slot)
+            case n.Field() | n.Method() if slot := self.resolution.slot(body, node.target):
+                effects = Effect.WRITE_SLOT if node.name in WRITES else Effect.READ_SLOT
+                name = OPERATIONS[node.name].name if node.name in OPERATIONS else node.name
+                args = node.args if isinstance(node, n.Method) else ()
+                return Operation(body, node, effects, name, args, slot)
+            case n.Call() | n.Pipe():
+                return self._call(body, node)
+            case n.PythonCall():
+                effects = Effect.PYTHON if node.pure else Effect.PYTHON | Effect.SEND
+                return Operation(body, node, effects, node.target)
+        return None
+
+    def _call(self, body: Body, node: n.Node) -> Operation | None:
+        for name, args, callee in calls([node]):
+            target = self.resolution.call(body, callee, name, args)
+            if isinstance(target, LocalCall):
+                return Operation(body, callee, Effect.INDIRECT_CALL, name, args)
+            if isinstance(target, BuiltinCall) and (effects := call_effects(target.builtin, args)):
+                return Operation(body, callee, effects, name, args)
+        return None
+
+
+def combined(operations: Iterable[Operation]) -> Effect:
+    """Return the union of the effects of `operations`."""
+    found = Effect.NONE
+    for one in operations:
+        found |= one.effects
+    return found
+
+
+def describe_effects(program: Program, cell: n.Cell, handler: n.Handler) -> list[str]:
+    """Describe what a handler and all that it runs do, for documentation and editors."""
+    effects = effects_of(program)
+    verbs = ("writes", "reads", "transitions to", "enqueues", "cancels", "emits", "calls")
+    found: dict[str, dict[str, None]] = {verb: {} for verb in verbs}
+    for one, _ in effects.reached(handler_body(cell, handler), Effect.ANY):
+        if one.slot is not None:
+            found["writes" if one.effects & Effect.WRITE_SLOT else "reads"][one.slot[1].name] = None
+        elif isinstance(one.node, n.Later | n.Emit):
+            verb = {"later": "enqueues", "cancel": "cancels", "emit": "emits"}[one.name]
+            found[verb][one.node.name] = None
+        elif one.effects & Effect.TRANSITION and len(one.args) > 1:
+            state = effects.resolution.state(one.body, one.args[1])
+            found["transitions to"][state or "a computed state"] = None
+        elif one.effects & Effect.CHANGES:
+            found["calls"][one.name] = None
+    found["reads"] = {name: None for name in found["reads"] if name not in found["writes"]}
+    return [f"{verb} {', '.join(names)}" for verb, names in found.items() if names]
