@@ -1,14 +1,12 @@
-"""The text and JSON reports that `check` prints on stdout.
-
-These are pure functions of the diagnostics. Advice (codes `A…`) is not included: the command line
-prints it on stderr.
-"""
+"""The text and JSON reports that `check` prints on stdout."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 
+from ..frontend.diagnostic_renderer import render
 from ..frontend.diagnostics import Diagnostic, Severity
 
 OWN_PREFIX = ("advisory: ", "✓ ")  # printed without a severity label
@@ -22,23 +20,31 @@ def line(diagnostic: Diagnostic) -> str:
 
 
 def text_report(diagnostics: Sequence[Diagnostic]) -> str:
-    """Return the report: warnings and notes, then errors, then the summary line."""
-    return "".join(text for text, _ in text_parts(diagnostics))
+    """Return the short report: warnings and notes, then errors, then the summary line."""
+    lines = [text for d in _errors_last(diagnostics) for text in (line(d), *d.notes)]
+    return "\n".join([*lines, _summary_line(diagnostics), ""])
 
 
-def text_parts(diagnostics: Sequence[Diagnostic]) -> list[tuple[str, Diagnostic | None]]:
-    """Return the text report as (text, diagnostic) pairs. The summary's diagnostic is None."""
-    errors = [d for d in diagnostics if d.severity is Severity.ERROR]
+def full_report(diagnostics: Sequence[Diagnostic], footer: str = "", colour: bool = False) -> str:
+    """Return each diagnostic with its source excerpt, `footer`, and the number of each severity."""
+    lines = []
+    for d in _errors_last(diagnostics):
+        is_plain = d.severity is Severity.NOTE and not d.code.startswith("A")
+        if is_plain or d.message.startswith(OWN_PREFIX):
+            lines += [line(d), *d.notes]
+        else:
+            lines.append(render(d, colour=colour))
+    counted = [replace(d, counted=d.severity is Severity.WARNING) for d in diagnostics]
+    return "\n".join([*lines, footer + _summary_line(counted), ""])
+
+
+def _errors_last(diagnostics: Sequence[Diagnostic]) -> list[Diagnostic]:
+    return sorted(diagnostics, key=lambda d: d.severity is Severity.ERROR)
+
+
+def _summary_line(diagnostics: Sequence[Diagnostic]) -> str:
     others = [d for d in diagnostics if d.severity is not Severity.ERROR]
-    parts: list[tuple[str, Diagnostic | None]] = [
-        ("".join(f"{text}\n" for text in (line(d), *d.notes)), d) for d in (*others, *errors)
-    ]
-    parts.append((f"{_summary_line(len(errors), others)}\n", None))
-    return parts
-
-
-def _summary_line(errors: int, others: Sequence[Diagnostic]) -> str:
-    warnings = sum(d.counted for d in others)
+    errors, warnings = len(diagnostics) - len(others), sum(d.counted for d in others)
     if errors:
         return f"✗ {errors} error(s), {warnings} warning(s)."
     if warnings:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -15,12 +16,20 @@ from .terminal import progress, use_colour
 
 
 def check_program(path: str, as_json: bool = False) -> int:
-    """Run `soma check FILE [--json]`. The report goes to stdout, locations and advice to stderr."""
-    form = f"{'json' if as_json else 'text'}{' colour' if use_colour() else ''}"
+    """Run `soma check FILE [--json]`, and return 1 if there is an error."""
+    form = f"{'json' if as_json else 'text'} {use_colour()} {_streams_are_merged()}"
     outcome = cached_outcome(path, form)
     if outcome is None:
         return with_deep_stack(partial(_check_uncached, path, as_json, form))
     return _show(outcome)
+
+
+def _streams_are_merged() -> bool:
+    """Return whether stdout and stderr are the same terminal, pipe or file."""
+    try:
+        return os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
+    except (OSError, ValueError):  # a replaced or closed stream
+        return False
 
 
 def _check_uncached(path: str, as_json: bool, form: str) -> int:
@@ -32,7 +41,6 @@ def _check_uncached(path: str, as_json: bool, form: str) -> int:
 
 
 def _show(outcome: CheckOutput) -> int:
-    """Interleave stdout and stderr, so a terminal shows each location below its diagnostic."""
     for out, err in outcome.parts:
         sys.stdout.write(out)
         sys.stdout.flush()
@@ -44,7 +52,7 @@ def _show(outcome: CheckOutput) -> int:
 def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | None]:
     """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
     from ..check import check
-    from ..check.report import json_report
+    from ..check.report import full_report, json_report, text_report
     from ..frontend.load import load
     from ..manifest import load_manifest
 
@@ -53,15 +61,23 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
         found = loaded.diagnostics
         return CheckOutput([["", _rendered(found)], ["", _explain_hint(found)]], 1), None
     manifest, about_manifest = load_manifest(path)
-    wrong = [d for d in about_manifest if d.severity is Severity.ERROR]
-    doubtful = [d for d in about_manifest if d.severity is not Severity.ERROR]
-    findings = (*loaded.diagnostics, *check(loaded.program, manifest))
-    advice = [*doubtful, *(d for d in findings if is_advice(d))]
-    counted = [*wrong, *(d for d in findings if not is_advice(d))]
-    parts = [["", _rendered(advice)]]
-    parts += [[json_report(counted), ""]] if as_json else _report_with_locations(counted)
-    parts.append(["", _explain_hint([*counted, *advice])])
-    failed = any(d.severity is Severity.ERROR for d in counted)
+    findings = [*about_manifest, *loaded.diagnostics, *check(loaded.program, manifest)]
+    short = [
+        d
+        for d in findings
+        if d.severity is Severity.ERROR or not (is_advice(d) or d in about_manifest)
+    ]
+    has_edition, merged = loaded.program.edition is not None, _streams_are_merged()
+    if as_json and has_edition:
+        parts = [[json_report(findings), ""]]
+    elif as_json:
+        parts = [["", _rendered([d for d in findings if d not in short])], [json_report(short), ""]]
+    elif has_edition or merged:
+        parts = [[full_report(findings, _explain_hint(findings), merged and use_colour()), ""]]
+    else:  # scripts that predate editions read the short report from stdout (decision 007)
+        details = [d for d in findings if d.severity is not Severity.NOTE or d not in short]
+        parts = [["", _rendered(details) + _explain_hint(details)], [text_report(short), ""]]
+    failed = any(d.severity is Severity.ERROR for d in findings)
     return CheckOutput(parts, int(failed)), _read(loaded.program)
 
 
@@ -96,22 +112,8 @@ def _explain_hint(found: Sequence[Diagnostic]) -> str:
     return f"more: soma explain {codes[0]}{others}\n"
 
 
-def _report_with_locations(counted: Sequence[Diagnostic]) -> list[list[str]]:
-    """Return the text report as [stdout, stderr] pairs, with each source location on stderr."""
-    from ..check.report import text_parts
-    from ..frontend.diagnostic_renderer import render_location
-
-    parts = []
-    for text, finding in text_parts(counted):
-        place = ""
-        if finding is not None and finding.severity is not Severity.NOTE:
-            place = render_location(finding, colour=use_colour())
-        parts.append([text, f"{place}\n" if place else ""])
-    return parts
-
-
 def is_advice(diagnostic: Diagnostic) -> bool:
-    """Return whether this is advice: printed on stderr and not counted (decision 007)."""
+    """Return whether this is advice, which the short report omits (decision 007)."""
     return diagnostic.code.startswith("A") and diagnostic.severity is not Severity.ERROR
 
 

@@ -74,7 +74,8 @@ def json_report(fixes: tuple[Fix, ...], path: str) -> str:
 
     program = load(path).program
     left = check(program, load_manifest(path)[0]) if program is not None else ()
-    remaining = json.loads(check_report([d for d in left if not is_advice(d)]))
+    has_edition = program is not None and program.edition is not None
+    remaining = json.loads(check_report([d for d in left if has_edition or not is_advice(d)]))
     report = {
         "applied": len(fixes),
         "fixes": [{"kind": f.kind, "line": f.line, "message": f.message} for f in fixes],

@@ -1,7 +1,7 @@
 """`soma verify`: checks the properties of a program.
 
-Piped output and `--json` have a stable format for other programs to read. A terminal gets a summary
-page instead (see `verify_summary`). Both are cached until an input changes.
+The default output is a summary (see `verify_summary`). Before edition 2028, a pipe gets the full
+report instead. All formats are cached until an input changes.
 """
 
 from __future__ import annotations
@@ -43,14 +43,24 @@ class Wanted(NamedTuple):
     tests: str | None = None
     deep: bool = False
 
-    @property
-    def form(self) -> str:
-        """The output format: JSON, the summary page for a terminal, or plain text."""
+    def form(self, path: str) -> str:
+        """Return the output format for a program: JSON, the summary page, or the full report."""
         if self.as_json:
             return JSON
-        if self.explain is not None or (sys.stdout.isatty() and not self.full):
+        if self.explain is not None or (_reports_as_on_terminal(path) and not self.full):
             return PAGE
         return TEXT
+
+
+def _reports_as_on_terminal(path: str) -> bool:
+    """Return whether stdout is a terminal, or the program's edition makes no such distinction."""
+    if sys.stdout.isatty():
+        return True
+    if not (Path(path).parent / "soma.toml").exists():  # keeps a cache hit free of the front end
+        return False
+    from ..frontend.editions import edition_of
+
+    return (edition_of(path) or "") >= "2028"
 
 
 class VerifyOutput(NamedTuple):
@@ -77,7 +87,7 @@ def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
     if wanted.tests is not None and len(paths) > 1:
         report_error("--emit-tests takes one file at a time")
         return 1
-    form = wanted.form
+    form = wanted.form(paths[0])
     if len(paths) == 1 and wanted.tests is None:
         found = load_cached(paths[0], _key(form, wanted), whole=True)
         if isinstance(found, list) and len(found) == 3:
@@ -195,7 +205,8 @@ class _VerifyRun:
             report = verify(programs, manifest, _runtime_supports, memory)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
             # `quiet` keeps the numbering of the summary the same when it is piped
-            calls = wanted.strict or wanted.deep or self.quiet or sys.stdout.isatty()
+            calls = wanted.strict or wanted.deep or self.quiet
+            calls = calls or _reports_as_on_terminal(self.paths[0])
             budget = self.night.begin() if self.night and runnable else None
             with model_cache() as memory:
                 for program in runnable:

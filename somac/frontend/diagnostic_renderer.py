@@ -24,14 +24,6 @@ def render(diagnostic: Diagnostic, *, colour: bool = False) -> str:
     )
 
 
-def render_location(diagnostic: Diagnostic, *, colour: bool = False) -> str:
-    """Render a diagnostic's source excerpt, hint and fix, without its message.
-
-    The result is empty if the diagnostic has none of these.
-    """
-    return "\n".join(_location_lines(diagnostic, colour))
-
-
 def _location_lines(diagnostic: Diagnostic, colour: bool) -> list[str]:
     paint = _paint if colour else _plain
     lines = []
