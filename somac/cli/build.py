@@ -25,21 +25,31 @@ STATIC = "static"
 
 
 def build_package(
-    path: str, out: str, package: str | None, shared: bool, force: bool, with_compiler: bool = False
+    path: str,
+    out: str,
+    package: str | None,
+    shared: bool,
+    force: bool,
+    with_compiler: bool = False,
+    backend: str | None = None,
 ) -> int:
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
     from ..codegen.package import UnmanagedFilesError, write_package
+    from ..deploy.settings import backend_conflict
 
     with progress("building"):
         unit = read_runnable(path)
         findings = None if unit is None else _checked(unit)
         if unit is None or findings is None:
             return 1
+        if backend and (conflict := backend_conflict(unit.program, unit.manifest, backend)):
+            print_error(f"cannot build with `--backend {backend}`: {conflict}")
+            return 1
         with progress("building: verifying"):
             verified = _verified(unit)
         if _reject_unproved(unit.program, verified):
             return 1
-        name, files = _files(unit, findings, verified, package, shared, with_compiler)
+        name, files = _files(unit, findings, verified, package, shared, with_compiler, backend)
         try:
             changed = write_package(files, Path(out), force=force)
         except UnmanagedFilesError as refusal:
@@ -74,6 +84,7 @@ def _files(
     package: str | None,
     shared: bool,
     with_compiler: bool,
+    backend: str | None,
 ) -> tuple[str, dict[str, str | bytes]]:
     from ..codegen import generate
     from ..codegen.certificate import certificate
@@ -96,6 +107,7 @@ def _files(
         source=names[unit.program.source.path],
         shared_runtime=shared,
         with_compiler=with_compiler,
+        backend=backend,
         requires=unit.manifest.python.requires,
         certificate=certificate(unit.program, findings, verified),
         data=data,

@@ -285,14 +285,25 @@ def build(
     with_compiler: Annotated[
         bool, typer.Option("--eval", help="Include the compiler, which `soma eval` needs.")
     ] = False,
+    backend: Annotated[
+        str | None,
+        typer.Option(help="Vendor only this backend: single, cluster or postgres."),
+    ] = None,
 ) -> None:
     """Compile a program to an installable Python package."""
+    from ..codegen.runtime_vendoring import BACKENDS
     from .build import build_package
 
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("is 'vendored' or 'shared'", param_hint="--runtime")
+    if backend not in (None, *BACKENDS):
+        raise typer.BadParameter(f"must be one of {', '.join(BACKENDS)}", param_hint="--backend")
+    if backend is not None and runtime == "shared":
+        raise typer.BadParameter("cannot be used with --runtime shared", param_hint="--backend")
     _done(
-        build_package(program_path(file), out, package, runtime == "shared", force, with_compiler)
+        build_package(
+            program_path(file), out, package, runtime == "shared", force, with_compiler, backend
+        )
     )
 
 

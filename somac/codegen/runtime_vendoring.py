@@ -12,13 +12,14 @@ import ast
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib.util import find_spec, resolve_name
 from pathlib import Path
 
 from .templates import render
 
 VENDORED_NAME = "_somart"
+BACKENDS = ("single", "cluster", "postgres")
 
 ENTRY_POINTS = ("api", "asgi", "client", "embedded", "node", "testing")
 """The runtime modules that the files of a generated package import."""
@@ -58,11 +59,14 @@ class Feature:
     boundary: Mapping[str, tuple[str, ...]]
     error: str
     """The message of the error that a placeholder raises if it is called."""
+    backends: tuple[str, ...] = BACKENDS
+    """The values of `--backend` with which the feature is available."""
 
 
 FEATURES = (
     Feature(
         markers=("ScaleSpec", "EtcdSpec"),
+        backends=("cluster",),
         boundary={
             "backends.eventual.replicated_memory": ("ReplicatedStore",),
             "backends.eventual.standalone_import": (
@@ -78,7 +82,6 @@ FEATURES = (
             "cluster.quorum_loss_recovery": (
                 *("recovery_rejection_reason", "restore_recovery_backup", "write_recovery_backup"),
             ),
-            "txn.async_slot": ("SharedSlot",),
             "cluster.membership.cluster_id": ("ClusterIdentity",),
             "cluster.membership.member_table": (),
             "backends.eventual.replica_state": ("SystemRows", "entry_of_write", "from_wire"),
@@ -92,6 +95,7 @@ FEATURES = (
     ),
     Feature(
         markers=("ScaleSpec",),
+        backends=("postgres",),
         boundary={
             "node.database_backend": ("DatabaseBackend",),
             "node.database_node": ("DatabaseNode", "DatabaseSettings"),
@@ -104,12 +108,18 @@ FEATURES = (
         ),
     ),
     Feature(
+        markers=("ScaleSpec", "EtcdSpec", "SharedSlot"),
+        boundary={"txn.async_slot": ("SharedSlot",)},
+        error="this package has no shared slots because no cell has a `scale` section",
+    ),
+    Feature(
         markers=(),
         boundary={"executor.evaluation": ("evaluate",)},
         error="this package has no compiler: build it with `soma build --eval`",
     ),
     Feature(
         markers=("EtcdSpec",),
+        backends=("cluster",),
         boundary={
             "backends.etcd.engine": ("EtcdBackend",),
             "backends.etcd.settings": ("EtcdOptions", "etcd_options_of"),
@@ -282,6 +292,21 @@ FEATURES = (
 )
 """Each module of the standard library is a feature too: see `_library_features`."""
 
+_LOCAL_STORAGE = Feature(
+    markers=(),
+    boundary={"node.embedded_backend": ("EmbeddedBackend", "open_data_directory")},
+    error=(
+        "this package was built with `--backend postgres` and needs a database: pass --database "
+        "or set SOMA_DATABASE_URL, or rebuild it with another `--backend`"
+    ),
+)
+"""Every program can use a data directory, so only `--backend postgres` omits this feature."""
+
+_BACKEND_USES = {
+    "cluster": "run in a cluster or open a cluster node's data",
+    "postgres": "use PostgreSQL",
+}
+
 _ASSET_SUFFIXES = (".html", ".css", ".js", ".sql")
 
 # Parsing the whole runtime with `ast` would double the time of a build.
@@ -313,21 +338,42 @@ def runtime_folder() -> Path:
     return Path(spec.origin).parent
 
 
-def vendor_runtime(modules: Iterable[str], whole: bool = False) -> VendoredRuntime:
+def vendor_runtime(
+    modules: Iterable[str],
+    whole: bool = False,
+    backend: str | None = None,
+    also: Iterable[str] = (),
+) -> VendoredRuntime:
     """Return the runtime for the program whose generated modules have these sources.
 
-    The `whole` runtime omits no feature.
+    The `whole` runtime includes the features that the program does not use. A `backend` excludes
+    the other backends. `also` names further entry points.
     """
     root = runtime_folder()
     identifiers = {name for source in modules for name in _identifiers(source)}
     features = () if whole else (*FEATURES, *_library_features(root))
-    walk = _ImportWalk(root, [one for one in features if identifiers.isdisjoint(one.markers)])
+    unused = [one for one in features if identifiers.isdisjoint(one.markers)]
+    walk = _ImportWalk(root, [*unused, *(_other_backends(backend) if backend else ())])
     optional = [one for name, one in OPTIONAL_ENTRY_POINTS.items() if whole or name in identifiers]
-    for module in (*ENTRY_POINTS, *optional):
+    for module in (*ENTRY_POINTS, *optional, *also):
         walk.include(module)
     files = {f"{VENDORED_NAME}/{path}": text for path, text in sorted(walk.files())}
     needed = tuple(line for module, line in REQUIREMENTS.items() if module in walk.libraries)
     return VendoredRuntime(files, needed, "psycopg" in walk.libraries)
+
+
+def _other_backends(backend: str) -> Iterator[Feature]:
+    """Yield the features that `--backend` excludes, with errors that name the option."""
+    if backend == "postgres":
+        yield _LOCAL_STORAGE
+    for feature in FEATURES:
+        if backend not in feature.backends:
+            needed = feature.backends[0]
+            error = (
+                f"this package was built with `--backend {backend}` and cannot "
+                f"{_BACKEND_USES[needed]}: rebuild it with `--backend {needed}`"
+            )
+            yield replace(feature, error=error)
 
 
 def _identifiers(source: str) -> Iterator[str]:

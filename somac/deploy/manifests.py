@@ -30,6 +30,7 @@ def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
 
 def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> str:
     derived = {
+        "backend": facts.backend,
         "stop": facts.stop,
         "workers": facts.workers,
         "nodes": nodes,

@@ -56,9 +56,17 @@ class DeploymentSpec:
     port: int
     has_websocket: bool
     declared_cache: int | None
+    can_cluster: bool = False
     postgres: bool = False
     encrypted: bool = False
     """Whether nodes on PostgreSQL need a key file."""
+
+    @property
+    def backend(self) -> str:
+        """The `--backend` to build with. A single replica may still have a cluster's data."""
+        if self.postgres:
+            return "postgres"
+        return "cluster" if self.can_cluster else "single"
 
     @property
     def stop(self) -> int:
@@ -132,6 +140,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
         port=manifest.serve.port or PORT,  # 0 picks a free port, which no probe would find
         has_websocket=any("ws" in handlers_of(cell) for cell in program.live),
         declared_cache=manifest.cache,
+        can_cluster=backend_conflict(program, manifest, "cluster") is None,
     )
     highest = MAX_PORT - BUS_OFFSET * spec.replicas  # Compose publishes two ports for each node
     if spec.port > highest:
@@ -160,6 +169,19 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
                 )
     facts = replace(facts, postgres=True, encrypted=encrypted)
     return replace(facts, memory_bytes=facts.workers * facts.memory_bytes)
+
+
+def backend_conflict(program: Program, manifest: Manifest, backend: str) -> str | None:
+    """Return why a program cannot run on a backend, or None if it can."""
+    scales = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
+    if manifest.cluster.etcd is not None:
+        return None if backend == "cluster" else "soma.toml selects etcd; use `--backend cluster`"
+    if backend == "single" and any(int(scale.get("replicas", 1)) > 1 for scale in scales):
+        return "the program declares several replicas; use `--backend cluster` or `postgres`"
+    needs_scale = backend == "cluster" or (backend == "postgres" and not program.since("2028"))
+    if needs_scale and not scales:
+        return "no cell has a `scale` section; add one, or use `--backend single`"
+    return None
 
 
 def host_name(text: str) -> str:

@@ -145,3 +145,22 @@ def test_colors_only_on_a_terminal(tmp_path: Path) -> None:
     os.close(ours)
     assert done.returncode == 0
     assert "\x1b[32m✓\x1b[0m" in shown
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--full",)])
+def test_edition_2028_prints_the_same_report_in_a_pipe(soma, cell, tmp_path, options) -> None:
+    cell(f'{PACKAGE}edition = "2028"\n[verify]\nnever = ["b"]\n', "soma.toml")
+    piped = soma("verify", cell(MACHINE), *options)
+    reader, terminal = pty.openpty()
+    command = [sys.executable, "-m", "somac", "verify", "app.cell", *options]
+    environment = {**os.environ, "NO_COLOR": "1"}
+    code = subprocess.call(command, cwd=tmp_path, env=environment, stdout=terminal, timeout=60)
+    os.write(terminal, b"\0")
+    shown = b""
+    while not shown.endswith(b"\0"):
+        shown += os.read(reader, 4096)
+    os.close(reader)
+    os.close(terminal)
+    assert (piped.code, piped.out) == (code, shown[:-1].decode().replace("\r\n", "\n"))
+    assert code == 1
