@@ -45,7 +45,8 @@ from .txn.async_slot import SharedSlot
 from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_block, test_property
 from .txn.entity_state_machine import Machine, MachineDecl
 from .txn.program import ProgramSpec
-from .txn.slot import Slot, SlotDecl
+from .txn.slot import Slot
+from .txn.slot_decl import SlotDecl
 from .txn.slot_rows import SlotRows
 from .txn.transaction import Mark
 from .values import Lambda, Value, Variant

@@ -176,7 +176,7 @@ class App:
         self.schema_tables = declare_schema_tables(self)
         self.added_fields = declare_added_fields(self)
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
-            self.progress = ProgressStreams(self, streaming)
+            self.progress = ProgressStreams(self, self.loop, streaming)
         if fenced := [c for c in self._every_cell(cells) if c.soma_migrations is not None]:
             self.migrations = Migrations(self, fenced)
             self.loop.migrations = self.migrations if self.migrations.guarded else None

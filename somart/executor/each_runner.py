@@ -15,10 +15,10 @@ from ..values.each_steps import Steps
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
-    from .app import App
+    from ..txn.host import Host
 
 
-async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
+async def run_batches(app: Host, owner: Cell, plan: Steps, begun: bool) -> Value:
     """Run a plan and return the value of its `rest`.
 
     Raises SomaError with the number of committed items. `begun` says whether the handler wrote

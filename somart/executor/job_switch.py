@@ -4,15 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from mmap import mmap
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from ..base import limits
 
 if TYPE_CHECKING:
-    from .app import App
+    from .operator_actions import OperatorActions
 
 ALL, WEB, JOBS = "all", "web", "jobs"
 ROLES = (ALL, WEB, JOBS)
+
+
+class JobHost(Protocol):
+    """The part of `App` that the switch controls."""
+
+    job_switch: JobSwitch
+    runs_jobs: bool
+    operator_actions: OperatorActions
 
 
 class JobSwitch:
@@ -51,7 +59,7 @@ class JobSwitch:
             return "this node runs no jobs, because its role is web"
         return "jobs are paused on this node until `soma calls resume`" if self.paused else ""
 
-    def apply(self, app: App) -> None:
+    def apply(self, app: JobHost) -> None:
         """Make this the app's switch, and tell the dispatcher if the outcome has changed."""
         app.job_switch = self
         if app.runs_jobs == bool(self.idle_reason):
@@ -59,7 +67,7 @@ class JobSwitch:
             for changed in app.operator_actions.on_change:
                 changed()
 
-    async def follow(self, app: App) -> None:
+    async def follow(self, app: JobHost) -> None:
         """Apply the changes that other workers make, until cancelled."""
         import trio
 

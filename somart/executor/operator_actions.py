@@ -7,7 +7,7 @@ entity's, with the states `paused` and `running`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..base.log_escaping import printable
 from ..base.timer_ticks import operator_actions_table
@@ -17,12 +17,12 @@ from ..model.slot_properties import SlotRules
 from ..storage.entities import HistoryRecord, parse_history_row
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import Key, TableEntry
+from ..txn.host import Host
 from ..txn.transaction import CURRENT
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
     from ..values import Value
-    from .app import App
 
 PAUSED, RUNNING, AGAIN, DROPPED = "paused", "running", "tried again", "cancelled"
 TIMER, QUEUE = "timer", "calls"
@@ -45,7 +45,7 @@ class OperatorAction(NamedTuple):
 class OperatorActions:
     """The pause state and action history of an app's timers and job queues."""
 
-    def __init__(self, app: App) -> None:
+    def __init__(self, app: Host) -> None:
         self._app = app
         self.tables: dict[Cell, TableHandle] = {}
         self.on_change: list[Callable[[], None]] = []
@@ -134,8 +134,14 @@ def _newest(lines: list[str]) -> list[str]:
     return kept
 
 
+class OperatedHost(Host, Protocol):
+    """An app with its operator actions."""
+
+    operator_actions: OperatorActions
+
+
 async def manual_transition(
-    app: App, cell: Cell, machine: str, entity: str, to: str, by: str
+    app: Host, cell: Cell, machine: str, entity: str, to: str, by: str
 ) -> Value:
     """Transition an entity for an operator, running the guard and effect. Raises SomaError."""
     found = next((m for m in cell.soma_bound if m.decl.name == machine), None)

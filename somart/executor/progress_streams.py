@@ -28,18 +28,19 @@ from ..txn.transaction import CURRENT, ReadOnlyTransaction, fetched
 from ..values import Value, text
 from ..values.json_codec import json_bytes
 from .progress_publisher import ProgressPublisher, Stream
-from .transaction_loop import memory_only
+from .transaction_loop import TransactionLoop, memory_only
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
-    from .app import App
+    from ..txn.host import Host
 
 
 class ProgressStreams:
     """The streams of the cells that have any. Create it before the store opens its data."""
 
-    def __init__(self, app: App, cells: Sequence[Cell]) -> None:
+    def __init__(self, app: Host, loop: TransactionLoop, cells: Sequence[Cell]) -> None:
         self._app = app
+        self._loop = loop
         self._logs: dict[Cell, ProgressLog] = {}
         self._followers: dict[tuple[TableHandle, str], list[Callable[[], None]]] = {}
         for cell in cells:
@@ -95,7 +96,7 @@ class ProgressStreams:
             await fetched(self._log(cell).append_once, CURRENT.get(), id, values, source, stored)
 
         with call_scope(cell.soma_path, "progress()", LATER):
-            *_, failure = await self._app.loop.run(cell, True, append, ())
+            *_, failure = await self._loop.run(cell, True, append, ())
         if failure is not None:
             raise failure
 

@@ -9,7 +9,7 @@ from ..model.slot_properties import SlotRules
 
 if TYPE_CHECKING:
     from ..storage.interface import TableHandle
-    from .app import App
+    from ..txn.host import Host
 
 OWN_SCHEMA = "#own_schema"
 
@@ -19,13 +19,13 @@ def is_shared(table: TableHandle) -> bool:
     return table.strong or (table.remote and not table.merges_increments)
 
 
-def declare_added_fields(app: App) -> TableHandle | None:
+def declare_added_fields(app: Host) -> TableHandle | None:
     """Return the table of added fields, if the program needs it."""
     rules = SlotRules(persistent=app.persistent)
     return app.engine.table(ADDED_FIELDS, rules) if checks_records(app.spec) else None
 
 
-def declare_schema_tables(app: App) -> list[TableHandle]:
+def declare_schema_tables(app: Host) -> list[TableHandle]:
     """Return the table of the schema and, if all nodes share that, one for this node's own data."""
     rules = SlotRules(persistent=app.persistent)
     first = app.engine.table(SCHEMA, rules)

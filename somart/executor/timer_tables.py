@@ -9,16 +9,16 @@ from ..model.slot_properties import SlotRules, rules_of
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
-    from .app import App
+    from .operator_actions import OperatedHost
 
 
-def create_timer_tables(app: App, cell: Cell) -> None:
+def create_timer_tables(app: OperatedHost, cell: Cell) -> None:
     """Create the tables that `somart.jobs` later looks up by name."""
     for name, rules in timer_tables(app, cell).items():
         app.engine.table(name, rules)
 
 
-def timer_tables(app: App, cell: Cell) -> dict[str, SlotRules]:
+def timer_tables(app: OperatedHost, cell: Cell) -> dict[str, SlotRules]:
     """Return the names and rules of the tables that a cell's timers need."""
     scale = type(cell).soma_scale
     # The store decides whether a cell's tables are strong: on PostgreSQL they all are.
@@ -34,7 +34,7 @@ def timer_tables(app: App, cell: Cell) -> dict[str, SlotRules]:
     return found
 
 
-def runs_table(app: App, cell: Cell) -> str:
+def runs_table(app: OperatedHost, cell: Cell) -> str:
     """Return the name of the table that holds the progress of a cell's `each` loops.
 
     A node of version 0.1 drops its link when it receives a write to an `eventual` or `causal` table

@@ -13,11 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 from ..model.query import Asked
 from ..values import Lambda, Value
-from .slot import Keys, SlotDecl, Values
+from .slot import Keys, Slot, Values
 from .transaction import Transaction, fetched
 
 if TYPE_CHECKING:
-    from .cell import Cell
     from .entity_state_machine import Machine
 
 
@@ -33,9 +32,9 @@ def _evaluated_once(condition: Asked) -> Asked:
 class SharedSlot:
     """A slot of a cell with `scale`. Operations need a running transaction."""
 
-    def __init__(self, decl: SlotDecl[Any], cell: Cell) -> None:
-        self.local = decl.bind(cell)
-        self.name = decl.name
+    def __init__(self, local: Slot) -> None:
+        self.local = local
+        self.name = local.name
         self.rules = self.local.rules
         self.table = self.local.table
 

@@ -8,10 +8,10 @@ for a complete example.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
-from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, TypeVar
+from typing import Any, ClassVar, NoReturn, Protocol, TypeVar
 
 from ..base.limits import DELEGATE_PREFIXES
 from ..context import trace_context
@@ -31,7 +31,8 @@ from ..model.program_spec import (
     TimerInfo,
 )
 from ..model.retry_policy import DONE, FAILED, RetryPolicy
-from ..storage.rows import TableEntry
+from ..storage.interface import TableHandle
+from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM
@@ -40,11 +41,9 @@ from .event_hub import Event
 from .job_due_time import due_at
 from .job_outbox import Job, cancel, enqueue_job
 from .job_status import is_key_taken, status_of, take_key, unique_key
-from .slot import SlotDecl
-from .transaction import CURRENT, Mark, fetched
-
-if TYPE_CHECKING:
-    from .host import Host
+from .owner import StorageHost
+from .slot_decl import SlotDecl
+from .transaction import CURRENT, Mark, TransactionHost, fetched
 
 F = TypeVar("F", bound=Callable[..., Any])
 Handler = tuple[HandlerInfo, Callable[..., Any]]
@@ -169,6 +168,27 @@ test_block.__test__ = False  # type: ignore[attr-defined]
 test_property.__test__ = False  # type: ignore[attr-defined]
 
 
+class CellHost(StorageHost, TransactionHost, Protocol):
+    """What a cell needs of its app. See `App` for the meaning of the members."""
+
+    top_level: tuple[Cell, ...]
+    cells: dict[str, Cell]
+    only_machine: list[Machine]
+    outboxes: dict[Cell, TableHandle]
+    counters: dict[str, TableHandle]
+    calls_running: Container[tuple[TableHandle, Key]]
+    signal_log: list[tuple[str, int, int]] | None
+    new_key: Callable[[], str]
+
+    def lookup(self, cell: str, handler: str, near: Cell | None = None) -> Handler: ...
+
+    def stored_call(
+        self, cell: str, handler: str, args: list[Value]
+    ) -> tuple[str, str, list[Value]]: ...
+
+    async def publish_progress(self, cell: Cell, stream: Value, value: Value) -> None: ...
+
+
 class Cell:
     """A unit of computation and state. Members named `soma_…` describe the class."""
 
@@ -196,7 +216,7 @@ class Cell:
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
 
-    app: Host
+    app: CellHost
     soma_interior: tuple[Cell, ...] = ()
     soma_bound: Sequence[Machine] = ()
     _soma_parent: Cell | None = None
@@ -225,7 +245,7 @@ class Cell:
         for machine in cls.soma_machines.values():
             machine.table = machine.table or f"{cls.soma_path}.#machine.{machine.name}"
 
-    def __init__(self, app: Host, parent: Cell | None = None) -> None:
+    def __init__(self, app: CellHost, parent: Cell | None = None) -> None:
         self.app = app
         self._soma_parent = parent
         self._soma_receivers = {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any, cast, overload
+from typing import Any, cast, overload
 
 from ..context.call_context import CallContext
 from ..errors import illegal_transition, type_error
@@ -16,12 +16,8 @@ from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..values import Value, operand_type_name, text
 from .arrivals import ARRIVAL_INDEXES, arrival_key
+from .owner import Owner, StorageHost
 from .transaction import CURRENT, fetched
-
-if TYPE_CHECKING:
-    from .cell import Cell
-    from .host import Host
-
 
 SINCE = ".#since"
 """The name suffix of the tables that record when entities entered their states."""
@@ -32,7 +28,7 @@ _NOBODY = CallContext("", "")
 class Machine:
     """A state machine of a cell, bound to the table of its entities' states."""
 
-    def __init__(self, decl: MachineDecl, cell: Cell) -> None:
+    def __init__(self, decl: MachineDecl, cell: Owner) -> None:
         self.decl = decl
         self.cell = cell
         engine = cell.app.engine
@@ -162,7 +158,7 @@ class Machine:
         return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]
 
 
-def _entity_table(cell: Cell) -> TableHandle | None:
+def _entity_table(cell: Owner) -> TableHandle | None:
     """Return the table of the slot that most likely holds the cell's entities.
 
     That is the cell's shard, else its first Map of records, else its first Map.
@@ -179,12 +175,12 @@ def _entity_table(cell: Cell) -> TableHandle | None:
     return table
 
 
-def timed_states(cell: type[Cell], decl: MachineDecl) -> frozenset[str]:
+def timed_states(cell: type[Owner], decl: MachineDecl) -> frozenset[str]:
     """Return the states of a machine for which its cell has a state timeout."""
     return frozenset(info.state for info in cell.soma_timers if info.state in decl.states)
 
 
-def volatile_machines(app: Host) -> tuple[str, ...]:
+def volatile_machines(app: StorageHost) -> tuple[str, ...]:
     """Return the state machines whose states are lost on restart.
 
     If the program has no persistent slot, those are all but the ones in strong memory.
@@ -192,12 +188,7 @@ def volatile_machines(app: Host) -> tuple[str, ...]:
     if app.persistent:
         return ()
     stored: frozenset[str] = getattr(app.engine, "strong_names", frozenset())
-    return tuple(
-        name
-        for cell in app.spec.all_cells
-        for name, decl in cell.soma_machines.items()
-        if decl.table not in stored
-    )
+    return tuple(name for table, name in app.spec.machine_tables.items() if table not in stored)
 
 
 def _transition_result(names: dict[str, str]) -> dict[str, Value]:
@@ -251,16 +242,16 @@ class MachineDecl:
             return self.initial
         return self._current.get(entry.value) or str(entry.value)
 
-    def __set_name__(self, owner: type[Cell], attribute: str) -> None:
+    def __set_name__(self, owner: type[Owner], attribute: str) -> None:
         self.attribute = attribute
 
     @overload
-    def __get__(self, cell: None, owner: type[Cell]) -> MachineDecl: ...
+    def __get__(self, cell: None, owner: type[Owner]) -> MachineDecl: ...
 
     @overload
-    def __get__(self, cell: Cell, owner: type[Cell]) -> Machine: ...
+    def __get__(self, cell: Owner, owner: type[Owner]) -> Machine: ...
 
-    def __get__(self, cell: Cell | None, owner: type[Cell]) -> Any:
+    def __get__(self, cell: Owner | None, owner: type[Owner]) -> Any:
         if cell is None:
             return self
         bound = cell.__dict__[self.attribute] = Machine(self, cell)

@@ -31,7 +31,7 @@ from .job_outbox import (
 from .transaction import CURRENT
 
 if TYPE_CHECKING:
-    from .host import Host
+    from .owner import StorageHost
 
 STATUSES = "#job_status"
 
@@ -58,7 +58,7 @@ def unique_key(value: Value, user: str) -> str:
     return text(value)
 
 
-def _latest(app: Host, key: str) -> Iterator[_Latest]:
+def _latest(app: StorageHost, key: str) -> Iterator[_Latest]:
     transaction = CURRENT.get()
     for outbox, statuses in app.status_tables.items():
         if (entry := transaction.get(statuses, key_digest(key))) is not None:
@@ -68,12 +68,12 @@ def _latest(app: Host, key: str) -> Iterator[_Latest]:
             yield _Latest(outbox, entry.value, None if stored is None else decode_job(stored.value))
 
 
-def is_key_taken(app: Host, key: str) -> bool:
+def is_key_taken(app: StorageHost, key: str) -> bool:
     """Return whether a job of any cell with this key is waiting or running."""
     return any(latest.is_pending for latest in _latest(app, key))
 
 
-def take_key(app: Host, key: str, outbox: TableHandle, job_key: Key) -> None:
+def take_key(app: StorageHost, key: str, outbox: TableHandle, job_key: Key) -> None:
     """Make a new job the latest of its key. `is_key_taken` has read the rows already."""
     transaction = CURRENT.get()
     for latest in [*_latest(app, key)]:
@@ -81,7 +81,7 @@ def take_key(app: Host, key: str, outbox: TableHandle, job_key: Key) -> None:
     transaction.write(app.status_tables[outbox], key_digest(key), TableEntry({"job": job_key}))
 
 
-def status_of(app: Host, key: str) -> Value:
+def status_of(app: StorageHost, key: str) -> Value:
     """Return the status of a key's latest job, or None if there is none."""
     latest = max(_latest(app, key), key=lambda one: one.is_pending, default=None)
     if latest is None or latest.job is None:
@@ -98,14 +98,16 @@ def status_of(app: Host, key: str) -> Value:
     return _status(ref[1], shown, CANCELLED if job.is_cancelled else WAITING)
 
 
-def is_latest(app: Host, ref: tuple[TableHandle, Key], job: Job) -> bool:
+def is_latest(app: StorageHost, ref: tuple[TableHandle, Key], job: Job) -> bool:
     """Return whether a job is unique, and no later one has taken its key."""
     statuses = app.status_tables.get(ref[0]) if job.unique else None
     entry = None if statuses is None else CURRENT.get().get(statuses, key_digest(job.unique))
     return entry is not None and entry.value["job"] == ref[1]
 
 
-def record_end(app: Host, ref: tuple[TableHandle, Key], job: Job, result: Value = None) -> None:
+def record_end(
+    app: StorageHost, ref: tuple[TableHandle, Key], job: Job, result: Value = None
+) -> None:
     """Store the outcome of a job that this transaction removes, if it `is_latest`.
 
     A job that is still at its first stage, and not cancelled, has run here and returned `result`.

@@ -106,6 +106,11 @@ class ProgramSpec:
             walk(cell)
         return tuple(found)
 
+    @property
+    def machine_tables(self) -> dict[str, str]:
+        """The name of each state machine, by the name of its table."""
+        return {m.table: m.name for cell in self.all_cells for m in cell.soma_machines.values()}
+
     @cached_property
     def has_interior(self) -> bool:
         """Whether a live cell has an interior or a `runtime` section, which changes how `run`

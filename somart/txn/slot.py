@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from itertools import chain
 from types import NoneType
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any
 
 from .. import ops
 from ..base import limits
@@ -18,8 +18,7 @@ from ..errors import (
     invalid_value,
     require_failed,
 )
-from ..model.program_spec import Prop
-from ..model.query import Asked, Columns, QueryCondition, is_state
+from ..model.query import Asked, QueryCondition, is_state
 from ..model.slot_properties import rules_of
 from ..model.stored_types import parse_type
 from ..storage.interface import ALL, KeyRange, NotFetched, Query, TableHandle
@@ -31,17 +30,15 @@ from ..values.number_coercion import as_int
 from ..values.slot_keys import key_for_write
 from .eviction_cursor import EvictionCursor
 from .key_ranges import KeyBounds, first_keys, string_bounds
+from .owner import Owner, SlotSpec
 from .slot_queries import SlotQueries, evaluated, first_by_scan
 from .transaction import CURRENT, Transaction, drive
 from .unique_fields import UniqueFields
 
 if TYPE_CHECKING:
-    from .async_slot import SharedSlot
-    from .cell import Cell
     from .entity_state_machine import Machine
     from .translation import RowTranslation
 
-S = TypeVar("S", "Slot", "SharedSlot")
 _UNDONE: tuple[type[BaseException], ...] = (*FAILURES, NotFetched)
 """The exceptions after which an operation must have had no effect."""
 
@@ -55,7 +52,7 @@ Make = Callable[[Any, int, int], TableEntry]
 class Slot:
     """A slot of a cell, bound to its tables. Operations need a running transaction."""
 
-    def __init__(self, decl: SlotDecl[Any], cell: Cell) -> None:
+    def __init__(self, decl: SlotSpec, cell: Owner) -> None:
         engine = self._engine = cell.app.engine
         base = decl.table
         self.name = decl.name
@@ -497,88 +494,6 @@ class Slot:
                 raise require_failed(f"memory invariant violated on '{self.name}' after {what}")
 
 
-class SlotDecl(Generic[S]):
-    """A descriptor that declares a slot. On a cell instance, it yields the bound slot."""
-
-    @overload
-    def __init__(
-        self: SlotDecl[Slot],
-        name: str,
-        type_text: str,
-        props: Sequence[Prop] = (),
-        shared: Literal[False] = False,
-        indexes: Sequence[Columns] = (),
-        unique: Sequence[Columns] = (),
-        tuple_key: Sequence[str] = (),
-        table: str = "",
-        fully_listed: bool = False,
-    ) -> None: ...
-
-    @overload
-    def __init__(
-        self: SlotDecl[SharedSlot],
-        name: str,
-        type_text: str,
-        props: Sequence[Prop] = (),
-        *,
-        shared: Literal[True],
-        indexes: Sequence[Columns] = (),
-        unique: Sequence[Columns] = (),
-        tuple_key: Sequence[str] = (),
-        table: str = "",
-        fully_listed: bool = False,
-    ) -> None: ...
-
-    def __init__(
-        self,
-        name: str,
-        type_text: str,
-        props: Sequence[Prop] = (),
-        shared: bool = False,
-        indexes: Sequence[Columns] = (),
-        unique: Sequence[Columns] = (),
-        tuple_key: Sequence[str] = (),
-        table: str = "",
-        fully_listed: bool = False,
-    ) -> None:
-        self.name = name
-        self.type_text = type_text
-        self.props = tuple(props)
-        self.shared = shared
-        self.indexes = tuple(indexes)
-        self.unique = tuple(unique)
-        self.tuple_key = tuple(tuple_key)
-        self.table = table
-        """The stored name, which the cell's class supplies unless the slot has a former name."""
-        self.fully_listed = fully_listed
-        """Whether reserved keys are rejected, so that scans and indexes see every row."""
-        self.attribute = name
-
-    def bind(self, cell: Cell) -> Slot:
-        """Return the slot of a cell instance, with synchronous operations."""
-        if not self.tuple_key:
-            return Slot(self, cell)
-        from .tuple_slot import TupleSlot
-
-        return TupleSlot(self, cell)
-
-    def __set_name__(self, owner: type[Cell], attribute: str) -> None:
-        self.attribute = attribute
-
-    @overload
-    def __get__(self, cell: None, owner: type[Cell]) -> SlotDecl[S]: ...
-
-    @overload
-    def __get__(self, cell: Cell, owner: type[Cell]) -> S: ...
-
-    def __get__(self, cell: Cell | None, owner: type[Cell]) -> SlotDecl[S] | S:
-        if cell is None:
-            return self
-        bound: Any = _replicated_slot(self, cell) if self.shared else self.bind(cell)
-        cell.__dict__[self.attribute] = bound  # shadows the descriptor from now on
-        return cast("S", bound)
-
-
 def _page(most: Value, last: bool) -> KeyRange:
     """Return the range of the first or `last` keys; all keys if `most` is unit or negative."""
     number = -1 if most is None else as_int(most)
@@ -607,9 +522,3 @@ def _uses_slot_length(invariant: Callable[..., Any]) -> bool:
 def _holds_strings(type_text: str) -> bool:
     """Return whether a slot's declared value type is String."""
     return "".join(type_text.split()).rpartition(",")[2].rstrip(">?") == "String"
-
-
-def _replicated_slot(decl: SlotDecl[Any], cell: Cell) -> SharedSlot:
-    from .async_slot import SharedSlot
-
-    return SharedSlot(decl, cell)

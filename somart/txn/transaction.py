@@ -7,10 +7,10 @@ transaction's own writes, and the store applies the writes atomically after the 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
@@ -22,7 +22,6 @@ from ..storage.table_writes import TableWrites
 if TYPE_CHECKING:
     from .event_hub import Event
     from .eviction_cursor import EvictionCursor
-    from .host import Host
 
 CURRENT: ContextVar[Transaction] = ContextVar("somart_transaction")
 
@@ -35,6 +34,27 @@ _NO_WRITES = (
 
 Mark = tuple[int, int]
 T = TypeVar("T")
+
+
+class Slicer(Protocol):
+    """What a running handler needs of `executor/time_slicer.py`."""
+
+    def poll(self, transaction: Transaction) -> None: ...
+
+    def before_effect(self, transaction: Transaction) -> None: ...
+
+
+class TransactionHost(Protocol):
+    """What a transaction needs of its app. See `App` for the meaning of the members."""
+
+    @property
+    def slicer(self) -> Slicer | None: ...
+
+    def hints(self) -> Reader: ...
+
+    def unlocked(self) -> AbstractAsyncContextManager[None]: ...
+
+    def waiting(self) -> AbstractAsyncContextManager[None]: ...
 
 
 class NeedsTask(Exception):
@@ -156,7 +176,7 @@ class Transaction(Overlay):
 
     def __init__(
         self,
-        app: Host,
+        app: TransactionHost,
         base: Reader | None = None,
         caller: Transaction | None = None,
         cause: CallContext | None = None,
@@ -271,7 +291,7 @@ class ReadOnlyTransaction(Transaction):
 
     __slots__ = ("publisher",)
 
-    def __init__(self, app: Host) -> None:
+    def __init__(self, app: TransactionHost) -> None:
         super().__init__(app)
         self.publisher: Any = None
 

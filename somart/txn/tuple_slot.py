@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..errors import invalid_value, type_error
 from ..model.query import EQUAL, QueryCondition
@@ -11,16 +11,14 @@ from ..values import Value, text
 from ..values.string_format import excerpt
 from ..values.tuple_keys import decode_key, encode_key, fits
 from .key_ranges import PREFIX, WHOLE_KEY, KeyBounds, after_prefix, is_bound
-from .slot import Keys, Slot, SlotDecl
-
-if TYPE_CHECKING:
-    from .cell import Cell
+from .owner import Owner, SlotSpec
+from .slot import Keys, Slot
 
 
 class TupleSlot(Slot):
     """A slot that checks its keys against their declared type and stores them encoded."""
 
-    def __init__(self, decl: SlotDecl[Any], cell: Cell) -> None:
+    def __init__(self, decl: SlotSpec, cell: Owner) -> None:
         super().__init__(decl, cell)
         self._types = decl.tuple_key
 

@@ -164,7 +164,7 @@ def ttl_readers_delete(patch):
         patch.setattr(Slot, name, deleting(getattr(Slot, name)))
 
 
-@bug("sqlite", "index differs from scan", first=0)
+@bug("sqlite", "index differs from scan", first=50)
 def partial_index_is_checkpointed(patch):
     """A commit during an index build marks the file as complete, and a kill leaves it so."""
     plain = IndexFile.begin

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from ...model.program_spec import Prop
     from ...txn.cell import Cell
     from ...txn.program import ProgramSpec
-    from ...txn.slot import SlotDecl
+    from ...txn.slot_decl import SlotDecl
 
 ITSELF = "it is this node itself"
 _BELONGS = "belongs to the cluster"

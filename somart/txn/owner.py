@@ -1,0 +1,84 @@
+"""What slots, state machines and job tables know of the cell and the app that own them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import ClassVar, Protocol
+
+from ..model.program_spec import InvariantInfo, ManifestSpec, Prop, ScaleSpec, TimerInfo
+from ..model.query import Columns
+from ..model.stored_types import StoredTypes
+from ..storage.interface import Store, TableHandle
+
+
+class SlotSpec:
+    """A slot as the program declares it."""
+
+    def __init__(
+        self,
+        name: str,
+        type_text: str,
+        props: Sequence[Prop] = (),
+        shared: bool = False,
+        indexes: Sequence[Columns] = (),
+        unique: Sequence[Columns] = (),
+        tuple_key: Sequence[str] = (),
+        table: str = "",
+        fully_listed: bool = False,
+    ) -> None:
+        self.name = name
+        self.type_text = type_text
+        self.props = tuple(props)
+        self.shared = shared
+        self.indexes = tuple(indexes)
+        self.unique = tuple(unique)
+        self.tuple_key = tuple(tuple_key)
+        self.table = table
+        """The stored name, which the cell's class supplies unless the slot has a former name."""
+        self.fully_listed = fully_listed
+        """Whether reserved keys are rejected, so that scans and indexes see every row."""
+        self.attribute = name
+
+
+class StorageSpec(Protocol):
+    """The part of a `ProgramSpec` that determines how data is stored."""
+
+    @property
+    def manifest(self) -> ManifestSpec: ...
+
+    @property
+    def types(self) -> StoredTypes: ...
+
+    @property
+    def is_translated(self) -> bool: ...
+
+    @property
+    def machine_tables(self) -> Mapping[str, str]: ...
+
+
+class StorageHost(Protocol):
+    """An app's store and tables. See `App` for the meaning of the members."""
+
+    engine: Store
+    node: str
+    persistent: bool
+    attempt_tables: dict[TableHandle, TableHandle]
+    status_tables: dict[TableHandle, TableHandle]
+
+    @property
+    def spec(self) -> StorageSpec: ...
+
+
+class Owner(Protocol):
+    """A `Cell`, as its slots and state machines see it."""
+
+    soma_path: ClassVar[str]
+    soma_scale: ClassVar[ScaleSpec | None]
+    soma_timers: ClassVar[tuple[TimerInfo, ...]]
+    soma_invariants: ClassVar[dict[str, InvariantInfo]]
+
+    @property
+    def soma_slots(self) -> Mapping[str, SlotSpec]: ...
+
+    @property
+    def app(self) -> StorageHost: ...

@@ -1,0 +1,80 @@
+"""The descriptor with which a cell class declares a slot. It chooses the kind of slot to bind."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
+
+from ..model.program_spec import Prop
+from ..model.query import Columns
+from .owner import Owner, SlotSpec
+from .slot import Slot
+
+if TYPE_CHECKING:
+    from .async_slot import SharedSlot
+
+S = TypeVar("S", "Slot", "SharedSlot")
+
+
+class SlotDecl(SlotSpec, Generic[S]):
+    """A descriptor that declares a slot. On a cell instance, it yields the bound slot."""
+
+    @overload
+    def __init__(
+        self: SlotDecl[Slot],
+        name: str,
+        type_text: str,
+        props: Sequence[Prop] = (),
+        shared: Literal[False] = False,
+        indexes: Sequence[Columns] = (),
+        unique: Sequence[Columns] = (),
+        tuple_key: Sequence[str] = (),
+        table: str = "",
+        fully_listed: bool = False,
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self: SlotDecl[SharedSlot],
+        name: str,
+        type_text: str,
+        props: Sequence[Prop] = (),
+        *,
+        shared: Literal[True],
+        indexes: Sequence[Columns] = (),
+        unique: Sequence[Columns] = (),
+        tuple_key: Sequence[str] = (),
+        table: str = "",
+        fully_listed: bool = False,
+    ) -> None: ...
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+
+    def bind(self, cell: Owner) -> Slot:
+        """Return the slot of a cell instance, with synchronous operations."""
+        if not self.tuple_key:
+            return Slot(self, cell)
+        from .tuple_slot import TupleSlot
+
+        return TupleSlot(self, cell)
+
+    def __set_name__(self, owner: type[Owner], attribute: str) -> None:
+        self.attribute = attribute
+
+    @overload
+    def __get__(self, cell: None, owner: type[Owner]) -> SlotDecl[S]: ...
+
+    @overload
+    def __get__(self, cell: Owner, owner: type[Owner]) -> S: ...
+
+    def __get__(self, cell: Owner | None, owner: type[Owner]) -> SlotDecl[S] | S:
+        if cell is None:
+            return self
+        bound: Any = self.bind(cell)
+        if self.shared:
+            from .async_slot import SharedSlot
+
+            bound = SharedSlot(bound)
+        cell.__dict__[self.attribute] = bound  # shadows the descriptor from now on
+        return cast("S", bound)
