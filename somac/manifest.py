@@ -3,6 +3,9 @@
 A missing file gives the defaults. A malformed file or a value of the wrong type is an error with a
 line number. Unknown sections and keys are warnings with a suggestion. `verify` and `models` are
 passed on as data for their own tools to interpret.
+
+The annotations of each section declare its keys. They are validated one at a time, so that all
+errors are reported.
 """
 
 from __future__ import annotations
@@ -10,13 +13,15 @@ from __future__ import annotations
 import math
 import re
 import tomllib
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
 from ipaddress import ip_network
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
-from somart.base.limits import HISTORY_KEEP
+from somart.base.byte_sizes import EXAMPLE, bytes_of
+from somart.base.limits import CACHE_LEAST, HISTORY_KEEP
 from somart.base.text_decoding import TextDecodingError, decode_text
 
 from .frontend import editions
@@ -29,6 +34,48 @@ SIZE_MAX = editions.MANIFEST_BYTES
 PORT_MAX = 65_535
 REQUIREMENT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\s*(?:$|[\[(<>=!~;@])")
 REFERENCE = '"env:NAME" or "file:PATH"'
+
+
+class Must(NamedTuple):
+    """A constraint on a value of the right type. `be` completes "KEY must be …"."""
+
+    be: str
+    holds: Callable[[Any], object]
+
+
+def _one_of(*choices: str) -> Must:
+    return Must(" or ".join(f'"{choice}"' for choice in choices), choices.__contains__)
+
+
+def _are_networks(texts: tuple[str, ...]) -> bool:
+    try:
+        return all(ip_network(text, strict=False) for text in texts)
+    except ValueError:
+        return False
+
+
+Section = TypeVar("Section", bound=Frozen)
+Strings = tuple[str, ...]
+Positive = Annotated[float | None, Must("a number above 0", lambda n: 0 < n < math.inf)]
+Secret = Annotated[str | None, "a reference to a secret"]
+_Port = Annotated[int | None, Must(f"a port from 0 to {PORT_MAX}", lambda n: 0 <= n <= PORT_MAX)]
+_Interval = Annotated[int, Must("at least 1 millisecond", lambda n: n >= 1)]
+_CACHE = Must(
+    f"a size of 1 MiB or more, like {EXAMPLE}", lambda s: (bytes_of(s) or 0) >= CACHE_LEAST
+)
+_SCHEME = Must('one word, such as "Token"', lambda s: re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*", s))
+_PREFIX = Must('a string that ends with "/"', lambda s: not s or s.endswith("/"))
+_REQUIREMENTS = Must(
+    'a list of requirements like "pillow>=10"', lambda texts: all(map(REQUIREMENT.match, texts))
+)
+_TYPE_NAMES: dict[object, str] = {
+    **dict.fromkeys((str, str | None), "a string"),
+    **dict.fromkeys((int, int | None), "an integer"),
+    float | None: "a number",
+    bool: "true or false",
+    dict: "a table",
+    Strings: "a list of strings",
+}
 
 
 class PackageSection(Frozen):
@@ -56,34 +103,34 @@ class ServeSection(Frozen):
     * `log_format`: "text" or "json".
     """
 
-    cors: tuple[str, ...] = ()
-    max_body: int | None = None
-    timeout: float | None = None
+    cors: Strings = ()
+    max_body: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
+    timeout: Positive = None
     static: str | None = None
     host: str | None = None
-    port: int | None = None
-    types: str | None = None
-    grace: float | None = None
+    port: _Port = None
+    types: Annotated[str | None, _one_of("strict", "loose")] = None
+    grace: Positive = None
     docs: bool = True
-    proxies: tuple[str, ...] = ()
-    log_format: str | None = None
+    proxies: Annotated[Strings, Must("a list of addresses and networks", _are_networks)] = ()
+    log_format: Annotated[str | None, _one_of("text", "json")] = None
 
 
 class AuthSection(Frozen):
     """`[auth]`. The session secret and the API keys are references: `env:NAME` or `file:PATH`."""
 
-    secret: str | None = None
-    keys: str | None = None
-    session_hours: float | None = None
-    session_max_hours: float | None = None
+    secret: Secret = None
+    keys: Secret = None
+    session_hours: Positive = None
+    session_max_hours: Positive = None
 
 
 class JwtSection(Frozen):
     """`[auth.jwt]`: the tokens that the program issues, valid for `hours`."""
 
-    secret: str | None = None
-    hours: float | None = None
-    scheme: str | None = None
+    secret: Secret = None
+    hours: Positive = None
+    scheme: Annotated[str | None, _SCHEME] = None
 
 
 class OidcSection(Frozen):
@@ -99,16 +146,16 @@ class HistorySection(Frozen):
     """`[history]`: how many transitions to `keep` for each entity, and for how many `days`."""
 
     keep: int | None = None
-    days: float | None = None
+    days: Positive = None
 
 
 class WebhookSection(Frozen):
     """One `[webhooks.NAME]`. `window` is in seconds, and `scheme` defaults to the name."""
 
-    secret: str | None = None
+    secret: Secret = None
     scheme: str | None = None
     header: str | None = None
-    window: float | None = None
+    window: Positive = None
 
 
 class EtcdSection(Frozen):
@@ -117,8 +164,8 @@ class EtcdSection(Frozen):
     The user name and password come from the environment, never from a file.
     """
 
-    endpoints: tuple[str, ...] = ()
-    prefix: str = ""
+    endpoints: Strings = ()
+    prefix: Annotated[str, _PREFIX] = ""
     ca: str = ""
     cert: str = ""
     key: str = ""
@@ -131,9 +178,9 @@ class ClusterSection(Frozen):
     strong cells store their memory: on the nodes ("embedded") or in "etcd".
     """
 
-    seeds: tuple[str, ...] = ()
+    seeds: Strings = ()
     node_id: str | None = None
-    engine: str | None = None
+    engine: Annotated[str | None, _one_of("embedded", "etcd")] = None
     intervals: tuple[tuple[str, int], ...] = ()
     etcd: EtcdSection | None = None
 
@@ -141,7 +188,7 @@ class ClusterSection(Frozen):
 class PythonSection(Frozen):
     """`[python]`: the pip requirements of Python handlers."""
 
-    requires: tuple[str, ...] = ()
+    requires: Annotated[Strings, _REQUIREMENTS] = ()
 
 
 class ModelSection(Frozen):
@@ -153,7 +200,7 @@ class ModelSection(Frozen):
     key: str = ""
     retries: int = 3
     mock: str | None = None
-    capabilities: tuple[str, ...] = ()
+    capabilities: Strings = ()
 
 
 class ComputeSection(Frozen):
@@ -161,7 +208,7 @@ class ComputeSection(Frozen):
 
     backend: str = "sequential"
     threads: int | None = None
-    parallel: tuple[str, ...] = ()
+    parallel: Strings = ()
 
 
 @dataclass(frozen=True)
@@ -212,25 +259,11 @@ PROFILES: dict[str, dict[str, int]] = {"normal": {}, "fast": {"election_ms": 120
 that long.
 """
 
-ENGINES = ("embedded", "etcd")
-ETCD_KEYS = ("endpoints", "etcd_prefix", "etcd_ca", "etcd_cert", "etcd_key")
-_SERVE = "cors max_body timeout static host port types grace docs trusted_proxies log_format"
-KEYS: dict[str, frozenset[str]] = {
-    "package": frozenset(
-        {"name", "version", "description", "author", "authors", "entry", "edition"}
-    ),
-    "serve": frozenset(_SERVE.split()),
-    "auth": frozenset({"secret", "keys", "session_hours", "session_max_hours", "jwt", "oidc"}),
-    "cluster": frozenset({"seeds", "node_id", "engine", "profile", *ETCD_KEYS, *INTERVALS}),
-    "compute": frozenset({"backend", "threads", "parallel"}),
-    "agent": frozenset({"provider", "model", "url", "key", "retries", "mock", "capabilities"}),
-    "python": frozenset({"requires"}),
-    "history": frozenset({"keep", "days"}),
-    "storage": frozenset({"provider", "config", "overrides", "cache"}),
-}
-OPEN = frozenset({"dependencies", "verify", "peers", "models", "webhooks"})
-"""Sections that accept arbitrary keys."""
-WEBHOOK_KEYS = frozenset({"secret", "scheme", "header", "window"})
+_SECTIONS = (
+    *("package", "serve", "auth", "cluster", "compute", "agent", "python", "history", "storage"),
+    *("dependencies", "verify", "peers", "models", "webhooks"),
+)
+_ETCD_KEYS = {name: f"etcd_{name}" for name in ("prefix", "ca", "cert", "key")}
 
 
 def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, ...]]:
@@ -270,7 +303,8 @@ def parse_manifest(text: str, path: Path, stem: str) -> tuple[Manifest, tuple[Di
         return Manifest(path, PackageSection(stem)), (
             Diagnostic("E270", Severity.ERROR, f"soma.toml: {message}", span),
         )
-    return _ManifestReader(source, data).manifest(path, stem)
+    root = _Table(source, [], "", data)
+    return _manifest(root, path, stem), tuple(root.found)
 
 
 def _unlocated_error(code: str, message: str) -> Diagnostic:
@@ -283,413 +317,235 @@ def _offset(source: Source, found: re.Match[str] | None) -> int:
     return source.line_starts[int(found[1]) - 1] + int(found[2]) - 1
 
 
-def _is_transition_list(item: object) -> bool:
-    texts = item if isinstance(item, list) and item else [item]
-    return all(isinstance(text, str) for text in texts)
+class _Table:
+    """A TOML table that validates its values as they are read, and adds errors to `found`."""
 
-
-class _ManifestReader:
-    """Extracts typed values from parsed TOML and collects diagnostics."""
-
-    def __init__(self, source: Source, data: dict[str, Any]) -> None:
+    def __init__(
+        self, source: Source, found: list[Diagnostic], name: str, data: dict[str, Any]
+    ) -> None:
         self.source = source
+        self.found = found
+        self.name = name
         self.data = data
-        self.found: list[Diagnostic] = []
 
-    def manifest(self, path: Path, stem: str) -> tuple[Manifest, tuple[Diagnostic, ...]]:
-        self._unknown_keys()
-        self._check_edition()
-        agent = self._table("agent")
-        models = {
-            name: self._model(f"models.{name}", table)
-            for name, table in self._table("models").items()
-            if self._check_type(table, dict, "models", name, "a table")
-        }
-        peers, history = self._table("peers"), self._table("history")
-        keep = self._history_keep(history)
-        manifest = Manifest(
-            path=path,
-            package=self._package(stem),
-            serve=self._serve(),
-            cluster=self._cluster(),
-            compute=self._compute(),
-            auth=self._auth(),
-            jwt=self._jwt(),
-            oidc=self._oidc(),
-            webhooks=self._webhooks(),
-            python=self._python(),
-            history=HistorySection(keep=keep, days=self._positive("history", history, "days")),
-            agent=self._model("agent", agent) if agent else None,
-            models=models,
-            peers={
-                k: v for k, v in peers.items() if self._check_type(v, str, "peers", k, "a string")
-            },
-            dependencies=self._table("dependencies"),
-            verify=self._verify(),
-            storage=self._table("storage"),
-            cache=self._cache(),
-            source=self.source,
-        )
-        return manifest, tuple(self.found)
-
-    def _check_edition(self) -> None:
-        """Report an unknown edition. The loader reads a valid one, into `Program.edition`."""
-        edition = editions.declared_edition(self.data)
-        if edition is None or edition in editions.EDITIONS:
-            return
-        known = " or ".join(f'"{name}"' for name in editions.EDITIONS)
-        message = f"soma.toml: unknown edition {edition!r}; this version of Soma supports {known}"
-        fix = f'write `edition = "{editions.LATEST}"`, or upgrade Soma'
-        span = span_of_key(self.source, "package" if "edition" not in self.data else "", "edition")
-        self.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
-
-    def _package(self, stem: str) -> PackageSection:
-        table = self._table("package")
-        get = self._getter("package", table)
-        name = get("name", str, "a string", "")
-        if not name and "name" not in table:
-            message = f"soma.toml has no [package] name; '{stem}' is used"
-            fix = f'add `name = "{stem}"` under [package]'
-            self._warn("W271", message, span_of_key(self.source, "package", None), fix)
-        return PackageSection(
-            name=name or stem,
-            version=get("version", str, "a string", "0.1.0"),
-            description=get("description", str, "a string", ""),
-            author=get("author", str, "a string", ""),
-            entry=get("entry", str, "a string", "main.cell"),
-            declared=bool(name),
-        )
-
-    def _serve(self) -> ServeSection:
-        table = self._table("serve")
-        get = self._getter("serve", table)
-        timeout, grace = (self._positive("serve", table, key) for key in ("timeout", "grace"))
-        cors = table.get("cors", [])
-        max_body = get("max_body", int, "an integer", None)
-        port = get("port", int, "an integer", None)
-        types = get("types", str, "a string", None)
-        if types not in (None, "strict", "loose"):
-            self._mismatch("serve", "types", '"strict" or "loose"')
-        log_format = get("log_format", str, "a string", None)
-        if log_format not in (None, "text", "json"):
-            self._mismatch("serve", "log_format", '"text" or "json"')
-        if max_body is not None and max_body < 1:
-            self._mismatch("serve", "max_body", "at least 1")
-        if port is not None and not 0 <= port <= PORT_MAX:
-            self._mismatch("serve", "port", f"a port from 0 to {PORT_MAX}")
-        return ServeSection(
-            cors=(cors,) if isinstance(cors, str) else self._strings("serve", table, "cors"),
-            max_body=max_body,
-            timeout=timeout,
-            grace=grace,
-            static=get("static", str, "a string", None),
-            host=get("host", str, "a string", None),
-            port=port,
-            types=types,
-            docs=get("docs", bool, "true or false", True),
-            proxies=self._proxies(table),
-            log_format=log_format,
-        )
-
-    def _cache(self) -> int | None:
-        given = self._getter("storage", self._table("storage"))("cache", str, "a string", None)
-        if given is None:
+    def get(self, key: str, kind: Any, expected: str = "") -> Any:
+        """Return a value of a declared type, or None if it is missing or invalid."""
+        if key not in self.data:
             return None
-        from somart.base.byte_sizes import EXAMPLE, bytes_of
-        from somart.base.limits import CACHE_LEAST  # lazy: few programs need the runtime here
+        if kind == Secret:
+            return self._secret(key)
+        import msgspec  # not needed for a program without a manifest
 
-        size = bytes_of(given)
-        if size is None or size < CACHE_LEAST:
-            self._mismatch("storage", "cache", f"a size of 1 MiB or more, like {EXAMPLE}")
-            return None
-        return size
-
-    def _positive(self, section: str, table: dict[str, Any], key: str) -> float | None:
-        """Return a duration, which must be positive, or None if it is missing or not a number."""
-        value = table.get(key)
-        if value is None or not self._check_type(value, (int, float), section, key, "a number"):
-            return None
-        if not 0 < value < math.inf:
-            self._mismatch(section, key, "a number above 0")
-        return float(value)
-
-    def _history_keep(self, table: dict[str, Any]) -> int | None:
-        keep: int | None = self._getter("history", table)("keep", int, "an integer", None)
-        if keep is not None and keep > HISTORY_KEEP:
-            limit = f"at most {HISTORY_KEEP:,} transitions are kept for each entity"
-            self._warn(
-                "W273",
-                f"soma.toml: `keep` in [history] is {keep:,}, but {limit}",
-                span_of_key(self.source, "history", "keep"),
-                f"write `keep = {HISTORY_KEEP}`, and store a longer audit trail in a slot",
-            )
-        return keep
-
-    def _proxies(self, table: dict[str, Any]) -> tuple[str, ...]:
-        found = self._strings("serve", table, "trusted_proxies")
+        kind, *constraints = get_args(kind) if get_origin(kind) is Annotated else (kind,)
         try:
-            for text in found:
-                ip_network(text, strict=False)
-        except ValueError:
-            self._mismatch("serve", "trusted_proxies", "a list of addresses and networks")
-            return ()
-        return found
-
-    def _auth(self) -> AuthSection:
-        table = self._table("auth")
-        return AuthSection(
-            secret=self._reference("auth", table, "secret"),
-            keys=self._reference("auth", table, "keys"),
-            session_hours=self._positive("auth", table, "session_hours"),
-            session_max_hours=self._positive("auth", table, "session_max_hours"),
-        )
-
-    def _auth_table(self, name: str, keys: Iterable[str]) -> dict[str, Any] | None:
-        """Return `[auth.NAME]`, or None if it is missing, and report its unknown keys."""
-        auth = self.data.get("auth")
-        table = auth.get(name) if isinstance(auth, dict) else None
-        if table is None or not self._check_type(table, dict, "auth", name, "a table"):
+            value = msgspec.convert(self.data[key], kind)
+        except msgspec.ValidationError:
+            self.reject(key, expected or _TYPE_NAMES[kind])
             return None
-        for key in table:
-            if key not in keys:
-                self._unknown("key", key, f"auth.{name}", key, keys)
-        return dict(table)
+        for must in constraints:
+            if not must.holds(value):
+                self.reject(key, must.be)
+                return None
+        return value
 
-    def _jwt(self) -> JwtSection | None:
-        section, table = "auth.jwt", self._auth_table("jwt", JwtSection.kinds)
-        if table is None:
-            return None
-        if "secret" not in table:
-            self._report_at_section(section, "secret", REFERENCE)
-        scheme = self._getter(section, table)("scheme", str, "a string", None)
-        if scheme is not None and not re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*", scheme):
-            self._mismatch(section, "scheme", 'one word, such as "Token"')
-        secret = self._reference(section, table, "secret")
-        return JwtSection(secret, self._positive(section, table, "hours"), scheme)
+    def _secret(self, key: str) -> str | None:
+        from somart.http.auth.secrets import is_reference  # few programs need this package
 
-    def _oidc(self) -> OidcSection | None:
-        section, table = "auth.oidc", self._auth_table("oidc", OidcSection.kinds)
-        if table is None:
-            return None
-        for key, words in (("issuer", "the provider's URL"), ("audience", "the name of this API")):
-            if table.get(key, "") == "":
-                self._report_at_section(section, key, words)
-        get = self._getter(section, table)
-        return OidcSection(*(get(key, str, "a string", None) for key in OidcSection.kinds))
-
-    def _webhooks(self) -> dict[str, WebhookSection]:
-        found = {}
-        for name, table in self._table("webhooks").items():
-            if self._check_type(table, dict, "webhooks", name, "a table"):
-                found[name] = self._webhook(f"webhooks.{name}", name, table)
-        return found
-
-    def _webhook(self, section: str, name: str, table: dict[str, Any]) -> WebhookSection:
-        from somart.http.auth.webhook_signatures import PLAIN, SCHEMES
-
-        for key in table:
-            if key not in WEBHOOK_KEYS:
-                self._unknown("key", key, section, key, WEBHOOK_KEYS)
-        get = self._getter(section, table)
-        scheme, header = get("scheme", str, "a string", None), get("header", str, "a string", None)
-        if (scheme or name) not in SCHEMES:
-            self._report_at_section(section, "scheme", f"one of {', '.join(SCHEMES)}")
-        elif (scheme or name) == PLAIN and not header:
-            self._report_at_section(section, "header", "the name of the header with the signature")
-        if "secret" not in table:
-            self._report_at_section(section, "secret", REFERENCE)
-        return WebhookSection(
-            secret=self._reference(section, table, "secret"),
-            scheme=scheme,
-            header=header,
-            window=self._positive(section, table, "window"),
-        )
-
-    def _python(self) -> PythonSection:
-        found = self._strings("python", self._table("python"), "requires")
-        if all(REQUIREMENT.match(text) for text in found):
-            return PythonSection(found)
-        self._mismatch("python", "requires", 'a list of requirements like "pillow>=10"')
-        return PythonSection()
-
-    def _reference(self, section: str, table: dict[str, Any], key: str) -> str | None:
-        """Return a reference to a secret.
-
-        A literal secret is rejected. The diagnostic points at the section, so it is not echoed.
-        """
-        value = table.get(key)
-        if value is None:
-            return None
-        # lazy: few programs need the runtime here
-        from somart.http.auth.secrets import is_reference
-
-        if isinstance(value, str) and is_reference(value):
+        if isinstance(value := self.data[key], str) and is_reference(value):
             return value
-        self._report_at_section(section, key, f"{REFERENCE}, never the secret itself")
+        self.reject_at_header(key, f"{REFERENCE}, never the secret itself")
         return None
 
-    def _report_at_section(self, section: str, key: str, words: str) -> None:
-        """Report a missing or secret key, showing only its section's header."""
-        message = f"soma.toml: `{key}` in [{section}] must be {words}"
-        fix = f"write `{key} = …` under [{section}]"
-        span = span_of_key(self.source, section, None)
-        self.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
+    def table(self, key: str) -> _Table:
+        """Return a nested table, which is empty if it is missing or invalid."""
+        name = f"{self.name}.{key}" if self.name else key
+        return _Table(self.source, self.found, name, self.get(key, dict) or {})
 
-    def _cluster(self) -> ClusterSection:
-        table = self._table("cluster")
-        get = self._getter("cluster", table)
-        seeds = self._strings("cluster", table, "seeds")
-        node_id = get("node_id", str, "a string", None)
-        profile = get("profile", str, "a string", "normal")
-        if profile not in PROFILES:
-            self._mismatch("cluster", "profile", '"normal" or "fast"')
-        intervals = dict(PROFILES.get(profile, {}))
-        for key in INTERVALS:
-            value = get(key, int, "an integer", None)
-            if value is not None and value < 1:
-                self._mismatch("cluster", key, "at least 1 millisecond")
-            elif value is not None:
-                intervals[key] = value
-        engine = get("engine", str, "a string", None)
-        if engine is not None and engine not in ENGINES:
-            self._mismatch("cluster", "engine", '"embedded" or "etcd"')
-        etcd = self._etcd(table) if engine == "etcd" else None
-        return ClusterSection(seeds, node_id, engine, tuple(intervals.items()), etcd)
+    def tables(self) -> dict[str, _Table]:
+        """Return the nested tables by name, and reject any other value."""
+        return {key: self.table(key) for key in self.data if self.get(key, dict) is not None}
 
-    def _etcd(self, table: dict[str, Any]) -> EtcdSection:
-        get = self._getter("cluster", table)
-        endpoints = self._strings("cluster", table, "endpoints")
-        prefix = get("etcd_prefix", str, "a string", "")
-        files = {name: get(f"etcd_{name}", str, "a string", "") for name in ("ca", "cert", "key")}
-        if prefix and not prefix.endswith("/"):
-            self._mismatch("cluster", "etcd_prefix", 'a string that ends with "/"')
-        if bool(files["cert"]) != bool(files["key"]):
-            self._mismatch("cluster", "etcd_cert", "given together with `etcd_key`")
-        return EtcdSection(endpoints=endpoints, prefix=prefix, **files)
+    def read(self, section: type[Section], also: Collection[str] = (), /, **keys: str) -> Section:
+        """Return the table as a section, and warn about keys that are neither fields nor in `also`.
 
-    def _compute(self) -> ComputeSection:
-        table = self._table("compute")
-        get = self._getter("compute", table)
-        parallel = get("parallel", dict, "a table", {})
-        handlers = self._strings("compute.parallel", parallel, "handlers")
-        backend = get("backend", str, "a string", "sequential")
-        return ComputeSection(backend, get("threads", int, "an integer", None), handlers)
+        `keys` maps a field to its key if the names differ, or to "" if the caller computes it.
+        """
+        if not self.data:
+            return section()
+        hints = get_type_hints(section, include_extras=True)
+        names = {key: name for name in section.kinds if (key := keys.get(name, name))}
+        self.warn_unknown({*names, *also})
+        values = {name: self.get(key, hints[name]) for key, name in names.items()}
+        return section(**{name: value for name, value in values.items() if value is not None})
 
-    def _model(self, section: str, table: dict[str, Any]) -> ModelSection:
-        get = self._getter(section, table)
-        return ModelSection(
-            provider=get("provider", str, "a string", "openai"),
-            model=get("model", str, "a string", ""),
-            url=get("url", str, "a string", ""),
-            key=get("key", str, "a string", ""),
-            retries=get("retries", int, "an integer", 3),
-            mock=get("mock", str, "a string", None),
-            capabilities=self._strings(section, table, "capabilities"),
-        )
+    def reject(self, key: str, expected: str) -> None:
+        """Report an invalid value."""
+        name = f"`{key}` in [{self.name}]" if self.name else f"`{key}`"
+        message, fix = f"soma.toml: {name} must be {expected}", f"correct {name} in soma.toml"
+        self.found.append(Diagnostic("E271", Severity.ERROR, message, self._span(key), fix=fix))
 
-    def _verify(self) -> dict[str, Any]:
-        """Check the types in `[verify]` and `[verify.MACHINE]`. `somac.verify` checks the names."""
-        table = self._table("verify")
-        self._verify_section("verify", table)
-        for key in ("at_most_one", "once", "possible"):
-            if not isinstance(table.get(key), dict):  # a table is a state machine with that name
-                self._strings("verify", table, key)
-        if not isinstance(table.get(REQUIRE_PROOF, False), dict):
-            self._getter("verify", table)(REQUIRE_PROOF, bool, "a boolean", False)
-        for name, section in table.items():
-            if name not in VERIFY_KEYS and isinstance(section, dict):
-                self._verify_section(f"verify.{name}", section)
-        return table
+    def reject_at_header(self, key: str, expected: str) -> None:
+        """Report a missing or secret key. Only the table's header is shown, never the value."""
+        message = f"soma.toml: `{key}` in [{self.name}] must be {expected}"
+        fix = f"write `{key} = …` under [{self.name}]"
+        self.found.append(Diagnostic("E271", Severity.ERROR, message, self._span(None), fix=fix))
 
-    def _verify_section(self, section: str, table: dict[str, Any]) -> None:
-        if "deadlock_free" in table:
-            self._check_type(table["deadlock_free"], bool, section, "deadlock_free", "a boolean")
-        for key in ("eventually", "never", "always", "final"):
-            self._strings(section, table, key)
-        after = table.get("after", {})
-        if self._check_type(after, dict, section, "after", "a table"):
-            for state, rules in after.items():
-                if self._check_type(rules, dict, f"{section}.after", state, "a table"):
-                    for key in ("eventually", "never"):
-                        self._strings(f"{section}.after.{state}", rules, key)
-        formulas = table.get("ctl", {})
-        if self._check_type(formulas, dict, section, "ctl", "a table"):
-            for name, formula in formulas.items():
-                self._check_type(formula, str, f"{section}.ctl", name, "a formula in quotes")
-        fair = table.get("fair", [])
-        if not isinstance(fair, list) or not all(_is_transition_list(item) for item in fair):
-            self._mismatch(section, "fair", "a list of arrows, or of lists of arrows")
-
-    # --- typed access ----------------------------------------------------------------------------
-
-    def _table(self, section: str) -> dict[str, Any]:
-        value = self.data.get(section, {})
-        return value if self._check_type(value, dict, section, None, "a table") else {}
-
-    def _getter(self, section: str, table: dict[str, Any]) -> Callable[..., Any]:
-        def get(key: str, kind: type, words: str, default: Any) -> Any:
-            value = table.get(key, default)
-            if key in table and not self._check_type(value, kind, section, key, words):
-                return default
-            return value
-
-        return get
-
-    def _strings(self, section: str, table: dict[str, Any], key: str) -> tuple[str, ...]:
-        value = table.get(key, [])
-        fits = isinstance(value, list) and all(isinstance(item, str) for item in value)
-        if not fits:
-            self._mismatch(section, key, "a list of strings")
-            return ()
-        return tuple(value)
-
-    def _check_type(
-        self,
-        value: object,
-        kind: type | tuple[type, ...],
-        section: str,
-        key: str | None,
-        words: str,
-    ) -> bool:
-        if isinstance(value, kind) and (kind is bool or not isinstance(value, bool)):
-            return True
-        self._mismatch(section, key, words)
-        return False
-
-    def _mismatch(self, section: str, key: str | None, words: str) -> None:
-        name = f"`{section}`" if key is None else f"`{key}` in [{section}]"
-        message = f"soma.toml: {name} must be {words}"
-        fix = f"write {words} for {name} in soma.toml"
-        span = span_of_key(self.source, section, key)
-        self.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
-
-    def _unknown_keys(self) -> None:
-        for section, value in self.data.items():
-            if section not in KEYS and section not in OPEN and section != "edition":
-                self._unknown("section", section, section, None, (*KEYS, *OPEN))
-            elif section in KEYS and isinstance(value, dict):
-                for key in value:
-                    if key not in KEYS[section]:
-                        self._unknown("key", key, section, key, KEYS[section])
-
-    def _unknown(
-        self, what: str, name: str, section: str, key: str | None, known: Iterable[str]
+    def warn(
+        self, code: str, key: str | None, message: str, fix: str, hint: str | None = None
     ) -> None:
-        import difflib  # only needed for errors
-
-        near = difflib.get_close_matches(name, sorted(known), n=1)
-        hint = f"did you mean '{near[0]}'?" if near else None
-        where = f" in [{section}]" if key is not None else ""
-        message = f"soma.toml: unknown {what} `{name}`{where}"
-        fix = f"rename `{name}` to `{near[0]}`" if near else f"remove `{name}`{where}"
-        self._warn("W272", message, span_of_key(self.source, section, key), fix, hint)
-
-    def _warn(
-        self, code: str, message: str, span: Span | None, fix: str, hint: str | None = None
-    ) -> None:
+        """Report a warning at a key, or at the table's header."""
+        span = self._span(key)
         self.found.append(
             Diagnostic(code, Severity.WARNING, message, span, fix=fix, hint=hint, counted=False)
         )
+
+    def warn_unknown(self, known: Collection[str]) -> None:
+        """Warn about each key that is not `known`, and suggest a similar one."""
+        what, where = ("key", f" in [{self.name}]") if self.name else ("section", "")
+        for key in (key for key in self.data if key not in known):
+            near = get_close_matches(key, sorted(known), n=1)
+            hint = f"did you mean '{near[0]}'?" if near else None
+            fix = f"rename `{key}` to `{near[0]}`" if near else f"remove `{key}`{where}"
+            self.warn("W272", key, f"soma.toml: unknown {what} `{key}`{where}", fix, hint)
+
+    def _span(self, key: str | None) -> Span:
+        if key is not None and not self.name:
+            return span_of_key(self.source, key, None)
+        return span_of_key(self.source, self.name, key)
+
+
+def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
+    root.warn_unknown((*_SECTIONS, "edition"))
+    _check_edition(root)
+    auth, agent, peers, storage = map(root.table, ("auth", "agent", "peers", "storage"))
+    storage.warn_unknown(("provider", "config", "overrides", "cache"))
+    cache = storage.get("cache", Annotated[str, _CACHE])
+    models, webhooks = root.table("models").tables(), root.table("webhooks").tables()
+    return Manifest(
+        path=path,
+        package=_package(root.table("package"), stem),
+        serve=_serve(root.table("serve")),
+        cluster=_cluster(root.table("cluster")),
+        compute=_compute(root.table("compute")),
+        auth=auth.read(AuthSection, ("jwt", "oidc")),
+        jwt=None if auth.get("jwt", dict) is None else _with_secret(auth.table("jwt"), JwtSection),
+        oidc=None if auth.get("oidc", dict) is None else _oidc(auth.table("oidc")),
+        webhooks={name: _webhook(name, table) for name, table in webhooks.items()},
+        python=root.table("python").read(PythonSection),
+        history=_history(root.table("history")),
+        agent=agent.read(ModelSection) if agent.data else None,
+        models={name: table.read(ModelSection, table.data) for name, table in models.items()},
+        peers={name: url for name, url in peers.data.items() if peers.get(name, str) is not None},
+        dependencies=root.table("dependencies").data,
+        verify=_verify(root.table("verify")),
+        storage=storage.data,
+        cache=None if cache is None else bytes_of(cache),
+        source=root.source,
+    )
+
+
+def _check_edition(root: _Table) -> None:
+    """Report an unknown edition. The loader reads a valid one, into `Program.edition`."""
+    edition = editions.declared_edition(root.data)
+    if edition is None or edition in editions.EDITIONS:
+        return
+    known = " or ".join(f'"{name}"' for name in editions.EDITIONS)
+    message = f"soma.toml: unknown edition {edition!r}; this version of Soma supports {known}"
+    fix = f'write `edition = "{editions.LATEST}"`, or upgrade Soma'
+    span = span_of_key(root.source, "package" if "edition" not in root.data else "", "edition")
+    root.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
+
+
+def _package(table: _Table, stem: str) -> PackageSection:
+    package = table.read(PackageSection, ("authors", "edition"), declared="")
+    if "name" not in table.data:
+        message = f"soma.toml has no [package] name; '{stem}' is used"
+        table.warn("W271", None, message, f'add `name = "{stem}"` under [package]')
+    declared = package.name == table.data.get("name") != ""
+    return replace(package, name=package.name if declared else stem, declared=declared)
+
+
+def _serve(table: _Table) -> ServeSection:
+    if isinstance(origin := table.data.get("cors"), str):
+        table.data["cors"] = [origin]
+    return table.read(ServeSection, proxies="trusted_proxies")
+
+
+def _history(table: _Table) -> HistorySection:
+    history = table.read(HistorySection)
+    if history.keep is not None and history.keep > HISTORY_KEEP:
+        limit = f"at most {HISTORY_KEEP:,} transitions are kept for each entity"
+        message = f"soma.toml: `keep` in [history] is {history.keep:,}, but {limit}"
+        fix = f"write `keep = {HISTORY_KEEP}`, and store a longer audit trail in a slot"
+        table.warn("W273", "keep", message, fix)
+    return history
+
+
+def _with_secret(table: _Table, section: type[Section]) -> Section:
+    if "secret" not in table.data:
+        table.reject_at_header("secret", REFERENCE)
+    return table.read(section)
+
+
+def _oidc(table: _Table) -> OidcSection:
+    for key, expected in (("issuer", "the provider's URL"), ("audience", "the name of this API")):
+        if table.data.get(key, "") == "":
+            table.reject_at_header(key, expected)
+    return table.read(OidcSection)
+
+
+def _webhook(name: str, table: _Table) -> WebhookSection:
+    from somart.http.auth.webhook_signatures import PLAIN, SCHEMES
+
+    webhook = _with_secret(table, WebhookSection)
+    if (scheme := webhook.scheme or name) not in SCHEMES:
+        table.reject_at_header("scheme", f"one of {', '.join(SCHEMES)}")
+    elif scheme == PLAIN and not webhook.header:
+        table.reject_at_header("header", "the name of the header with the signature")
+    return webhook
+
+
+def _cluster(table: _Table) -> ClusterSection:
+    others = ("profile", "endpoints", *_ETCD_KEYS.values(), *INTERVALS)
+    cluster = table.read(ClusterSection, others, intervals="", etcd="")
+    defaults = PROFILES[table.get("profile", Annotated[str, _one_of(*PROFILES)]) or "normal"]
+    intervals = defaults | {key: ms for key in INTERVALS if (ms := table.get(key, _Interval))}
+    etcd = table.read(EtcdSection, table.data, **_ETCD_KEYS) if cluster.engine == "etcd" else None
+    if etcd is not None and bool(etcd.cert) != bool(etcd.key):
+        table.reject("etcd_cert", "given together with `etcd_key`")
+    return replace(cluster, intervals=tuple(intervals.items()), etcd=etcd)
+
+
+def _compute(table: _Table) -> ComputeSection:
+    compute = table.read(ComputeSection, ("parallel",), parallel="")
+    return replace(compute, parallel=table.table("parallel").get("handlers", Strings) or ())
+
+
+def _verify(table: _Table) -> dict[str, Any]:
+    """Check the types in `[verify]` and `[verify.MACHINE]`. `somac.verify` checks the names."""
+    _check_properties(table)
+    for key, value in table.data.items():
+        if key not in VERIFY_KEYS and isinstance(value, dict):  # a state machine with that name
+            _check_properties(table.table(key))
+        elif key in ("at_most_one", "once", "possible"):
+            table.get(key, Strings)
+        elif key == REQUIRE_PROOF:
+            table.get(key, bool, "a boolean")
+    return table.data
+
+
+def _check_properties(table: _Table) -> None:
+    table.get("deadlock_free", bool, "a boolean")
+    for key in ("eventually", "never", "always", "final"):
+        table.get(key, Strings)
+    for after in table.table("after").tables().values():
+        after.get("eventually", Strings)
+        after.get("never", Strings)
+    formulas = table.table("ctl")
+    for name in formulas.data:
+        formulas.get(name, str, "a formula in quotes")
+    fair = Must("a list of transitions, or of lists of transitions", lambda items: [] not in items)
+    table.get("fair", Annotated[list[str | list[str]], fair], fair.be)
 
 
 def span_of_key(source: Source, section: str, key: str | None) -> Span:
