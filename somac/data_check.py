@@ -25,6 +25,7 @@ from somart.txn.job_outbox import decode_job
 from somart.txn.transaction import CURRENT, drive
 from somart.values import text
 from somart.values.json_codec import to_json
+from somart.values.slot_keys import unescaped
 
 from .migration_check import MigrationFinding, finding_of, scale_findings
 from .verify.data_rules import uses_id
@@ -200,7 +201,7 @@ def _table_named(name: str) -> Table | None:
 
 def _rule(method: Callable[[str], Any], key: str) -> str:
     try:
-        holds = drive(method(key), "a rule")
+        holds = drive(method(unescaped(key)), "a rule")
     except FAILURES as error:
         return f"fails ({as_soma_error(error).message})"
     return "" if holds is True else f"is {text(holds)}"

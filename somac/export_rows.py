@@ -23,6 +23,7 @@ from somart.storage.rows import Item, is_reserved_key
 from somart.storage.value_codec import decode
 from somart.txn.translation import Translator
 from somart.values import Value
+from somart.values.slot_keys import unescaped
 from somart.values.tuple_keys import decode_key
 
 if TYPE_CHECKING:
@@ -137,7 +138,7 @@ class BackupRows:
         if stored.endswith("#log"):
             columns = {"position": key}
         else:
-            columns = {"key": (is_tuple and decode_key(key)) or key}
+            columns = {"key": (is_tuple and decode_key(key)) or unescaped(key)}
         if not found:
             self.sealed.add(self._names[stored])
             return ExportRow(self._names[stored], columns, [])

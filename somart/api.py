@@ -22,6 +22,7 @@ from .model.migration_spec import ConversionSpec, DropSpec, MigrationSpec
 from .model.program_spec import (
     Arrow,
     EtcdSpec,
+    Exposure,
     HandlerInfo,
     InvariantInfo,
     ManifestSpec,
@@ -60,6 +61,7 @@ __all__ = [
     "ConversionSpec",
     "DropSpec",
     "EtcdSpec",
+    "Exposure",
     "HandlerInfo",
     "InvariantInfo",
     "Lambda",

@@ -38,6 +38,8 @@ TOO_LARGE = "TooLarge"
 FINAL = "Final"
 """A call that must leave no effects attempted an irreversible action, which was not performed."""
 
+CONCEALED = "the call failed while it used encrypted data; the details are in the log"
+
 _HARMLESS = frozenset({CONFLICT, NO_QUORUM, DEPOSED, UNAVAILABLE, TOO_LARGE})
 
 
@@ -57,10 +59,24 @@ class SomaError(Exception):
     """Whether the call took partial effect: it ran as several transactions and a later one failed.
     """
 
+    is_concealed = False
+    """Whether the message may quote encrypted data, so that only the log may have it."""
+
     def __init__(self, message: str, kind: str = TYPE) -> None:
         super().__init__(message)
         self.message = message
         self.kind = kind
+
+    def conceal(self) -> None:
+        """Keep the message from clients, if the runtime wrote it and may have quoted a value."""
+        self.is_concealed = self.value is None and self.kind in (TYPE, INTERNAL)
+
+    @property
+    def public_message(self) -> str:
+        """The message without encrypted data and database addresses."""
+        if self.is_concealed:
+            return CONCEALED
+        return str(self) if self.value is not None else without_database(str(self))
 
     @property
     def definite(self) -> bool | None:
@@ -74,6 +90,12 @@ class SomaError(Exception):
         if self.kind == UNKNOWN or self.partial:
             return False
         return True if self.kind in _HARMLESS else None
+
+
+def without_database(message: str) -> str:
+    """Remove a database's URL from a message, and the driver's reason, which repeats its parts."""
+    before, url, after = message.partition(" postgresql://")
+    return f"{before} {after.partition(' ')[2].partition(':')[0]}".rstrip() if url else message
 
 
 def type_error(message: str) -> SomaError:

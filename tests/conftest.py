@@ -63,6 +63,12 @@ def light_nested_pytest(tmp_path_factory):
     os.environ["PYTEST_DEBUG_TEMPROOT"] = str(tmp_path_factory.mktemp("nested"))
 
 
+@pytest.fixture(scope="session", autouse=True)
+def own_state_folder(tmp_path_factory):
+    """Keep the dashboard token of the tests' nodes out of the user's home directory."""
+    os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
 @pytest.fixture
 def without_unix(monkeypatch):
     """Hide what Windows lacks from the processes that the test starts."""

@@ -21,6 +21,7 @@ from .fixes import Fix
 
 _NUMBERS = {n.TypeRef("Int"): INT}  # a Float parameter may also receive an Int
 _SIZES = ("len", "size", "count")
+_EDITION = re.compile(r"""^[^#\n]*?\bedition["']?\s*=\s*["']+(\d{4})""", re.MULTILINE)
 _JOB = re.compile(r"(?:(?:later|cancel)\s+)?")
 
 
@@ -52,9 +53,11 @@ def upgrade_fixes(program: Program) -> Iterator[tuple[str, Fix]]:
                 yield _fix(node.span, "parenthesized the negation", *_around(operand, "(", ")"))
 
 
-def with_edition(manifest: str) -> str:
-    """Return the text of a manifest with the latest edition added."""
-    line = f'edition = "{LATEST}"'
+def with_edition(manifest: str, edition: str = LATEST) -> str:
+    """Return the text of a manifest with an edition added, or in place of the one it has."""
+    if old := _EDITION.search(manifest):
+        return f"{manifest[: old.start(1)]}{edition}{manifest[old.end(1) :]}"
+    line = f'edition = "{edition}"'
     newline = "\r\n" if "\r\n" in manifest else "\n"
     head = re.search(r"^[ \t]*\[package\][^\r\n]*", manifest, re.MULTILINE)
     if head is None:

@@ -24,6 +24,7 @@ from .effects.job_timeouts import check_job_timeouts
 from .effects.nontransactional_effects import check_idempotency, check_irrevocable
 from .effects.progress_streams import advise_progress
 from .enforced_rules import check_enforced_rules
+from .exposure import check_exposure, exposure_diagnostics
 from .face_contracts import check_faces
 from .former_names import check_former_names
 from .handlers.advice import advise
@@ -130,6 +131,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_ambiguous_names,
     check_invariants,
     check_enforced_rules,
+    check_exposure,
 )
 
 
@@ -156,4 +158,4 @@ def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     context = CheckContext(program, manifest)
     found = (*check_interpolations(context), *check_ambiguous_names(context))
     traps = (under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))
-    return tuple(traps)
+    return (*traps, *(exposure_diagnostics(program, manifest) if program.since("2028") else ()))

@@ -1,7 +1,7 @@
 """Checks for unknown annotations on state machines, handlers, tools and in `cell property`.
 
 A misspelled annotation is an error, because its intended effect is lost. One that resembles no
-known annotation may be the author's own note, so it only gets advice.
+known annotation may be the author's own note, so it gets a warning before edition 2028.
 """
 
 from __future__ import annotations
@@ -12,7 +12,16 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, python_of, sections
 from ..frontend.spelling import misspelt, nearest
-from ..resolve.access_control import KINDS, NAMED, SIGNED, names_of
+from ..resolve.access_control import (
+    EVENTS,
+    KINDS,
+    NAMED,
+    PUBLIC,
+    SIGNED,
+    access_of,
+    mistaken_guards,
+    names_of,
+)
 from ..resolve.jobs import OUTSIDE
 from ..resolve.routes import is_route_annotation
 from ..resolve.scale_settings import SINGLE_SHARD
@@ -37,12 +46,39 @@ def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnosti
             if prop.name in OF_MACHINES and (found := wrong_value(prop, machine.name)):
                 yield found
     for handler in sections(cell, n.Handler):
+        guards = mistaken_guards(context.program, handler)
         for note in handler.annotations:
-            yield from _check_handler_annotation(note, handler)
+            for found in _check_handler_annotation(note, handler):
+                yield (
+                    _mistaken_guard(note, handler)
+                    if note in guards and found.code == "A107"
+                    else found
+                )
+        yield from _contradictions(handler)
         yield from _unknown_senders(handler, context)
     for tool in signatures(cell, "tool"):
         for word, _ in tool.capabilities:
             yield from _unused_annotation(word, OF_TOOLS, f"tool '{tool.name}'", tool)
+
+
+def _mistaken_guard(word: str, handler: n.Handler) -> Diagnostic:
+    message = f"unknown annotation '{word}' on handler '{handler.name}' looks like an access rule"
+    fix = f"write `user` or `role({word})`, or remove it; until then, callers need that role"
+    return advice("A107", message, handler, fix)
+
+
+def _contradictions(handler: n.Handler) -> Iterator[Diagnostic]:
+    access, is_public = access_of(handler), PUBLIC in handler.annotations
+    if access and is_public:
+        problem, fix = "is both `public` and restricted", "remove `public`, or the access rules"
+    elif (access or is_public) and handler.name.startswith("_"):
+        problem = "is private, so its access annotation has no effect"
+        fix = "annotate the handlers that call it, or remove the `_` from its name"
+    elif access and access.signed and handler.name == "ws":
+        problem, fix = "cannot verify a signature of each message", "use `user` or `role(…)`"
+    else:
+        return
+    yield advice("A410", f"handler '{handler.name}' {problem}", handler, fix)
 
 
 def _unused_annotation(
@@ -58,7 +94,7 @@ def _unused_annotation(
         "A107",
         f"'{word}' has no effect on {owner}",
         node,
-        f"remove `{word}`; what counts here is {', '.join(known)}",
+        f"remove `{word}`; the known annotations are {', '.join(known)}",
     )
 
 
@@ -70,6 +106,8 @@ def _check_handler_annotation(note: str, handler: n.Handler) -> Iterator[Diagnos
     if is_route_annotation(note, handler):
         return
     word, names, _ = note.partition("(")
+    if word == EVENTS and names and handler.name == "ws":
+        return
     takes = word in NAMED
     known = OF_HANDLERS if python_of(handler) is None else (*OF_HANDLERS, *OF_PYTHON)
     if word in OF_PYTHON and word in known:

@@ -26,7 +26,9 @@ def takes_http_commands(address: str) -> bool:
     from somart.http.dashboard.signed_commands import NO_BUS_HEADER
 
     try:
-        with _opener().open(f"http://{address}/__soma/health", timeout=_PROBE_SECONDS) as response:
+        with node_opener(address).open(
+            f"http://{address}/__soma/health", timeout=_PROBE_SECONDS
+        ) as response:
             return NO_BUS_HEADER in response.headers
     except (OSError, HTTPException):
         return False
@@ -58,7 +60,7 @@ def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) ->
     headers = {"Content-Type": "application/json", **headers}
     request = urllib.request.Request(f"http://{address}/__soma/command", body, headers)
     try:
-        with _opener().open(request, timeout=max(seconds, _SECONDS)) as response:
+        with node_opener(address).open(request, timeout=max(seconds, _SECONDS)) as response:
             return response.status, response.read().decode(errors="replace")
     except urllib.error.HTTPError as error:
         with error:
@@ -82,5 +84,12 @@ def _signed(body: bytes, database: DatabaseUrl) -> dict[str, str]:
     return {SIGNATURE_HEADER: signature(row[0], row[1], body)}
 
 
-def _opener() -> urllib.request.OpenerDirector:
-    return urllib.request.build_opener(urllib.request.ProxyHandler({}))
+def node_opener(address: str) -> urllib.request.OpenerDirector:
+    """Return a client that uses no proxy, and sends the dashboard token to a local node."""
+    from somart.base.dashboard_token import TOKEN_HEADER, dashboard_token
+    from somart.protocols.wire.transport_security import is_loopback
+
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    if is_loopback(address.rpartition(":")[0]):
+        opener.addheaders.append((TOKEN_HEADER, dashboard_token()))
+    return opener

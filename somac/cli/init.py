@@ -11,7 +11,7 @@ MANIFEST = """\
 [package]
 name = {name}
 version = "0.1.0"
-edition = "2027"
+edition = "2028"
 entry = "main.cell"
 """
 

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from somart.base.log_escaping import printable
 
+from .http_commands import node_opener
 from .process_setup import INTERRUPTED
 from .terminal import print_error, print_stdout
 
@@ -70,7 +71,7 @@ def _escaped(value: Any) -> Any:
 
 def _fetch(address: str, page: str) -> Any:
     """Return the JSON of a `/__soma/` endpoint. Print an error and return None on failure."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    opener = node_opener(address)
     try:
         with opener.open(f"http://{address}/__soma/{page}", timeout=_ANSWER_SECONDS) as answer:
             return json.load(answer)
@@ -78,8 +79,8 @@ def _fetch(address: str, page: str) -> Any:
         error.close()
         if error.code == 403:
             print_error(
-                f"{address} shows this to its own machine only: ask there, or start it with"
-                " --dashboard-everywhere"
+                f"{address} denied access: run this command on its machine, as the same user or"
+                " with its SOMA_DASHBOARD_TOKEN, or start it with --dashboard-everywhere"
             )
         elif error.code == 404:
             print_error(f"{address} knows no such page: is it a node of this version?")

@@ -15,7 +15,7 @@ from ..frontend.operators import COMPARISONS
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
-from ..resolve.access_control import access_of
+from ..resolve.access_control import enforced_access
 from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside, is_unique
 from ..resolve.key_queries import tuple_key
@@ -58,6 +58,7 @@ class Slot(NamedTuple):
     tuple_key: Sequence[str]
     table: str | None  # if it has a former name
     fully_listed: bool
+    any_key: bool
 
 
 class Transition(NamedTuple):
@@ -317,6 +318,7 @@ class CellLowering:
                     tuple_key(slot),
                     self._former(slot),
                     slot.name in self._module.fully_listed,
+                    slot.name in self._module.any_key,
                 )
 
     def _machines(self) -> Iterator[StateMachine]:
@@ -403,7 +405,7 @@ class CellLowering:
     def _handler_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
         """Return the keywords of `@handler`: its response, who may call it and how it runs."""
         returns = self._module.answers.value(routine)
-        access, function = access_of(handler), python_of(handler)
+        access, function = enforced_access(self._routines.program, handler), python_of(handler)
         route = route_of(handler)
         return {
             "http_route": route and f"{route.method} {route.path}",
@@ -416,6 +418,7 @@ class CellLowering:
             "requests": self._routines.program.requests(handler),
             "roles": access and access.roles,
             "signed": access and access.signed,
+            "also": access and [{"roles": one.roles, "signed": one.signed} for one in access.also],
             "record": "record" in handler.annotations,
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,

@@ -8,18 +8,20 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..check.exposure import exposure_diagnostics
 from ..frontend import nodes as n
 from ..frontend.decimals import has_decimals
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.printer import type_text
 from ..frontend.program import Program, sections
 from ..frontend.source import Source
+from ..resolve.event_offers import restricting_offers, socket_events
 from .cell_classes import CellLowering
 from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
 from .nesting_limits import check_nesting
 from .parameters import ParameterWriter
-from .reserved_keys import slots_without_reserved_keys
+from .reserved_keys import slots_with_any_key, slots_without_reserved_keys
 from .response_types import ResponseAnalysis
 from .routines import Routines
 from .storage_facts import storage_facts
@@ -68,7 +70,8 @@ def generate(
     parameters, answers = ParameterWriter(kinds), ResponseAnalysis(kinds)
     analyses = routines, effects, kinds, parameters, answers
     listed = slots_without_reserved_keys(program, manifest)
-    context = partial(ModuleContext, *analyses, fully_listed=listed)
+    any_key = slots_with_any_key(program, listed)
+    context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
     modules = [_cell_module(cell, context(), runtime) for cell in program.cells]
     modules.append(_program_module(program, manifest, routines, runtime))
 
@@ -129,6 +132,22 @@ def _import_order(name: str) -> tuple[int, str]:
     return (0 if name.isupper() else 1 if name[0].isupper() else 2, name)
 
 
+def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
+    """Return the fields of the runtime's `Exposure` that differ from their defaults."""
+    found = {
+        "offers": tuple(map(tuple, restricting_offers(program))),
+        "socket_events": socket_events(program),
+        "no_broadcast": program.since("2028") or bool(socket_events(program)),
+        "dashboard_token": program.since("2028"),
+        "warnings": tuple(
+            f"{_file_name(one.span.source)}:{one.span.line}: {one.message}; {one.fix}"
+            for one in exposure_diagnostics(program, manifest)
+            if one.span is not None
+        ),
+    }
+    return {name: value for name, value in found.items() if value}
+
+
 def _program_module(
     program: Program, manifest: Manifest, routines: Routines, runtime: str
 ) -> GeneratedModule:
@@ -148,6 +167,8 @@ def _program_module(
         decimals=has_decimals(program),
         edition=program.edition,
         storage=storage_facts(program),
+        exposure=_exposure(program, manifest),
+        unique_per_handler=program.since("2028"),
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},

@@ -84,6 +84,7 @@ class ModuleContext:
     answers: ResponseAnalysis
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
     fully_listed: frozenset[str] = frozenset()  # slots that reject reserved keys
+    any_key: frozenset[str] = frozenset()  # slots that have none
 
 
 _NAMES = {
@@ -1476,9 +1477,9 @@ class RoutineLowering:
             home = names.counter(self.routine.source)
             listed = "" if home == names.path(self.routine.cell) else string(home)
         if name in PROGRESS:  # the prefix leaves these names to the program's handlers
-            method = f"self.soma_{name}"
+            method = f"{self.cell_path(self.routine.cell)}.soma_{name}"
         elif name in ("job_status", "forget"):
-            method = f"self.soma_{name}{'_async' if waits else ''}"
+            method = f"{self.cell_object()}.soma_{name}{'_async' if waits else ''}"
         ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
         if name in ("publish", "progress"):
             ex = PyExpr(ex.text, k.UNIT)

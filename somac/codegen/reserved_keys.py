@@ -1,4 +1,4 @@
-"""Which slots reject keys that begin with `__` (decision 069).
+"""Which slots reject keys that begin with `__`, and which list them (decisions 069 and 071).
 
 Scans and indexes skip such a key, so a client could hide a row from a rule or from `unique`.
 """
@@ -25,11 +25,35 @@ def slots_without_reserved_keys(program: Program, manifest: Manifest) -> frozens
         from ..verify.data_rules import with_rules  # most runs never load the verifier
 
         program = with_rules(program, manifest)[0]
-    nodes = [node for cell in program.cells if cell.kind != "test" for node in walk(cell)]
+    nodes = _nodes(program)
     slots = [node for node in nodes if isinstance(node, n.Slot)]
+    if program.since("2028"):
+        return frozenset(slot.name for slot in slots)
     found = {slot.name for slot in slots if unique_fields(program, slot)}
     if manifest.verify.keys() & _DATA_PROPERTIES or any(map(_is_rule, nodes)):
         found.update(_scanned(nodes, slots), _scanned_at_commit(program))
+    return _unless_hiding(found, nodes)
+
+
+def slots_with_any_key(program: Program, fully_listed: frozenset[str]) -> frozenset[str]:
+    """Return the names of the slots in which a key that begins with `__` is an ordinary key."""
+    if program.since("2028"):
+        return fully_listed
+    nodes = _nodes(program)
+    slots = (node for node in nodes if isinstance(node, n.Slot))
+    found = {slot.name for slot in slots if program.edition or _has_capacity(slot)}
+    return _unless_hiding(found - fully_listed, nodes)
+
+
+def _nodes(program: Program) -> list[n.Node]:
+    return [node for cell in program.cells if cell.kind != "test" for node in walk(cell)]
+
+
+def _has_capacity(slot: n.Slot) -> bool:
+    return any(prop.name == "capacity" for prop in slot.properties)
+
+
+def _unless_hiding(found: set[str], nodes: Sequence[n.Node]) -> frozenset[str]:
     literals = {id(node) for node in nodes if _is_reserved(node)}
     for name, key in _keyed_operations(nodes):
         if id(key) in literals:  # The program hides rows of this slot on purpose.
@@ -60,8 +84,7 @@ def _scanned(nodes: Sequence[n.Node], slots: Sequence[n.Slot]) -> Iterator[str]:
     uses = Counter(node.name for node in nodes if isinstance(node, n.Name))
     uses.subtract(name for name, _ in _keyed_operations(nodes))
     for slot in slots:
-        has_capacity = any(prop.name == "capacity" for prop in slot.properties)
-        if uses[slot.name] or uses["_slot_len"] or has_capacity:
+        if uses[slot.name] or uses["_slot_len"] or _has_capacity(slot):
             yield slot.name
 
 

@@ -38,6 +38,7 @@ REQUIREMENTS = {
     "anyio": "anyio>=4.1",
     "httpx": "httpx>=0.28",
     "re2": "google-re2>=1.1",
+    "regex": "regex>=2024.4.16",
     "jwt": "PyJWT[crypto]>=2.10.1",
     "zoneinfo": "tzdata>=2024.1",
 }
@@ -149,6 +150,11 @@ FEATURES = (
         markers=("native",),
         boundary={"std.native": ()},
         error="this package cannot run `[native]` handlers because its program declares none",
+    ),
+    Feature(
+        markers=("regex_count", "regex_match", "regex_replace"),
+        boundary={"std.native.patterns": ("regex_count", "regex_match", "regex_replace")},
+        error="this package has no regular expressions because its program uses none",
     ),
     Feature(
         markers=("soma_stores",),

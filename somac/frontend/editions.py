@@ -10,8 +10,8 @@ from typing import Any
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
 
-LATEST = "2027"
 EDITIONS = ("2027", "2028")
+LATEST = EDITIONS[-1]
 
 MANIFEST = "soma.toml"
 MANIFEST_BYTES = 1024 * 1024  # a manifest is written by hand
@@ -23,8 +23,12 @@ ERRORS: Mapping[str, str] = {
     "W167": "2027",  # `reference` without effect
     **dict.fromkeys(("A341", "A370", "A371", "A372"), "2027"),  # types
     **dict.fromkeys(("W168", "W190", "W232", "W254"), "2028"),  # effects
+    **dict.fromkeys(("A107", "A410", "W101"), "2028"),  # unknown and contradictory annotations
 }
 """The codes that are warnings in older editions, and the edition that makes each an error."""
+
+CHANGED: Mapping[str, str] = dict.fromkeys(("A411", "A412", "A413", "A414"), "2028")
+"""The warnings about code whose meaning an edition changes in a way that `soma fix` cannot keep."""
 
 
 def declared_edition(manifest: Mapping[str, Any]) -> object:

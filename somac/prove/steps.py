@@ -6,14 +6,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from ..check.handlers.start_hooks import served_cell
 from ..frontend import nodes as n
 from ..frontend.program import handlers_of, sections
-from ..resolve.access_control import PUBLIC, access_of
 from ..resolve.bodies import Body, statement_bodies
-from ..resolve.call_syntax import calls
 from ..resolve.jobs import JobCall, internal_handlers, is_outside
-from ..resolve.routes import ERROR_HANDLER, START_HOOKS
+from ..resolve.routes import ERROR_HANDLER, START_HOOKS, is_published, served_cell
 from . import assumptions
 from . import terms as t
 from . import values as v
@@ -69,7 +66,6 @@ def _bodies(step: Step) -> list[Body] | None:
 def translate_steps(context: Context, validates: bool) -> list[Step]:
     """Return the steps of a program, its first start first, and infer the types of its tables."""
     steps = [*_environment(context), *_transactions(context, validates), *_jobs(context)]
-    steps += _subscribed_events(context)
     steps = [step for step in steps if not step.is_call or context.may_write(_bodies(step))]
     stale = set(steps)
     while stale:
@@ -99,7 +95,7 @@ def cone_of(steps: Sequence[Step], tables: Iterable[str], depth: int) -> list[st
 def _transactions(context: Context, validates: bool) -> Iterator[Step]:
     internal, hook = internal_handlers(context.program), _start_hook(context)
     # In a cluster, a node runs the hook when it joins, while the others keep their memory.
-    if hook and hook.handler and not (context.tables.is_clustered or _is_exposed(hook.handler)):
+    if hook and hook.handler and not (context.tables.is_clustered or is_published(hook.handler)):
         internal |= {id(hook.root)}
     for cell in (cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")):
         for body in statement_bodies(cell):
@@ -116,11 +112,7 @@ def _transactions(context: Context, validates: bool) -> Iterator[Step]:
 
 
 def _is_public(handler: n.Handler) -> bool:
-    return not handler.name.startswith("_") or _is_exposed(handler)
-
-
-def _is_exposed(handler: n.Handler) -> bool:
-    return bool(handler.routes or access_of(handler) or PUBLIC in handler.annotations)
+    return not handler.name.startswith("_") or is_published(handler)
 
 
 def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
@@ -137,23 +129,6 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
         if param.default is not None:
             value = v.choice(run.fresh("Bool"), code.default(param), value)
         args.append(value)
-    code.call(body, args, body.root)
-    return args
-
-
-def _subscribed_events(context: Context) -> Iterator[Step]:
-    """Yield the calls that the peer of a `subscribe` can make, even those of private handlers."""
-    nodes = (node for body in context.graph.bodies for node in context.resolution.nodes(body))
-    if any(name == "subscribe" for name, _, _ in calls(nodes)):
-        internal = internal_handlers(context.program)
-        for body in (body for cell in context.program.live for body in statement_bodies(cell)):
-            if body.handler is not None and body.takes(1) and id(body.root) not in internal:
-                yield Step(body.name, partial(_event, body), body)
-
-
-def _event(body: Body, code: Interpreter) -> list[Value]:
-    """Call a handler with the data of an event, which the runtime does not validate."""
-    args = [argument(code.context.program, f"{code.run.name} data", None)]
     code.call(body, args, body.root)
     return args
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+from itertools import zip_longest
+
 from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, handlers_of
@@ -12,21 +15,64 @@ NAMED = (ROLE, SIGNED)
 PUBLIC = "public"
 """The annotation that makes a handler explicitly open to everyone."""
 KINDS = (USER, *NAMED, PUBLIC)
+EVENTS = "events"
+"""The annotation of `on ws` that names the events that its clients receive."""
+
+_OTHER_ANNOTATIONS = frozenset({"native", "record", "outside", "embed", "pure", "process"})
+_LOGIN_WORD = re.compile(
+    r"auth(?!or$)|log(ged)?_?in|sign(ed)?_?in|jwt|token|session|api_?key|secure"
+)
+_ROLE_WORD = re.compile(
+    r"admin|staff|owner|manager|moderator|operator|member|superuser|role|perm|priv|protect"
+    r"|restrict|guard"
+)
 
 
 class AccessPolicy(Frozen):
-    """A handler's requirements of callers. Every kind must be met, by any one of its names."""
+    """A handler's requirements of callers. Every kind must be met, by any one of its names.
+
+    `also` has the requirements of repeated annotations.
+    """
 
     user: bool = False
     roles: tuple[str, ...] = ()
     signed: tuple[str, ...] = ()
+    also: tuple[AccessPolicy, ...] = ()
 
 
 def access_of(handler: n.Handler) -> AccessPolicy | None:
-    """Return a handler's access policy, or None if it is open to everyone."""
+    """Return a handler's declared access policy, or None if it is open to everyone."""
     user = USER in handler.annotations
-    roles, signed = names_of(handler, ROLE), names_of(handler, SIGNED)
-    return AccessPolicy(user, roles, signed) if user or roles or signed else None
+    groups = (dict.fromkeys(one.names for one in handler.named if one.word == w) for w in NAMED)
+    pairs = list(zip_longest(*groups, fillvalue=()))
+    if not pairs:
+        return AccessPolicy(user) if user else None
+    (roles, signed), *more = pairs
+    return AccessPolicy(user, roles, signed, tuple(AccessPolicy(False, r, s) for r, s in more))
+
+
+def enforced_access(program: Program, handler: n.Handler) -> AccessPolicy | None:
+    """Return the declared policy, or else a role for each of `mistaken_guards`."""
+    words = mistaken_guards(program, handler)
+    return AccessPolicy(roles=words) if words else access_of(handler)
+
+
+def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
+    """Return the unknown annotations, such as `admin`, that were evidently meant as a guard.
+
+    Older editions allow unknown annotations, but ignoring one of these would publish the handler.
+    In a program that predates authentication, they can only be notes.
+    """
+    words = [note for note in handler.annotations if note.isidentifier() and note not in KINDS]
+    is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)
+    if not words or is_decided or handler.name.startswith("_"):
+        return ()
+    if not (program.edition or handler.routes or uses_authentication(program)):
+        return ()
+    handlers = (one for cell in program.live for one in handlers_of(cell).values())
+    roles = {role for one in handlers for role in names_of(one, ROLE)} - _OTHER_ANNOTATIONS
+    patterns = (_ROLE_WORD,) if USER in handler.annotations else (_ROLE_WORD, _LOGIN_WORD)
+    return tuple(w for w in words if w in roles or any(p.search(w.lower()) for p in patterns))
 
 
 def names_of(handler: n.Handler, word: str) -> tuple[str, ...]:

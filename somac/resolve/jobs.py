@@ -8,10 +8,9 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, handlers_of, python_of
-from .access_control import PUBLIC, access_of
 from .bodies import Body
 from .name_resolution import Resolution, resolve
-from .routes import unrouted_handlers
+from .routes import is_published, unrouted_handlers
 
 DONE, FAILED = "_done", "_failed"
 """The name suffixes of the callbacks that receive a job's result and its final error. They are
@@ -121,11 +120,11 @@ def _number(value: n.Expr | n.Forever) -> int:
 def internal_handlers(program: Program) -> frozenset[int]:
     """Return the ids of the bodies that only the program itself may run.
 
-    These are `[outside]` handlers, job callbacks, and the helpers of a program with routes.
+    These are `[outside]` handlers, job callbacks, and the helpers of `unrouted_handlers`.
     Handlers with a route or an access annotation are excluded: they are open to those callers.
     """
     handlers = (*_job_handlers(program), *unrouted_handlers(program))
-    return frozenset(id(handler.body) for handler in handlers if not _is_open(handler))
+    return frozenset(id(handler.body) for handler in handlers if not is_published(handler))
 
 
 def _job_handlers(program: Program) -> Iterator[n.Handler]:
@@ -137,7 +136,3 @@ def _job_handlers(program: Program) -> Iterator[n.Handler]:
     for call in job_calls(program):
         if call.failed is not None and call.failed.handler is not None:
             yield call.failed.handler
-
-
-def _is_open(handler: n.Handler) -> bool:
-    return bool(handler.routes) or access_of(handler) is not None or PUBLIC in handler.annotations

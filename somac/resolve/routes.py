@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of
-from .access_control import names_of
+from .access_control import PUBLIC, access_of, names_of
 
 STATUS, EMBED, ERROR_HANDLER = "status", "embed", "error_handler"
 
@@ -41,12 +41,41 @@ def routed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
 
 
 def unrouted_handlers(program: Program) -> Iterator[n.Handler]:
-    """Yield the error handler, and in a program with routes the helpers that have none."""
+    """Yield the error handler, and the helpers: those without a route in a program with routes,
+    and since edition 2028 those of imported cells.
+    """
     has_routes = bool(routed_handlers(program))
-    for _, handler in _top_level(program):
+    for cell, handler in _top_level(program):
         is_helper = has_routes and not handler.routes and handler.name not in _ENTRY_POINTS
-        if is_helper or ERROR_HANDLER in handler.annotations:
+        if is_helper or _is_library(program, cell) or ERROR_HANDLER in handler.annotations:
             yield handler
+
+
+def is_imported(program: Program, cell: n.Cell) -> bool:
+    """Return whether a cell is defined in another file than the main one."""
+    return cell.span.source.path != program.source.path
+
+
+def _is_library(program: Program, cell: n.Cell) -> bool:
+    return program.since("2028") and is_imported(program, cell)
+
+
+def is_published(handler: n.Handler) -> bool:
+    """Return whether a route or an access annotation opens a handler to external callers."""
+    return bool(handler.routes) or access_of(handler) is not None or PUBLIC in handler.annotations
+
+
+def served_cell(program: Program) -> n.Cell | None:
+    """Return the cell that a node serves, as `somart.txn.program.served_cell` chooses it."""
+    cells = [cell for cell in program.live if handlers_of(cell)]
+    with_request = (
+        cell
+        for cell in cells
+        if (handler := handlers_of(cell).get("request"))
+        and (is_published(handler) or not _is_library(program, cell))
+    )
+    routed = (cell for cell in cells if any(one.routes for one in handlers_of(cell).values()))
+    return next(iter((*with_request, *routed, *cells)), None)
 
 
 def _top_level(program: Program) -> Iterator[tuple[n.Cell, n.Handler]]:

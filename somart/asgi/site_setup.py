@@ -13,6 +13,7 @@ from ..http.application import NodeStatusSource, Site, SiteOptions
 from ..http.auth.credentials import Credentials, credentials_of
 from ..http.auth.secrets import MissingSecret
 from ..http.idempotency import IdempotencyStore
+from ..http.log_format import WARNING
 from ..node.lifespan import LOG
 from ..node.options import limits_of
 from ..txn.program import served_cell
@@ -67,6 +68,8 @@ class SiteBuilder:
         site = Site(app, self._cell, options, _HostLog(requests=False), self._status, self._answers)
         if not isinstance(self._storage, StandaloneEngine):
             self._storage.attach(site)
+        for warning in spec.exposure.warnings:
+            site.log.record(WARNING, warning)
         site.open()
         return site
 

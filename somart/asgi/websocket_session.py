@@ -8,7 +8,7 @@ import anyio
 
 from ..http.message import RequestRejected
 from ..http.websocket import SocketAccess, broadcast
-from .messages import Receive, Scope, Send, client_address, header, request_of
+from .messages import Receive, Scope, Send, client_address, header, is_local, request_of
 from .stream_relay import StreamRelay
 
 if TYPE_CHECKING:
@@ -32,7 +32,9 @@ class AsgiSocketSession:
         self._sending = anyio.Lock()
         self._send_message = send
         self._ending = GOING_AWAY
-        self._talk = SocketAccess(site, request_of(scope, b""), client_address(scope))
+        self._talk = SocketAccess(
+            site, request_of(scope, b""), client_address(scope), is_local(scope)
+        )
 
     async def run(self, receive: Receive) -> None:
         """Serve the connection until either side closes it."""
@@ -59,14 +61,15 @@ class AsgiSocketSession:
             tasks.cancel_scope.cancel()
 
     async def _feed(self, relay: StreamRelay) -> None:
-        """Relay all events for as long as the client keeps up. Runs in the program's loop."""
+        """Relay the client's events for as long as it keeps up. Runs in the program's loop."""
         with self._site.app.events.subscribe(None) as feed:
             await relay.send(b"subscribed")
             async for event in feed:
                 if not await self._talk.goes_on(event):
                     self._ending = POLICY_VIOLATION
                     break
-                await relay.send(broadcast(event).encode("utf-8", "replace"))
+                if await self._talk.receives(event):
+                    await relay.send(broadcast(event).encode("utf-8", "replace"))
             if feed.dropped:
                 self._ending = TRY_AGAIN_LATER
         relay.end()

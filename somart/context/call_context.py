@@ -25,7 +25,7 @@ BY_HAND = "by hand"
 class CallContext:
     """An external call. `by` is the user, else the client's address or a constant above."""
 
-    __slots__ = ("began", "by", "cell", "goes_on", "handler")
+    __slots__ = ("began", "by", "cell", "goes_on", "handler", "has_secrets")
 
     def __init__(self, cell: str, handler: str, by: str = "") -> None:
         self.cell = cell
@@ -34,6 +34,8 @@ class CallContext:
         self.began = perf_counter()
         self.goes_on = False
         """True during the call's `each` steps, after all of which it is counted once."""
+        self.has_secrets = False
+        """Whether the call has used an `encrypted` slot."""
 
 
 CAUSE: ContextVar[CallContext | None] = ContextVar("somart_cause", default=None)

@@ -19,6 +19,7 @@ from ..storage.rows import Key, is_reserved_key
 from ..txn.cell import Cell
 from ..txn.transaction import CURRENT, Transaction, drive, fetched
 from ..values import Value, text
+from ..values.slot_keys import unescaped
 from .app import App
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -132,7 +133,7 @@ class BoundRule:
                     raise invalid_value(f'rule "{self.info.name}" allows no id that begins with __')
         if any(_written(transaction, table) for table in self._anywhere):
             return dict.fromkeys(self._all_ids(transaction))
-        found = [str(key) for table in self._by_key for key in _written(transaction, table)]
+        found = [unescaped(key) for table in self._by_key for key in _written(transaction, table)]
         for slot, field in self._by_field:
             for key in _written(transaction, slot.table):
                 if (old := transaction.base.get(slot.table, key)) is not None:
@@ -144,8 +145,8 @@ class BoundRule:
     def _all_ids(self, transaction: Transaction) -> Iterator[str]:
         yield _UNUSED_ID
         for table in self._by_key:
-            yield from map(str, transaction.keys(table))
-            yield from map(str, _written(transaction, table))  # `keys` omits hidden keys
+            yield from map(unescaped, transaction.keys(table))
+            yield from map(unescaped, _written(transaction, table))  # `keys` omits hidden keys
         for slot, field in self._by_field:
             yield from (_id_in(row, field) for row in slot.values())
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import sys
 import time
 import traceback
@@ -13,15 +12,13 @@ from pathlib import Path
 from typing import Any, TextIO
 
 from ..base.log_escaping import HIDDEN as HIDDEN
-from ..base.log_escaping import SECRET
 from ..base.log_escaping import SECRET_NAME as SECRET_NAME
 from ..base.log_escaping import printable as printable
+from ..base.url_credentials import without_secret_parameters
 from ..context import trace_context
 from ..context.call_context import CAUSE, ENTITY
 from ..txn.transaction import CURRENT
 from .log_format import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, split_level
-
-_IN_QUERY = re.compile(rf"([?&][^=&]*(?:{SECRET})[^=&]*=)[^&]+", re.IGNORECASE)
 
 LOG_RIGHTS = 0o640
 """Readable by the group too, since log collectors usually run as a different user."""
@@ -144,7 +141,7 @@ class ServerLog:
         if not self.requests:
             return
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
-        method, target = printable(method), printable(without_secrets(target))
+        method, target = printable(method), printable(without_secret_parameters(target))
         text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
         level = ERROR if status >= 500 else INFO
         if not self.structured:
@@ -214,8 +211,3 @@ class JsonStdout(HandlerStdout):
         for line in lines:
             super().write(self._log.shaped(INFO, line, {"printed": True}))
         return len(text)
-
-
-def without_secrets(target: str) -> str:
-    """Return a request's target without the values of secret query parameters."""
-    return _IN_QUERY.sub(rf"\1{HIDDEN}", target) if "?" in target else target

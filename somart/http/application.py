@@ -14,7 +14,7 @@ import trio
 from ..base.log_escaping import printable
 from ..context import trace_context
 from ..context.call_context import call_scope
-from ..errors import UNAVAILABLE, SomaError, as_soma_error
+from ..errors import UNAVAILABLE, SomaError, as_soma_error, without_database
 from ..executor import reentrant_calls
 from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
@@ -24,7 +24,8 @@ from ..txn.cell import handler_info
 from ..txn.program import served_cell as served_cell
 from ..txn.sessions import CURRENT_SESSION, Session
 from ..txn.transaction import CURRENT, Transaction, fetched
-from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
+from ..validation.dispatcher import Dispatcher
+from ..validation.handler_signature import CATCH_ALL, ValidationError
 from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value, text
 from ..values.each_steps import Steps, within_async
@@ -32,10 +33,12 @@ from ..values.json_codec import to_json
 from .access_log import HIDDEN, SECRET_NAME, ServerLog
 from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Authenticator, Caller
-from .cors import CorsPolicy, is_forwarded
+from .cors import CorsPolicy
 from .dashboard.routes import Dashboard
 from .dashboard.signed_commands import NO_BUS_HEADER
+from .disclosure import Disclosure
 from .error_handler import shape_error
+from .event_access import AccessCheck, EventAccess, EventFilter
 from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
@@ -84,8 +87,6 @@ _CALL_HEADER = reentrant_calls.HEADER.lower().encode()
 _TRACE_HEADER = trace_context.HEADER.encode()
 TOKEN_HEADER = "Soma-Token"
 _TOKEN = TOKEN_HEADER.lower().encode()
-
-AccessCheck = Callable[[int | None], Awaitable[bool]]
 
 Postpone = Callable[["BoundHandler", Sequence["Value"]], bool]
 
@@ -146,7 +147,8 @@ class Site:
     ) -> None:
         self.app = app
         self.cell = cell.soma_name
-        self.has_socket = "ws" in cell.soma_handlers and app.job_switch.role != JOBS
+        dispatcher = Dispatcher(app.spec, self.cell)
+        self.has_socket = (self.cell, "ws") in dispatcher.handlers and app.job_switch.role != JOBS
         self.limits = options.limits
         self.log = log
         self.ready = False
@@ -163,14 +165,16 @@ class Site:
             for c in app.spec.live
             for name in c.soma_handlers
         }
-        self._contracts = ContractRegistry(app.spec)
+        self._contracts = dispatcher.contracts
+        self._events = EventAccess(app.spec.exposure, self._handlers)
+        self.disclosure = Disclosure(app.spec, log)
         endpoints = [
             Endpoint(info.route, cell, self._contracts.of(info))
             for (cell, _), info in self._handlers.items()
             if info.route is not None
         ]
         self._routes = RouteTable(endpoints) if endpoints else None
-        self._router = self._make_router()
+        self._router = self._make_router(dispatcher.handlers)
         shaping = (place for place, info in self._handlers.items() if info.error_handler)
         self._error_handler = next(shaping, None)
         self._document: dict[str, Any] | None = None
@@ -190,19 +194,18 @@ class Site:
             app,
             self.cell,
             self.gate,
+            self.disclosure,
             lambda: {} if node is None else node.status(),
             self._unready_reason,
             options.page_everywhere,
         )
 
-    def _make_router(self) -> Router:
-        infos = self._handlers
+    def _make_router(self, infos: dict[tuple[str, str], HandlerInfo]) -> Router:
         guarded = {
             place: bool(info.requests)
             for place, info in infos.items()
             if info.requests or info.access
         }
-        infos = {place: info for place, info in infos.items() if not info.inner}
         signed = {place for place, info in infos.items() if info.access and info.access.signed}
         if self._routes is not None:
             infos = {place: info for place, info in infos.items() if info.name == CATCH_ALL}
@@ -244,27 +247,33 @@ class Site:
             elif isinstance(route, GuardedRoute):
                 response = await self._call_guarded(route, request, sender)
             else:
-                near = local and not is_forwarded(request)
                 if isinstance(route, SystemPage) and route.name not in _PLAIN:
                     with suppress(SomaError):  # local clients need no session
                         await self._fetch_session(request, sender)
                     response = await self.dashboard.respond(route.name, request, local, sender)
                 else:
-                    response = await self._serve_page(route, request, near)
+                    response = await self._serve_page(route, request, local)
         except Exception as error:  # from the client, the program or the runtime
-            response = self._error_response(error)
+            response, shown = self._error_response(error, request, local)
             if self._error_handler is not None and not request.path.startswith("/__soma"):
-                response = await self._shape_error(self._error_handler, request, error, response)
+                response = await self._shape_error(
+                    self._error_handler, request, error, response, shown
+                )
         return self._finish(request, response)
 
     async def _shape_error(
-        self, place: tuple[str, str], request: Request, error: Exception, default: Response
+        self,
+        place: tuple[str, str],
+        request: Request,
+        error: Exception,
+        default: Response,
+        shown: dict[str, Value],
     ) -> Response:
         """Return the error handler's response. If that fails, log it and return `default`."""
         cell, name = place
         try:
             return await shape_error(
-                lambda value: self.invoke(name, [value], cell), request, error, default
+                lambda value: self.invoke(name, [value], cell), request, error, default, shown
             )
         except Exception as failure:
             self.log.line(f"error handler '{name}' failed: {printable(str(failure))}")
@@ -365,6 +374,14 @@ class Site:
             response.lasts = self._access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
 
+    def event_filter(
+        self, chooser: tuple[str, str] | None, request: Request, sender: str
+    ) -> EventFilter:
+        """Return the test of which events the client that sent `request` may receive."""
+        return self._events.filter_for(
+            chooser, lambda info: self._access_check(info, request, sender)
+        )
+
     def socket_check(self, handler: str, request: Request, sender: str) -> AccessCheck:
         """Return the check of a WebSocket client, by its connection's opening request."""
         return self._access_check(self._handlers.get((self.cell, handler)), request, sender)
@@ -464,6 +481,9 @@ class Site:
     ) -> Response:
         """Return the response to a committed call, with the cookie for any sign-in or sign-out."""
         response = value if type(value) is Response else reply(value, self._success_status(request))
+        if response.stream is not None and self.app.spec.exposure.offers:
+            cell, _, handler = (self.handler_of(request) or "").partition(".")
+            response.admits = self.event_filter((cell, handler), request, sender)
         session = transaction.session
         if session is not None:
             self.gate.sign(response, session.data, request, sender)
@@ -542,6 +562,7 @@ class Site:
         ended: Ended,
         failure: Exception | None = None,
         sender: str = "",
+        local: bool = False,
     ) -> Response:
         """Return the response to a call started by `attempt`. `failure` is its commit error."""
         request.entity = ended[0].entity
@@ -553,7 +574,7 @@ class Site:
             if self._causal is not None:
                 _with_token(response, self._causal)
         except Exception as error:  # from the program or the runtime; sent to the client
-            response = self._error_response(error)
+            response, _ = self._error_response(error, request, local)
         return self._finish(request, response)
 
     async def _serve_page(
@@ -603,7 +624,7 @@ class Site:
         try:
             await self._fetch_session(request, sender)
         except SomaError as error:
-            raise RequestRejected(503, str(error)) from error
+            raise RequestRejected(503, error.public_message) from error
         await self.gate.verify_token(info, request)
         return self.gate.admit(info, request, sender)
 
@@ -653,17 +674,23 @@ class Site:
             if outside:
                 raise SomaError(f"cluster: this node is no member yet ({outside})", UNAVAILABLE)
 
-    def _error_response(self, error: Exception) -> Response:
+    def _error_response(
+        self, error: Exception, request: Request, local: bool
+    ) -> tuple[Response, dict[str, Value]]:
+        """Return the response to an error, and the fields that replace its message there."""
         if isinstance(error, RequestRejected):
-            return rejection_reply(error.status, error.reason, error.closes, error.headers)
+            return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
         if isinstance(error, ValidationError):
-            return validation_reply(error)
+            return validation_reply(error), {}
         if isinstance(error, reentrant_calls.CallDepthExceeded):
-            return rejection_reply(508, "too many calls of this server wait for this one")
+            return rejection_reply(508, "too many calls of this server wait for this one"), {}
         failure = as_soma_error(error)
-        response = error_reply(failure)
+        shown = self.disclosure.error_fields(failure, request, local)
+        response = error_reply(failure, shown)
+        if shown:  # also as a header, which survives an error handler
+            response.headers += (("Soma-Request-Id", shown["request_id"]),)
         response.place = self.error_location(failure)
-        return response
+        return response, shown
 
     def error_location(self, error: SomaError) -> str | None:
         """Return the location of an error in the `.cell` source, for the log."""
@@ -678,11 +705,16 @@ class Site:
             return Response(200, b'{"status": "ok"}', headers=headers)
         if route.name == "ready":
             reason = self._unready_reason()
-            return Response(200, b'{"status": "ready"}') if reason is None else not_ready(reason)
-        if not (local or self._options.page_everywhere):
+            if reason is None:
+                return Response(200, b'{"status": "ready"}')
+            is_shown = self.disclosure.shows_errors(request, local)
+            return not_ready(without_database(reason) if is_shown else "")
+        is_cluster = route.name == "cluster"
+        shows = self.disclosure.shows_dashboard if is_cluster else self.disclosure.shows_metrics
+        if not (shows(request, local) or self._options.page_everywhere):
             return plain(403, "forbidden")
         status = None if self._node is None else self._node.status()
-        if route.name == "cluster":
+        if is_cluster:
             return Response(200, to_json(status or {}).encode())
         return metrics_response(
             await self.exposed_metrics(), request.headers.get(b"accept", b"").decode("latin-1")

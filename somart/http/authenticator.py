@@ -10,13 +10,15 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
-from ..model.program_spec import AccessPolicy, HandlerInfo
+from ..model.program_spec import HandlerInfo
 from ..storage.rows import TableEntry
 from ..txn.sessions import Session
 from ..txn.transaction import SESSION
+from ..validation.dispatcher import ROLE, SIGNATURE, Principal, denial
 from ..validation.request_type import HTTP
 from ..values import Value
 from .auth.credentials import Credentials
@@ -77,23 +79,22 @@ class Authenticator:
     def admit(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
         """Return the caller. Raises RequestRejected: 401 if unknown, 403 without the role."""
         caller = self.identify(info, request, sender)
-        access = info.access
         if not caller.proof and self._token_for(info, request) is not None:
             raise self._unauthorized("the token is invalid or has expired", invalid=True)
-        if access is None:
+        denied = denial(
+            info, Principal(caller.user, caller.roles, partial(self._is_signed, request))
+        )
+        if denied is None:
             return caller
-        if access.signed and not self._is_signed(access, request):
-            wanted = " or ".join(access.signed)
+        wanted = " or ".join(denied.names)
+        if denied.missing == SIGNATURE:
             raise self._unauthorized(f"the signature of {wanted} is missing, wrong or too old")
-        if (access.user or access.roles) and caller.user is None:
-            if caller.refusal:
-                raise RequestRejected(403, caller.refusal, closes=False)
-            reason = "log in first, or send a key: Authorization: Bearer …"
-            raise self._unauthorized(reason, invalid=_key_of(request.headers) is not None)
-        if access.roles and not set(access.roles) & set(caller.roles):
-            wanted = " or ".join(access.roles)
+        if denied.missing == ROLE:
             raise RequestRejected(403, f"this takes the role {wanted}", closes=False)
-        return caller
+        if caller.refusal:
+            raise RequestRejected(403, caller.refusal, closes=False)
+        reason = "log in first, or send a key: Authorization: Bearer …"
+        raise self._unauthorized(reason, invalid=_key_of(request.headers) is not None)
 
     def _unauthorized(self, reason: str, invalid: bool = False) -> RequestRejected:
         """Return a 401 with its challenge (RFC 6750 §3.1)."""
@@ -101,12 +102,12 @@ class Authenticator:
         challenge = (("WWW-Authenticate", f'Bearer realm="{self._program}"{error}'),)
         return RequestRejected(401, reason, closes=False, headers=challenge)
 
-    def _is_signed(self, access: AccessPolicy, request: Request) -> bool:
+    def _is_signed(self, request: Request, senders: Sequence[str]) -> bool:
         if request.headers.get(_UPGRADE, b"").lower() == b"websocket":
             return False  # a signature of the handshake says nothing about the messages
         headers = {n.decode("latin-1"): v.decode("latin-1") for n, v in request.headers.items()}
         webhooks = self._credentials.webhooks
-        known = [webhooks[name] for name in access.signed if name in webhooks]
+        known = [webhooks[name] for name in senders if name in webhooks]
         return True in [webhook.signed(headers, request.body) for webhook in known]
 
     def address(self, request: Request, sender: str) -> str:

@@ -191,7 +191,9 @@ class HttpConnection:
         if alone and ticket > DURABLE:  # lower tickets wait for other nodes
             settled, failure = server.commit_waiter.at_once(ticket)
         if settled:
-            response = server.site.answer(request, ended, failure, self._pipe.address)
+            response = server.site.answer(
+                request, ended, failure, self._pipe.address, self._pipe.local
+            )
             return self._finish((request, response, started))
         self._running = (request, ended, started)
         server.commit_waiter.add(ticket, self)
@@ -224,7 +226,9 @@ class HttpConnection:
             self._pipe.release(LEAVE)
             return
         try:
-            response = self._server.site.answer(request, ended, failure, self._pipe.address)
+            response = self._server.site.answer(
+                request, ended, failure, self._pipe.address, self._pipe.local
+            )
             step = self._finish((request, response, started))
         except Exception as error:
             self._fault = error

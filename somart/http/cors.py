@@ -17,7 +17,14 @@ from .message import METHODS, Headers, Request, RequestRejected, Response
 _SAFE = frozenset({"GET", "HEAD", "OPTIONS"})
 _SITE = b"sec-fetch-site"
 _CROSS_SITE = b"cross-site"
-_FORWARDED = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
+_FORWARDED = (
+    b"forwarded",
+    b"x-forwarded-for",
+    b"x-real-ip",
+    b"x-forwarded-host",
+    b"x-forwarded-proto",
+    b"via",
+)
 _SET_BY_POLICY = frozenset({"access-control-allow-origin", "access-control-allow-credentials"})
 _NEVER_EXPOSED = re.compile("set-cookie|access-control-", re.IGNORECASE)
 

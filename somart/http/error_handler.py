@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ..errors import SomaError
 from ..validation.handler_signature import ValidationError
-from ..values import Value
+from ..values import Value, text
 from .message import Request, RequestRejected, Response
 from .response_builder import reply
 
@@ -20,9 +20,11 @@ async def shape_error(
     request: Request,
     error: Exception,
     default: Response,
+    shown: dict[str, Value],
 ) -> Response:
     """Return the response that `handler` makes of an error. Raises SomaError if it fails.
 
+    The handler passes on what it gets, so it gets the message in `shown`, if there is one.
     Statuses above 500 keep their body, because clients decide by its `definite` whether to retry.
     """
     if default.status > 500 and not (isinstance(error, SomaError) and error.value is not None):
@@ -32,7 +34,7 @@ async def shape_error(
         {
             "status": default.status,
             "kind": _kind(error, default.status),
-            "message": default.error or "",
+            "message": shown.get("error") or _message(error, default),
             "fields": [problem._asdict() for problem in problems],
             "value": error.value if isinstance(error, SomaError) else None,
             "method": request.method,
@@ -51,6 +53,14 @@ async def shape_error(
         content_type=shaped.content_type,
         headers=kept + shaped.headers,
     )
+
+
+def _message(error: Exception, default: Response) -> str:
+    """Return the text of the default response. `default.error` is worded for the log."""
+    value = error.value if isinstance(error, SomaError) else None
+    if type(value) is dict and type(value.get("error")) is str:
+        value = value["error"]
+    return (default.error or "") if value is None else text(value)
 
 
 def _kind(error: Exception, status: int) -> str:

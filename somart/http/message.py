@@ -16,6 +16,7 @@ from .request_head_cache import FastPath
 if TYPE_CHECKING:
     from ..context.trace_context import TraceContext, TraceSpan
     from .asgi_adapter import Application
+    from .event_access import EventFilter
 
 JSON_TYPE = "application/json"
 TEXT_TYPE = "text/plain; charset=utf-8"
@@ -118,6 +119,7 @@ class Response:
     * `progress`: with `stream`, the cell and name of a progress stream that is sent instead.
     * `lasts`: ends the stream by returning False once the client is no longer authorized.
       It takes the number of the next event, if there is one.
+    * `admits`: with `stream`, whether the client may receive an event.
     * `application`: an ASGI application that produces the response, plus `headers`.
     * `error` and `place`: the message and location of a failure, for the log.
     * `close`: whether to close the connection afterwards.
@@ -134,6 +136,7 @@ class Response:
     place: str | None = None
     close: bool = False
     progress: tuple[str, str] | None = None
+    admits: EventFilter | None = None
 
 
 class RequestRejected(Exception):

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
+from itertools import product
 from typing import Any
 
 from ..model.program_spec import HandlerInfo, HttpRoute, ManifestSpec
@@ -165,13 +166,14 @@ def _schemes(manifest: ManifestSpec) -> Json:
 
 
 def _access(info: HandlerInfo, schemes: Json) -> Json:
-    """Describe the access policy. Any one scheme and any one role is sufficient."""
+    """Describe the access policy. Any one scheme and one role of each group are sufficient."""
     found: Json = {}
     if info.access is not None and info.access.signed:
-        found["description"] = f"Signed by {' or '.join(info.access.signed)}."
+        signers = ", and by ".join(map(" or ".join, info.access.signer_groups))
+        found["description"] = f"Signed by {signers}."
     if info.access is not None and _requires_user(info):
-        ways = [(way, role) for role in info.access.roles or ("",) for way in schemes]
-        found["security"] = [{way: [role] if role else []} for way, role in ways]
+        choices = product(*info.access.role_groups)
+        found["security"] = [{way: list(roles)} for roles in choices for way in schemes]
     elif info.identifies_caller and _TOKEN in schemes:
         found["security"] = [{}, *({way: []} for way in schemes)]  # optional authentication
     return found

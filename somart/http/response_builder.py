@@ -54,7 +54,7 @@ def reply(value: Value, status: int = 200) -> Response:
     if type(value) is dict:
         if STATUS in value and has_marker(value, STATUS):
             return _explicit(value)
-        if STREAM in value and has_marker(value, STREAM) and value[STREAM] is True:
+        if is_stream(value):
             return stream_reply(value)
         return Response(status, json_bytes(value))
     if type(value) is bytes:
@@ -83,6 +83,11 @@ def _is_json(content: str) -> bool:
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
         return False
     return True
+
+
+def is_stream(value: Value) -> bool:
+    """Return whether a value is the result of `sse` or `sse_progress`."""
+    return type(value) is dict and value.get(STREAM) is True and has_marker(value, STREAM)
 
 
 def stream_reply(value: dict[str, Value]) -> Response:
@@ -141,8 +146,13 @@ def _encode(content: str) -> bytes:
     return content.encode("utf-8", "replace")
 
 
-def error_reply(error: SomaError) -> Response:
-    """Return the response for an error: the status of the program's rejection, or by default 500.
+def error_status(error: SomaError) -> int:
+    """Return the status of the program's rejection, else that of the error's kind, else 500."""
+    return error.status or _STATUS.get(error.kind, 500)
+
+
+def error_reply(error: SomaError, shown: dict[str, Value] | None = None) -> Response:
+    """Return the response for an error. The fields in `shown` replace its message.
 
     Cluster errors include `definite`, which is true if the request certainly had no effect and can
     be retried. A failure in an `each` includes the number of items `stored`.
@@ -152,22 +162,22 @@ def error_reply(error: SomaError) -> Response:
         return Response(error.status or 500, _encode(text(error.value)), HTML_TYPE, error=message)
     if type(error.value) is list:
         return Response(error.status or 500, _encode(to_json(error.value)), error=message)
-    told = _error_body(error)
+    body = _error_body(error) | (shown or {})
     if error.definite is not None:
-        told["definite"] = error.definite
+        body["definite"] = error.definite
     if error.stored is not None:
-        told["stored"] = error.stored
-    status = error.status or _STATUS.get(error.kind, 500)
+        body["stored"] = error.stored
+    status = error_status(error)
     later = status == 503 and error.definite
     headers = _LATER if later else _OTHERS if error.kind == FINAL else ()
-    return Response(status, _encode(to_json(told)), headers=headers, error=message)
+    return Response(status, _encode(to_json(body)), headers=headers, error=message)
 
 
 def _error_body(error: SomaError) -> dict[str, Value]:
     """Return the body with the value of `require … else STATUS VALUE`, or the error message."""
     if type(error.value) is dict:
         return dict(error.value)
-    return {"error": str(error) if error.value is None else error.value}
+    return {"error": error.public_message if error.value is None else error.value}
 
 
 def rejection_reply(

@@ -16,7 +16,6 @@ from ..validation.handler_signature import (
     HandlerContract,
     HandlerLike,
     last_values,
-    start_hook,
     takes_maps,
 )
 from ..validation.work_budget import TooMuchWork, bounded_work
@@ -33,7 +32,7 @@ from .body_parsing import (
     parse_query,
     text_of,
 )
-from .message import METHODS, TEXT_TYPE, Request, RequestRejected, Response
+from .message import METHODS, TEXT_TYPE, Headers, Request, RequestRejected, Response
 from .request_value import body_text
 from .route_table import RouteMatch, RouteTable
 
@@ -42,6 +41,8 @@ if TYPE_CHECKING:
 
 Pairs = Sequence[tuple[str, str]]
 
+_UNSERVED = frozenset({"OPTIONS", "CONNECT", "TRACE"})
+"""The methods that never reach a handler."""
 _WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _SMALL_BODY = 4096
 """Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
@@ -95,7 +96,7 @@ Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
 
 
 class Router:
-    """The routing table of a served cell.
+    """The routing table of a served cell, for the handlers that the `Dispatcher` publishes.
 
     * `records`: the program's record types.
     * `loose`: whether to skip validation of declared types.
@@ -124,20 +125,17 @@ class Router:
         self._below_watched = guarded or {}
         self._watched = {n: whole for (c, n), whole in self._below_watched.items() if c == cell}
         by_name = {info.name: info for info in handlers}
-        hook = start_hook({n: info for n, info in by_name.items() if not self._watched.get(n)})
         self._request = by_name.get(CATCH_ALL)
         self._handlers = {
-            name: HandlerContract(info, records or {}, loose)
-            for name, info in by_name.items()
-            if name != hook
+            name: HandlerContract(info, records or {}, loose) for name, info in by_name.items()
         }
-        self.public = [name for name in self._handlers if not name.startswith("_")]
+        self.public = list(self._handlers)
         paths = {f"/{name}": self._handlers[name] for name in self.public}
         self._direct = {path: one for path, one in paths.items() if one.name not in self._watched}
         self._guarded = {path: one for path, one in paths.items() if one.name in self._watched}
         self._below = {(cell, name): self._handlers[name] for name in self.public}
         for other, info in others:
-            if other != cell and not info.name.startswith("_"):
+            if other != cell:
                 self._below.setdefault(
                     (other, info.name), HandlerContract(info, records or {}, loose)
                 )
@@ -165,10 +163,11 @@ class Router:
         """
         method = request.method
         if method == "OPTIONS":
-            allowed = "" if self._table is None else self._table.allowed(request.path)
-            return Response(204, headers=(("Allow", allowed or METHODS),))
-        if method in ("CONNECT", "TRACE"):
-            raise RequestRejected(405, f"method {method} is not served")
+            return Response(204, headers=self._allow(request))
+        if method in _UNSERVED:
+            raise RequestRejected(
+                405, f"method {method} is not served", headers=self._allow(request)
+            )
         path = path_of(request)
         if self._table is not None:
             return self._route_declared(self._table, path, request)
@@ -177,9 +176,13 @@ class Router:
             return self._call_handler(handler, [], request)
         return self._route_path(path, request)
 
+    def _allow(self, request: Request) -> Headers:
+        allowed = "" if self._table is None else self._table.allowed(request.path)
+        return (("Allow", allowed or METHODS),)
+
     def direct(self, request: Request) -> HandlerContract | None:
         """Return the unguarded handler at exactly this path, or None. Raises RequestRejected."""
-        if request.method == "OPTIONS" or self._table is not None:
+        if request.method in _UNSERVED or self._table is not None:
             return None
         return self._direct.get(path_of(request))
 

@@ -9,8 +9,8 @@ from dataclasses import replace
 
 import trio
 
+from ..base.url_credentials import without_secret_parameters
 from ..context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
-from .access_log import without_secrets
 from .application import Site
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection
@@ -83,7 +83,7 @@ class HttpServer:
             "http.route": handler,
             "url.scheme": "https" if self.site.proxies.secure(request, sender) else "http",
             "url.path": request.path,
-            "url.query": without_secrets(request.target).partition("?")[2] or None,
+            "url.query": without_secret_parameters(request.target).partition("?")[2] or None,
             "network.peer.address": sender or None,
             "soma.entity": request.entity,
             ERROR_TYPE: str(response.status) if response.status >= 500 else None,

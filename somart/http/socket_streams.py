@@ -88,6 +88,9 @@ class StreamPipe:
 
     def __init__(self, stream: trio.abc.Stream, address: str = "", local: bool = True) -> None:
         self._stream = stream
+        if isinstance(stream, trio.SocketStream):
+            address = _address_of(stream)
+            local = _is_loopback(address)
         self.address = address
         self.local = local
 
@@ -138,8 +141,7 @@ class SocketPipe(StreamPipe):
     """A plain TCP socket, read and written through its descriptor."""
 
     def __init__(self, stream: trio.SocketStream) -> None:
-        address = _address_of(stream)
-        super().__init__(stream, address, _is_loopback(address))
+        super().__init__(stream)
         self._fd = stream.socket.fileno()
 
     async def receive(self, limit: int) -> bytes:

@@ -53,7 +53,9 @@ class EventStream:
         self._names = response.stream or ()
         self._progress = response.progress
         self._lasts = response.lasts
+        self._admits = response.admits
         self._chunked = chunked
+        self._sent_at = 0.0
         self._seen = seen
         """The id of the last event that the client received before reconnecting."""
 
@@ -84,7 +86,7 @@ class EventStream:
             async with self._connected(head):
                 await self._send(f"id: {begun_at}\n".encode() + _CONNECTED)
                 for event in missed:
-                    await self._send(frame(event, events.id_of(event.number)))
+                    await self._send_event(event)
                 await self._pump(subscription)
 
     async def _send_progress(self, head: bytes, cell: str, name: str) -> None:
@@ -104,7 +106,7 @@ class EventStream:
         while True:
             event = None
             try:
-                with trio.move_on_after(seconds):
+                with trio.move_on_at(self._sent_at + seconds):
                     event = await subscription.receive()
             except trio.EndOfChannel:
                 if subscription.dropped:
@@ -116,7 +118,11 @@ class EventStream:
             if event is None:
                 await self._send(_KEEPALIVE)
             else:
-                await self._send(frame(event, self._site.app.events.id_of(event.number)))
+                await self._send_event(event)
+
+    async def _send_event(self, event: Event) -> None:
+        if self._admits is None or await self._admits(event):
+            await self._send(frame(event, self._site.app.events.id_of(event.number)))
 
     async def _watch(self, scope: trio.CancelScope) -> None:
         """Cancel `scope` when the client disconnects. Anything it sends is discarded."""
@@ -129,6 +135,7 @@ class EventStream:
         scope.cancel()
 
     async def _send(self, data: bytes) -> None:
+        self._sent_at = trio.current_time()
         await self._send_raw(chunk(data) if self._chunked else data)
 
     async def _send_raw(self, data: bytes) -> None:

@@ -1,4 +1,4 @@
-"""The WebSocket server (RFC 6455): passes messages to `on ws(message)` and broadcasts events."""
+"""The WebSocket server (RFC 6455): passes messages to `on ws(message)` and sends events."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from .application import Site
 from .authenticator import Caller
 from .limits import ServeLimits
 from .message import Request, RequestRejected, encode
-from .response_builder import rejection_reply, validation_message
+from .response_builder import is_stream, rejection_reply, stream_reply, validation_message
 from .socket_poller import pipe_for
 from .socket_streams import Disconnected, Pipe
 
@@ -47,12 +47,26 @@ def broadcast(event: Event) -> str:
 class SocketAccess:
     """Authorizes a WebSocket client by its opening request, and dispatches its messages."""
 
-    def __init__(self, site: Site, request: Request, sender: str) -> None:
+    def __init__(self, site: Site, request: Request, sender: str, local: bool) -> None:
         self._site = site
         self._request = request
         self._sender = sender
         self._trace = trace_context.trace_of(request.headers)
         self._check = site.socket_check(HANDLER, request, sender)
+        self._local = local
+        self._exposure = site.app.spec.exposure
+        self._stream: tuple[str, ...] | None = None
+        """The names in the last `sse(…)` that the handler returned, where none means all."""
+        self._admits_chosen = site.event_filter((site.cell, HANDLER), request, sender)
+        self._admits_broadcast = site.event_filter(None, request, sender)
+
+    async def receives(self, event: Event) -> bool:
+        """Return whether an event is chosen for this client, and it may see it."""
+        if event.name in self._exposure.socket_events:
+            return True
+        if self._stream is None:
+            return not self._exposure.no_broadcast and await self._admits_broadcast(event)
+        return (not self._stream or event.name in self._stream) and await self._admits_chosen(event)
 
     async def admit(self) -> Caller:
         """Return the caller. Raises RequestRejected, also once its session or key is invalid."""
@@ -71,6 +85,9 @@ class SocketAccess:
                 f"WS {site.cell}.{HANDLER}", trace_context.SERVER, self._trace
             ):
                 result = await site.invoke(HANDLER, args, by=caller.user or self._sender)
+            if is_stream(result) and (stream := stream_reply(result)).progress is None:
+                self._stream = stream.stream
+                return to_json({"subscribed": list(stream.stream or ())})
             return None if result is None else json_or_text(result)
         except ValidationError as invalid:
             return validation_message(invalid)
@@ -80,7 +97,8 @@ class SocketAccess:
             site.log.line(f"websocket: error: {printable(str(failure))}")
             if place is not None:
                 site.log.place(place)
-            return f'{{"error":{to_json(str(failure))}}}'
+            shown = site.disclosure.error_fields(failure, self._request, self._local)
+            return to_json(shown) if shown else f'{{"error":{to_json(str(failure))}}}'
 
 
 class _SocketClosed(Exception):
@@ -99,7 +117,7 @@ class SocketSession:
         self._size = 0
         self._unanswered_pings = 0
         self._sending = trio.Lock()
-        self._talk = SocketAccess(site, Request("GET", "/"), pipe.address)
+        self._talk = SocketAccess(site, Request("GET", "/"), pipe.address, pipe.local)
 
     async def run(self) -> None:
         """Run the connection from handshake to close. Client behavior never raises."""
@@ -131,7 +149,7 @@ class SocketSession:
         host = handshake.host.encode("latin-1", "replace")
         known_headers = {**headers, b"host": host, b"upgrade": b"websocket"}
         asked = Request("GET", handshake.target, known_headers)
-        self._talk = SocketAccess(self._site, asked, self._pipe.address)
+        self._talk = SocketAccess(self._site, asked, self._pipe.address, self._pipe.local)
         try:
             await self._talk.admit()
         except RequestRejected as refusal:
@@ -169,7 +187,8 @@ class SocketSession:
                 async for event in feed:
                     if not await self._talk.goes_on(event):
                         break
-                    await self._send_event(TextMessage(broadcast(event)))
+                    if await self._talk.receives(event):
+                        await self._send_event(TextMessage(broadcast(event)))
                 await self._leave(feed.dropped)
                 nursery.cancel_scope.cancel()
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from ..base.log_escaping import printable
 from ..context import trace_context
 from ..context.call_context import LATER, call_scope
 from ..context.job_context import Attempt
@@ -19,7 +20,7 @@ from ..errors import SomaError
 from ..executor.job_binding import arguments_for, find_handler
 from ..model.retry_policy import DEFAULT, FAILED
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, error_of, job_id_of
-from ..txn.job_status import is_latest, record_end
+from ..txn.job_status import record_end, status_row
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from .transactions import commit, prefetch, resolved
@@ -108,7 +109,7 @@ class RunningJob:
         try:
             await self._run_stage_handler(job)
         except SomaError as error:
-            await self._store(self._after_failure(job, {"error": str(error)}))
+            await self._store(self._after_failure(job, self._failure(job, error)))
 
     async def _call_outside(self, job: Job, found: Handler) -> Job:
         """Run an `[outside]` handler, and return the job's state after it."""
@@ -119,7 +120,7 @@ class RunningJob:
                 args = arguments_for(self._app, job, info)
                 outcome = await self._app.run(owner, info.is_async, method, args)
             except SomaError as error:
-                outcome = {"error": str(error)}
+                outcome = self._failure(job, error)
             why = error_of(outcome, attempt.is_error)
             if why is None:
                 return job.answered(outcome)
@@ -132,6 +133,15 @@ class RunningJob:
             late = {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
             why = _CANCELLED if attempt.stop_requested else late
         return self._after_failure(job, why, attempt.retry_after)
+
+    def _failure(self, job: Job, error: SomaError) -> dict[str, Value]:
+        """Return the outcome for an error, and log a message that job listings must not show."""
+        if self._app.outboxes[self.outbox.owner].rules.encrypted:
+            error.conceal()  # the arguments may come from an encrypted slot
+        if not error.is_concealed:
+            return {"error": str(error)}
+        self.outbox.log(f"warning: [later] {job.cell}.{job.runs} failed: {printable(str(error))}")
+        return {"error": str(error), "concealed": True}
 
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
@@ -194,7 +204,7 @@ class RunningJob:
 
     def _end(self, job: Job) -> bool:
         """Remove the job like `_settle`, and store its outcome for `job_status`."""
-        has_status = is_latest(self._app, self.ref, job)  # a read, so before any write
+        has_status = status_row(self._app, self.ref, job)  # a read, so before any write
         is_removed = self._settle(None)
         if is_removed and has_status:
             record_end(self._app, self.ref, job)

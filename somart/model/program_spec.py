@@ -139,16 +139,28 @@ class AccessPolicy:
     `[signed(…)]`.
 
     Every listed requirement must hold. Among several roles, or several signatures, one suffices.
+    `also` has the requirements of repeated annotations.
     """
 
     user: bool = False
     roles: tuple[str, ...] = ()
     signed: tuple[str, ...] = ()
+    also: tuple[AccessPolicy, ...] = ()
 
     def __str__(self) -> str:
         named = (("role", self.roles), ("signed", self.signed))
         words = [f"{word}({', '.join(names)})" for word, names in named if names]
-        return ", ".join(["user", *words] if self.user else words)
+        return ", ".join([*["user"] * self.user, *words, *map(str, self.also)])
+
+    @property
+    def role_groups(self) -> list[tuple[str, ...]]:
+        """The groups of roles, from each of which the caller needs one."""
+        return [one.roles for one in (self, *self.also) if one.roles]
+
+    @property
+    def signer_groups(self) -> list[tuple[str, ...]]:
+        """The groups of webhook senders, from each of which the request needs one signature."""
+        return [one.signed for one in (self, *self.also) if one.signed]
 
 
 @dataclass(frozen=True, slots=True)
@@ -479,6 +491,24 @@ class ManifestSpec:
     history: Mapping[str, Any] = field(default_factory=dict)  # the `[history]` keys: keep, days
     settings: Mapping[str, Any] = field(default_factory=dict)  # any further keys, as parsed
     bearer_tokens: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)  # jwt, oidc
+
+
+@dataclass(frozen=True, slots=True)
+class Exposure:
+    """What a program publishes besides its handlers (decision 071).
+
+    * `offers`: the fields of each `EventOffer`, if the program restricts any event.
+    * `socket_events`: the events that every WebSocket client receives.
+    * `no_broadcast`: whether a WebSocket receives only the events that are chosen for it.
+    * `dashboard_token`: whether local clients need a token to view the dashboard.
+    * `warnings`: what the program may expose by accident, for the log at startup.
+    """
+
+    offers: tuple[tuple[str, str, tuple[str, ...], bool], ...] = ()
+    socket_events: tuple[str, ...] = ()
+    no_broadcast: bool = False
+    dashboard_token: bool = False
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ from ..errors import SomaError, type_error
 from ..executor.app import App
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
+from ..validation.dispatcher import USER, Principal, denial
 from ..validation.request_type import COMMAND_LINE, request_value
 from ..values import Value, text
 
@@ -85,11 +86,11 @@ class Scenario:
     def call(self, cell: Cell, name: str, args: Sequence[Value]) -> Value:
         """Call a handler as the current caller, in a transaction of its own."""
         info = cell.soma_handlers[name]
-        access = info.access
-        if access is not None and (access.user or access.roles) and self._user is None:
+        denied = denial(info, Principal(self._user, self._roles, lambda _senders: True))
+        if denied is not None and denied.missing == USER:
             raise SomaError(f"401: '{name}' needs a user, which `as_user` sets")
-        if access is not None and access.roles and not any(r in self._roles for r in access.roles):
-            raise SomaError(f"403: '{name}' needs the role {' or '.join(access.roles)}")
+        if denied is not None:
+            raise SomaError(f"403: '{name}' needs the role {' or '.join(denied.names)}")
         return self._run(cell, name, getattr(cell, info.method), args)
 
     def remote(self, target: Any) -> Any:

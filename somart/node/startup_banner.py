@@ -5,9 +5,11 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..base.dashboard_token import dashboard_token
 from ..executor.job_switch import ALL, WEB
 from ..http.log_format import INFO, WARNING
 from ..txn.entity_state_machine import volatile_machines
+from ..validation.dispatcher import Dispatcher
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -25,6 +27,13 @@ def display_host(host: str) -> str:
     return f"[{host}]" if ":" in host else host
 
 
+def dashboard_path(app: App) -> str:
+    """Return the path at which a local client can open the dashboard."""
+    return (
+        f"/__soma/?token={dashboard_token()}" if app.spec.exposure.dashboard_token else "/__soma/"
+    )
+
+
 def banner(
     log: ServerLog, app: App, cell: type[Cell], options: ServeOptions, port: int, database: str
 ) -> None:
@@ -38,9 +47,13 @@ def banner(
         line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
-    line(f"dashboard: http://{host}:{port}/__soma/")
-    if host != "localhost":
-        log.record(WARNING, f"other machines can reach {options.host}; nobody has to log in")
+    line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
+    handlers = Dispatcher(app.spec).handlers.values()
+    if host != "localhost" and (public := [one.name for one in handlers if one.access is None]):
+        text = f"other machines can reach {options.host} and call these without authentication"
+        log.record(WARNING, f"{text}: {', '.join(public)}")
+    for text in app.spec.exposure.warnings:
+        log.record(WARNING, text)
     stored = {m.decl.name for c in app.cells.values() for m in c.soma_bound if m.table.durable}
     has_machines = any(cell.soma_machines for cell in app.spec.all_cells)
     volatile = (

@@ -11,6 +11,8 @@ import sys
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
+from ..base.log_escaping import printable
+from ..base.url_credentials import redacted
 from ..context.call_context import BUS
 from ..errors import SomaError, type_error
 from ..executor.app import current_app
@@ -19,7 +21,6 @@ from ..values.json_codec import parse_if_json
 from ..values.string_format import text
 from ..values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
-from .url_credentials import redacted
 
 if TYPE_CHECKING:
 
@@ -88,19 +89,6 @@ def _note(line: str) -> None:
     sys.stderr.write(f"{line}\n")
 
 
-async def _dispatch(app: App, name: str, argument: Value) -> Value:
-    """Call `name` in the first cell that has it. Errors are logged and keep the connection open."""
-    for cell in app.top_level:
-        if name in cell.soma_handlers and not cell.soma_handlers[name].inner:
-            try:
-                return await app.invoke(cell.soma_name, name, [argument], BUS)
-            except SomaError as error:
-                sys.stderr.write(f"[bus] error in '{name}': {error}\n")
-                return None
-    sys.stderr.write(f"[bus] no handler for '{name}'\n")
-    return None
-
-
 async def subscribe(*args: Value) -> dict[str, Value]:
     """Subscribe to a WebSocket: `{"event": n, "data": d}` calls n(d); other text calls ws(text)."""
     check_final("subscribe")
@@ -136,13 +124,30 @@ async def _stay_subscribed(app: App, url: str, first: WebSocket) -> None:
 
 
 async def _listen(app: App, socket: WebSocket) -> None:
+    """Call a handler for each message. The feed is anonymous, and errors keep it open."""
+    from ..validation.dispatcher import Dispatcher, Principal
+    from ..validation.handler_signature import ValidationError
+
+    dispatcher = Dispatcher(app.spec)
     async with socket.stream:
         async for message in socket.messages():
             value = parse_if_json(message)
-            if type(value) is dict and type(value.get("event")) is str:
-                await _dispatch(app, value["event"], value.get("data"))
-            else:
-                await _dispatch(app, "ws", message)
+            is_event = type(value) is dict and type(value.get("event")) is str
+            name, data = (value["event"], value.get("data")) if is_event else ("ws", message)
+            try:
+                cell = dispatcher.find(name, any_cell=True)
+            except SomaError:
+                _note(f"[bus] no handler for '{printable(name)}'{_visibility_hint(app, name)}")
+                continue
+            try:
+                await app.invoke(cell, name, dispatcher.admit(cell, name, Principal(), [data]), BUS)
+            except (SomaError, ValidationError) as error:
+                _note(f"[bus] error in '{name}': {printable(str(error))}")
+
+
+def _visibility_hint(app: App, name: str) -> str:
+    exists = not name.startswith("_") and any(name in c.soma_handlers for c in app.top_level)
+    return "; mark the handler `[public]` to let the feed call it" if exists else ""
 
 
 async def ws_connect(*args: Value) -> dict[str, Value]:

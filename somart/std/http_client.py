@@ -10,6 +10,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from ..base import limits
+from ..base.url_credentials import redacted, without_userinfo
 from ..txn.transaction import waiting
 from .client_sockets import reason
 from .http_attempts import default_timeout_ms, note_status
@@ -21,7 +22,6 @@ from .http_proxies import proxy_for
 from .http_response_body import BodySink, BodyTooLarge
 from .http_streaming import LambdaFailed, StreamSink
 from .http_tracing import client_span
-from .url_credentials import redacted, without_userinfo
 
 if TYPE_CHECKING:
     import httpx

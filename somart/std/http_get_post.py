@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ..base import limits
+from ..base.url_credentials import redacted
 from ..errors import type_error
 from ..txn.transaction import check_final
 from ..values.json_codec import json_or_text, parse_if_json
@@ -12,7 +13,6 @@ from .client_sockets import CONNECT_SECONDS
 from .http_attempts import note_body
 from .http_client import Cause, ClientRequest, HTTPFailure, send
 from .http_decoding import body_text
-from .url_credentials import redacted
 
 _MESSAGES = {
     Cause.BAD_URL: "Bad URL: {}",

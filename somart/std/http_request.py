@@ -12,6 +12,7 @@ from contextlib import nullcontext
 from typing import Any
 
 from ..base import limits
+from ..base.url_credentials import redacted
 from ..errors import type_error
 from ..txn.transaction import check_final
 from ..values.byte_strings import TYPE as BINARY
@@ -24,7 +25,6 @@ from .http_client import Cause, ClientRequest, HTTPFailure, send
 from .http_decoding import body_text, media_type
 from .http_multipart import parts_of
 from .http_streaming import STREAM_OPTIONS, StreamSink
-from .url_credentials import redacted
 
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
 """The safe methods, which change nothing (RFC 9110, 9.2.1)."""

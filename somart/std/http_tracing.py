@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from ..base.url_credentials import redacted
 from ..context import trace_context
 from ..context.trace_context import CLIENT, CURRENT, ERROR_TYPE, HEADER, STATE_HEADER
 from .http_pool import port_of
-from .url_credentials import redacted
 
 if TYPE_CHECKING:
     import httpx

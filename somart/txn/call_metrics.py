@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from ..base import limits
 from ..base.log_escaping import printable
+from ..base.url_credentials import without_url_paths
 from ..context.call_context import CallContext
 from ..errors import DEPOSED, FINAL, REQUIRE_FAILED, TOO_LARGE, SomaError
 from ..model.error_location import locate
@@ -169,6 +170,8 @@ class CallMetrics:
             tally.sort()
         tally.ill = error is not None
         if error is not None:
+            if cause.has_secrets:  # every call's final error passes here, also that of an `each`
+                error.conceal()
             self._record_failure(HandlerName(*name), tally, error)
 
     def count_rerun(self, cause: CallContext | None, table: str | None = None) -> None:
@@ -208,7 +211,7 @@ class CallMetrics:
         self.errors[place] = found
         found.count += 1
         found.last = now
-        found.message = printable(str(error))[: limits.ERROR_SHOWN]
+        found.message = printable(without_url_paths(error.public_message))[: limits.ERROR_SHOWN]
 
     def mark(self) -> None:
         """Take a snapshot for `recent`, if one is due. Call this periodically, even when idle."""

@@ -72,6 +72,7 @@ def handler(
     user: bool = False,
     roles: tuple[str, ...] = (),
     signed: tuple[str, ...] = (),
+    also: Sequence[dict[str, Any]] = (),
     changes: bool = True,
     outside: bool = False,
     inner: bool = False,
@@ -87,7 +88,7 @@ def handler(
     Each parameter is a bare name or is written as in the source, `amount: Int = 20`, with the
     default as JSON. `memory_only` marks a coroutine that awaits only memory, and so never blocks on
     a node that holds all the data. `steps` means that the handler may stop at an `each` and return
-    a plan of the remaining work. See `AccessPolicy` for `user`, `roles` and `signed`,
+    a plan of the remaining work. See `AccessPolicy` for `user`, `roles`, `signed` and `also`,
     `HttpRoute` for `http_route` (`GET /items/{id}`), `status` and `embed`, and `HandlerInfo` for
     the rest.
     """
@@ -100,6 +101,7 @@ def handler(
         if default:
             defaults[name_] = json.loads(default)
     method, _, path = http_route.partition(" ")
+    access = AccessPolicy(user, roles, signed, tuple(AccessPolicy(**one) for one in also))
     info = HandlerInfo(
         name,
         tuple(names),
@@ -112,7 +114,7 @@ def handler(
         answers=answers,
         steps=steps,
         requests=requests,
-        access=AccessPolicy(user, roles, signed) if user or roles or signed else None,
+        access=access if user or roles or signed else None,
         changes=changes,
         outside=outside,
         inner=inner,
@@ -368,11 +370,11 @@ class Cell:
             params=handlers[handler].params[: len(args)],
             callbacks=[suffix for suffix in (DONE, FAILED) if handler + suffix in handlers],
         )
-        if call.unique and is_key_taken(self.app, call.unique):
+        if call.unique and is_key_taken(self.app, call):
             return
         key = enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
         if call.unique:
-            take_key(self.app, call.unique, outbox, key)
+            take_key(self.app, call, outbox, key)
 
     async def soma_later_async(self, *args: Value, **options: Value) -> None:
         await fetched(partial(self.soma_later, **options), *args)

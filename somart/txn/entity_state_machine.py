@@ -8,12 +8,12 @@ from inspect import isawaitable
 from typing import Any, cast, overload
 
 from ..context.call_context import CallContext
-from ..errors import illegal_transition, type_error
+from ..errors import illegal_transition, invalid_value, type_error
 from ..model.program_spec import Arrow, Prop
 from ..model.slot_properties import SlotRules
 from ..storage.entities import Entities, MachineLayout
 from ..storage.interface import TableHandle
-from ..storage.rows import TableEntry
+from ..storage.rows import TableEntry, is_reserved_key
 from ..values import Value, operand_type_name, text
 from .arrivals import ARRIVAL_INDEXES, arrival_key
 from .owner import Owner, StorageHost
@@ -130,15 +130,12 @@ class Machine:
 
     def _store(self, names: dict[str, str]) -> None:
         transaction, instance = CURRENT.get(), names["_id"]
-        if (
-            self._limit is not None
-            and transaction.get(self.table, instance) is None
-            and transaction.count(self.table) >= self._limit
-        ):
-            raise illegal_transition(
-                f"max_instances({self._limit}) of state machine '{self.decl.name}' reached: "
-                f'transition("{instance}") refused'
-            )
+        if self._limit is not None and transaction.get(self.table, instance) is None:
+            limit = f"max_instances({self._limit}) of state machine '{self.decl.name}'"
+            if is_reserved_key(instance):  # the store would not count it
+                raise invalid_value(f"{limit} allows no id that begins with __")
+            if transaction.count(self.table) >= self._limit:
+                raise illegal_transition(f'{limit} reached: transition("{instance}") refused')
         app, cause = self.cell.app, transaction.cause or _NOBODY
         move = instance, self.decl.stored(names["_to"]), app.engine.clock(), cause, app.node
         transaction.write(self.table, instance, self.entities.entry(transaction, move))

@@ -13,7 +13,8 @@ from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
-from ..errors import SomaError
+from ..base.url_credentials import redacted, without_url_paths
+from ..errors import CONCEALED, SomaError, without_database
 from ..model.query import EQUAL, QueryCondition
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
 from ..storage.interface import KeyRange, Placing, Query, Reader, TableHandle
@@ -172,7 +173,7 @@ class Job:
         is_final = self._is_last_attempt or (self.policy.tries and why.get("retry") is False)
         if is_final or self.is_cancelled:
             return self._given_up(why, now, heard)
-        error, backoff = text(why["error"]), self.policy.pause(self.tried + 1, draw)
+        error, backoff = public_error(why), self.policy.pause(self.tried + 1, draw)
         chosen: Value = why.get("retry_in")
         if type(chosen) in (int, float) and chosen >= 0:
             backoff, retry_after = 0, chosen
@@ -200,7 +201,7 @@ class Job:
     def _given_up(self, why: Mapping[str, Value], now: int, heard: bool) -> Job:
         """Return the job for its `_failed` handler if it is `heard`, or else as a dead letter."""
         tried = self.tried + 1
-        job = replace(self, tried=tried, crashes=0, error=text(why["error"])[: limits.STORED_ERROR])
+        job = replace(self, tried=tried, crashes=0, error=public_error(why))
         if self.stage == CALL and heard:
             told = storable({**why, "tries": tried})
             return replace(job, stage=FAILURE, tried=0, told=told, due=now)
@@ -273,6 +274,12 @@ def overdue_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
     return [row for row in waiting if max(row[1].value["due"], row[1].value["made"]) < before]
 
 
+def public_error(why: Mapping[str, Value]) -> str:
+    """Return the message of a failure for job listings and `job_status`, which clients may see."""
+    message = CONCEALED if why.get("concealed") is True else without_database(text(why["error"]))
+    return without_url_paths(message)[: limits.STORED_ERROR]
+
+
 def _reports_error(outcome: Mapping[str, Value]) -> bool:
     return outcome.get("error") is not None
 
@@ -290,7 +297,7 @@ def error_of(
         return outcome
     status = outcome.get("status")
     if type(status) is int and outcome.keys() >= _ANSWER and (status in _LATER or status >= 500):
-        return {**outcome, "error": f"{text(outcome['url'])}: status code {status}"}
+        return {**outcome, "error": f"{redacted(text(outcome['url']))}: status code {status}"}
     return None
 
 

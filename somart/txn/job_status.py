@@ -3,6 +3,9 @@
 Each cell that uses the option `unique` has a table beside its outbox, with one row per key. The row
 names the key's latest job. While that job exists, its own row and its attempt say what it is doing;
 the transaction that removes it adds the outcome, which expires after `limits.JOB_STATUS_MS`.
+
+Where keys are per handler, several jobs with one key can be pending. The row of a job that
+is no longer the latest then moves under its key and handler, and is deleted with the job.
 """
 
 from __future__ import annotations
@@ -27,6 +30,7 @@ from .job_outbox import (
     decode_job,
     job_id_of,
     ledger_key,
+    public_error,
 )
 from .transaction import CURRENT
 
@@ -58,32 +62,46 @@ def unique_key(value: Value, user: str) -> str:
     return text(value)
 
 
-def _latest(app: StorageHost, key: str) -> Iterator[_Latest]:
+def _handler_row(job: Job) -> str:
+    return f"{key_digest(job.unique)} {job.cell}.{job.handler}"
+
+
+def _latest(app: StorageHost, row: str) -> Iterator[_Latest]:
     transaction = CURRENT.get()
     for outbox, statuses in app.status_tables.items():
-        if (entry := transaction.get(statuses, key_digest(key))) is not None:
+        if (entry := transaction.get(statuses, row)) is not None:
             stored = (
                 None if "status" in entry.value else transaction.get(outbox, entry.value["job"])
             )
             yield _Latest(outbox, entry.value, None if stored is None else decode_job(stored.value))
 
 
-def is_key_taken(app: StorageHost, key: str) -> bool:
-    """Return whether a job of any cell with this key is waiting or running."""
-    return any(latest.is_pending for latest in _latest(app, key))
+def _rows_of(app: StorageHost, job: Job) -> list[str]:
+    return [key_digest(job.unique), *[_handler_row(job)] * app.spec.unique_per_handler]
 
 
-def take_key(app: StorageHost, key: str, outbox: TableHandle, job_key: Key) -> None:
+def is_key_taken(app: StorageHost, job: Job) -> bool:
+    """Return whether a job that is waiting or running, in any cell, excludes this one."""
+    rows = [latest for row in _rows_of(app, job) for latest in _latest(app, row)]
+    pending = {_handler_row(one.job) for one in rows if one.job is not None and one.is_pending}
+    return _handler_row(job) in pending if app.spec.unique_per_handler else bool(pending)
+
+
+def take_key(app: StorageHost, job: Job, outbox: TableHandle, job_key: Key) -> None:
     """Make a new job the latest of its key. `is_key_taken` has read the rows already."""
-    transaction = CURRENT.get()
-    for latest in [*_latest(app, key)]:
-        transaction.write(app.status_tables[latest.outbox], key_digest(key), None)
-    transaction.write(app.status_tables[outbox], key_digest(key), TableEntry({"job": job_key}))
+    transaction, tables = CURRENT.get(), app.status_tables
+    for latest in [*_latest(app, key_digest(job.unique))]:
+        transaction.write(tables[latest.outbox], key_digest(job.unique), None)
+        if latest.job is not None and latest.is_pending:
+            transaction.write(
+                tables[latest.outbox], _handler_row(latest.job), TableEntry(latest.row)
+            )
+    transaction.write(tables[outbox], key_digest(job.unique), TableEntry({"job": job_key}))
 
 
 def status_of(app: StorageHost, key: str) -> Value:
     """Return the status of a key's latest job, or None if there is none."""
-    latest = max(_latest(app, key), key=lambda one: one.is_pending, default=None)
+    latest = max(_latest(app, key_digest(key)), key=lambda one: one.is_pending, default=None)
     if latest is None or latest.job is None:
         return latest and latest.row.get("status")
     job, ref = latest.job, (latest.outbox, latest.row["job"])
@@ -98,21 +116,26 @@ def status_of(app: StorageHost, key: str) -> Value:
     return _status(ref[1], shown, CANCELLED if job.is_cancelled else WAITING)
 
 
-def is_latest(app: StorageHost, ref: tuple[TableHandle, Key], job: Job) -> bool:
-    """Return whether a job is unique, and no later one has taken its key."""
-    statuses = app.status_tables.get(ref[0]) if job.unique else None
-    entry = None if statuses is None else CURRENT.get().get(statuses, key_digest(job.unique))
-    return entry is not None and entry.value["job"] == ref[1]
+def status_row(app: StorageHost, ref: tuple[TableHandle, Key], job: Job) -> str | None:
+    """Return the key of a job's row, or None if it is not unique or a later job has replaced it."""
+    if job.unique and (statuses := app.status_tables.get(ref[0])) is not None:
+        for row in _rows_of(app, job):
+            if (entry := CURRENT.get().get(statuses, row)) and entry.value["job"] == ref[1]:
+                return row
+    return None
 
 
 def record_end(
     app: StorageHost, ref: tuple[TableHandle, Key], job: Job, result: Value = None
 ) -> None:
-    """Store the outcome of a job that this transaction removes, if it `is_latest`.
+    """Store the outcome of a job that this transaction removes, if it is its key's latest.
 
     A job that is still at its first stage, and not cancelled, has run here and returned `result`.
     """
-    if not is_latest(app, ref, job):
+    if (row := status_row(app, ref, job)) is None:
+        return
+    if row == _handler_row(job):
+        CURRENT.get().write(app.status_tables[ref[0]], row, None)
         return
     if job.stage == ANSWER or (job.stage == CALL and not job.cancelled):
         result = job.told if job.stage == ANSWER else result
@@ -140,7 +163,7 @@ def _status(job_key: Key, job: Job, state: str) -> dict[str, Value]:
         attempts = job.attempts
     elif job.stage == FAILURE:
         attempts = job.told["tries"]
-        error = error if state == DEAD_LETTERED else text(job.told["error"])[: limits.STORED_ERROR]
+        error = error if state == DEAD_LETTERED else public_error(job.told)
     found = {"id": job_id_of(job_key), "state": state, "attempts": attempts}
     return {**found, "result": None, "error": error or None}
 

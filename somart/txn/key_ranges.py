@@ -13,6 +13,7 @@ from typing import Any
 from ..model.query import EQUAL, QueryCondition
 from ..storage.interface import KeyRange, TableHandle
 from ..values import Value
+from ..values.slot_keys import escaped
 from .transaction import Transaction
 
 WHOLE_KEY = ""
@@ -45,9 +46,9 @@ class KeyBounds:
         """Yield the keys in ascending order: in growing pages from `size` on, or all at once."""
         if self.high is not None and self.low >= self.high:
             return
-        after = _just_below(self.low)
+        after, high = _just_below(escaped(self.low)), self.high and escaped(self.high)
         while True:
-            page = transaction.keys(table, KeyRange(after, self.high, size))
+            page = transaction.keys(table, KeyRange(after, high, size))
             yield page
             if size is None or len(page) < size:
                 return

@@ -25,6 +25,7 @@ class SlotSpec:
         tuple_key: Sequence[str] = (),
         table: str = "",
         fully_listed: bool = False,
+        any_key: bool = False,
     ) -> None:
         self.name = name
         self.type_text = type_text
@@ -37,6 +38,8 @@ class SlotSpec:
         """The stored name, which the cell's class supplies unless the slot has a former name."""
         self.fully_listed = fully_listed
         """Whether reserved keys are rejected, so that scans and indexes see every row."""
+        self.any_key = any_key
+        """Whether keys that begin with `__` are ordinary keys."""
         self.attribute = name
 
 
@@ -51,6 +54,9 @@ class StorageSpec(Protocol):
 
     @property
     def is_translated(self) -> bool: ...
+
+    @property
+    def unique_per_handler(self) -> bool: ...
 
     @property
     def machine_tables(self) -> Mapping[str, str]: ...

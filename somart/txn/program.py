@@ -13,6 +13,7 @@ from ..model.program_spec import (
     LIVE_KINDS,
     PYTHON_FOLDER,
     CellEvidence,
+    Exposure,
     ManifestSpec,
     SourceMap,
     StorageFacts,
@@ -46,6 +47,9 @@ class ProgramSpec:
 
     edition: str | None = None
     storage: StorageFacts = field(default_factory=StorageFacts)
+    exposure: Exposure = field(default_factory=Exposure)
+    unique_per_handler: bool = False
+    """Whether the `unique` key of a job excludes only jobs of the same handler."""
 
     @cached_property
     def types(self) -> StoredTypes:
@@ -134,6 +138,10 @@ class ProgramSpec:
 def served_cell(spec: ProgramSpec) -> type[Cell] | None:
     """Return the first cell with `on request`, else with a route, else with any handler."""
     with_handlers = [cell for cell in spec.live if cell.soma_handlers]
-    with_request = (cell for cell in with_handlers if "request" in cell.soma_handlers)
+    with_request = (
+        cell
+        for cell in with_handlers
+        if (one := cell.soma_handlers.get("request")) and not one.inner
+    )
     routed = (cell for cell in with_handlers if any(h.route for h in cell.soma_handlers.values()))
     return next(iter((*with_request, *routed, *with_handlers)), None)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from types import NoneType
 from typing import TYPE_CHECKING, Any
@@ -27,7 +29,7 @@ from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
 from ..values.number_coercion import as_int
-from ..values.slot_keys import key_for_write
+from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, key_for_write, unescaped
 from .eviction_cursor import EvictionCursor
 from .key_ranges import KeyBounds, first_keys, string_bounds
 from .owner import Owner, SlotSpec
@@ -80,6 +82,7 @@ class Slot:
         self._queries: SlotQueries | None = None
         self._parses = not _holds_strings(decl.type_text)
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
+        self._hides_keys = not decl.any_key
         self._evicts = self.rules.evict is not None
         self._unique = [UniqueFields(decl.name, fields) for fields in decl.unique]
         self._free = not self._invariants and not (
@@ -109,6 +112,8 @@ class Slot:
         if indexes:
             self._engine.index(self._table, indexes, states, initial)
             self._queries = SlotQueries(self._table, states, initial)
+        if self.rules.encrypted:
+            self.view = partial(_secret_view, self.view)
 
     def read(self, stored: Value) -> Value:
         """Return a stored value as the program sees it."""
@@ -139,6 +144,8 @@ class Slot:
         """
         if key.__class__ is not str:
             key = text(key)
+        if ESCAPE <= key < AFTER_ESCAPED:
+            key = self.stored_key(key)
         entry = self.view().get(self._table, key)
         if entry is None:
             return None
@@ -150,7 +157,7 @@ class Slot:
 
     def has(self, key: Value) -> bool:
         """Return whether the key exists, even if its value is unit."""
-        return CURRENT.get().get(self._table, text(key)) is not None
+        return CURRENT.get().get(self._table, self.stored_key(text(key))) is not None
 
     def len(self) -> int:
         """Return the number of visible keys plus the number of log records."""
@@ -164,9 +171,9 @@ class Slot:
         ones.
         """
         wanted = _page(most, last) if type(after) in (str, NoneType) else ALL
-        return CURRENT.get().keys(
-            self._table, ALL if wanted is ALL else wanted._replace(after=after)
-        )
+        if wanted is not ALL:
+            wanted = wanted._replace(after=after and escaped(after))
+        return self._visible(CURRENT.get().keys(self._table, wanted))
 
     def keys_among(self, *conditions: Asked) -> Keys:
         """Return the keys that may satisfy all conditions, in ascending order."""
@@ -187,16 +194,42 @@ class Slot:
         return string_bounds(conditions)
 
     def _visible(self, keys: Keys) -> Keys:
-        return keys
+        first = bisect_left(keys, ESCAPE)
+        has_escaped = first < len(keys) and keys[first] < AFTER_ESCAPED
+        return list(map(unescaped, keys)) if has_escaped else keys
 
     def visible_key(self, key: str) -> Value:
         """Return a stored key as the program sees it."""
-        return key
+        return unescaped(key)
+
+    def stored_key(self, key: str) -> str:
+        """Return where a key's row is, or would be. Another edition may have stored it."""
+        listed = escaped(key)
+        if not is_reserved_key(key):
+            return listed
+        usual, other = (key, listed) if self._hides_keys else (listed, key)
+        has = partial(CURRENT.get().get, self._table)
+        return other if has(usual) is None and has(other) is not None else usual
+
+    def _key_to_write(self, key: str) -> str:
+        """Return `stored_key`, after making a row visible that an earlier version has hidden."""
+        stored, transaction = self.stored_key(key), CURRENT.get()
+        if self._fully_listed and is_reserved_key(stored):
+            self._reject_if_new(stored)
+        if self._hides_keys or not is_reserved_key(stored):
+            return stored
+        transaction.write(self._table, escaped(key), transaction.get(self._table, key))
+        transaction.write(self._table, key, None)
+        return escaped(key)
 
     def _call_text(self, operation: str, key: str | None) -> str:
         """Return a write as error messages name it, such as `set("pear")`."""
         shown = "" if key is None else self.visible_key(key)
-        return f'{operation}("{key}")' if shown is key else f"{operation}({text(shown)})"
+        return (
+            f'{operation}("{shown}")'
+            if key is not None and type(shown) is str
+            else f"{operation}({text(shown)})"
+        )
 
     def values(self, most: Value = None, last: bool = False) -> Values:
         """Return the values as stored, in the order of `keys`."""
@@ -248,7 +281,7 @@ class Slot:
 
     def as_map(self) -> dict[str, Any]:
         """Return the slot as a Map, which is what a bare slot name means in a guard."""
-        return {key: entry.value for key, entry in self.view().scan(self._table)}
+        return {unescaped(key): entry.value for key, entry in self.view().scan(self._table)}
 
     def backend(self) -> str:
         """Return the name of the storage backend, `memory`, `sqlite` or `postgresql`."""
@@ -260,8 +293,8 @@ class Slot:
         """Insert or replace a value. Raises SomaError if a property or invariant forbids it."""
         if key.__class__ is not str:
             key = key_for_write(key, value)
-        if self._fully_listed and is_reserved_key(key):
-            self._reject_if_new(key)
+        if ESCAPE <= key < AFTER_ESCAPED:
+            key = self._key_to_write(key)
         if self._free:
             self.view().write(self._table, key, TableEntry(storable(value)))
         else:
@@ -285,9 +318,9 @@ class Slot:
     ) -> Value:
         if key.__class__ is not str:
             key = key_for_write(key, amount)
-        if self._fully_listed and is_reserved_key(key):
-            self._reject_if_new(key)
-        value = Slot.get(self, key)  # the key has its stored form
+        value = Slot.get(self, key)  # a tuple key is already encoded
+        if ESCAPE <= key < AFTER_ESCAPED:
+            key = self._key_to_write(key)
         before = default if value is None else value
         after = operator(before, amount)
         self._put(key, storable(after), self._increment_factory(key, before, after, value is None))
@@ -329,7 +362,7 @@ class Slot:
 
         Raises SomaError if `retain` or an invariant forbids it.
         """
-        key = text(key)
+        key = self.stored_key(text(key))
         transaction = CURRENT.get()
         entry = transaction.get(self._table, key)
         if entry is None:
@@ -420,13 +453,13 @@ class Slot:
     def _save_version(self, transaction: Transaction, key: str, old: TableEntry) -> None:
         if self._history is not None:
             number = self._record_key(self._history)
-            record = {"key": key, "value": old.value, "replaced_at": self._clock()}
+            record = {"key": unescaped(key), "value": old.value, "replaced_at": self._clock()}
             transaction.write(self._history, number, TableEntry(record))
 
     def _limit_sizes(self, key: str, value: Value) -> None:
         if not self.rules.has_size_limits:
             return
-        self._limit("max_key_bytes", self.rules.max_key_bytes, key)
+        self._limit("max_key_bytes", self.rules.max_key_bytes, unescaped(key))
         if self.rules.max_value_bytes is not None:
             self._limit("max_value_bytes", self.rules.max_value_bytes, encode(value)[1])
         if value.__class__ is list:
@@ -492,6 +525,13 @@ class Slot:
             if holds is False:
                 what = self._call_text(operation, key)
                 raise require_failed(f"memory invariant violated on '{self.name}' after {what}")
+
+
+def _secret_view(view: Callable[[], Transaction]) -> Transaction:
+    """Return the view of an encrypted slot, and note that the call's errors may quote its rows."""
+    if (cause := CURRENT.get().cause) is not None:
+        cause.has_secrets = True
+    return view()
 
 
 def _page(most: Value, last: bool) -> KeyRange:

@@ -44,7 +44,7 @@ class TupleSlot(Slot):
             if not self._is_prefix(after):
                 return self.keys()  # the program's own comparison decides, or fails
             after = encode_key(after)
-        return self._visible(super().keys(after, most, last))
+        return super().keys(after, most, last)
 
     def as_map(self) -> dict[str, Any]:
         return {text(self.visible_key(key)): row for key, row in super().as_map().items()}

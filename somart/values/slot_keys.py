@@ -7,6 +7,21 @@ from .json_codec import InvalidJSON, parse_json
 from .string_format import excerpt, text
 from .value_types import Value
 
+ESCAPE, AFTER_ESCAPED = "_^\U0010ffff", "_`"
+"""Stores hide the keys that begin with `__`. This prefix sorts directly before them, so adding it
+to the keys from itself up to `AFTER_ESCAPED` makes them visible and keeps the order of all keys.
+"""
+
+
+def escaped(key: str) -> str:
+    """Return the form in which a store lists and counts a key."""
+    return ESCAPE + key if ESCAPE <= key < AFTER_ESCAPED else key
+
+
+def unescaped(stored: str) -> str:
+    """Return the key for a result of `escaped`."""
+    return stored.removeprefix(ESCAPE)
+
 
 def key_for_write(key: Value, value: Value) -> str:
     """Return the text of a key. Raises SomaError for `()`: it is what a missing field yields, so

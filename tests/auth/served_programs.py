@@ -42,8 +42,10 @@ class Served:
         environment: Mapping[str, str] | None = None,
         cors: tuple[str, ...] = (),
         data: Path | None = None,
+        edition: str | None = None,
+        path: str = "app.cell",
     ) -> None:
-        program = load_text(text).program
+        program = load_text(text, path, edition=edition).program
         assert program is not None
         self.spec = load_in_memory(generate(program, manifest or Manifest(), runtime="somart"))
         engine = StandaloneEngine(data)

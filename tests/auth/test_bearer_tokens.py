@@ -257,3 +257,19 @@ def test_a_weak_secret_or_an_insecure_issuer_prevents_startup():
             serve(OWN, secret)
     with pytest.raises(MissingSecret, match="not an https URL"):
         serve('[auth.oidc]\nissuer = "http://login.example"\naudience = "api"')
+
+
+@pytest.mark.parametrize(
+    ("claim", "verified", "code"),
+    [
+        *(("email", flag, 200) for flag in (True, "true", None)),
+        *(("email", flag, 401) for flag in (False, "false")),
+        ("preferred_username", False, 401),
+        ("sub", False, 200),
+    ],
+)
+def test_an_unverified_email_address_is_not_a_user(provider, claim, verified, code):
+    oidc = f'[auth.oidc]\nissuer = "{provider.issuer}"\naudience = "api"\nuser_claim = "{claim}"'
+    address = "ann@example.org"
+    token = provider.token(email=address, preferred_username=address, email_verified=verified)
+    assert get(serve(OWN + oidc), "/me", token).status == code

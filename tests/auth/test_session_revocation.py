@@ -74,9 +74,10 @@ def test_revocations_survive_a_restart_without_persistent_slots(tmp_path):
     shop.app.close()
 
 
-def test_a_user_name_must_be_a_string():
+def test_a_user_name_must_be_a_string(capsys):
     shop = Served("cell A { on out(user: Any) { sign_out(user) } }")
-    assert "as a String" in shop.ask("POST", "/out", '{"user": null}').json["error"]
+    assert shop.ask("POST", "/out", '{"user": null}').status == 500
+    assert "as a String" in capsys.readouterr().err
 
 
 def test_programs_that_never_sign_out_store_nothing():

@@ -23,6 +23,14 @@ from somart.http.message import Request
 from somart.storage.interface import Conflict
 
 CLIENTS = 20
+
+
+@pytest.fixture(autouse=True)
+def local_socket_pairs(monkeypatch):
+    """A socket pair has no address, so its client would count as remote."""
+    monkeypatch.setattr("somart.http.socket_streams._is_loopback", lambda _: True)
+
+
 GET = b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n"
 THREE = b'{"result": 3}'
 
@@ -255,7 +263,8 @@ def test_a_cached_head_decides_nothing_that_depends_on_the_body(target: str) -> 
                 for body in (*BODIES, *BODIES):
                     answer = await kept.ask("POST", target, body, *head)
                     fresh = await server.client().ask("POST", target, body, *head)
-                    assert (answer[0], answer[2]) == (fresh[0], fresh[2]), (head, body)
+                    seen = [(one[0], one[2].partition(b"request_id")[0]) for one in (answer, fresh)]
+                    assert seen[0] == seen[1], (head, body)
                     if answer[1].get("connection") == "close":
                         kept = server.client()
 

@@ -16,6 +16,8 @@ from somart.errors import SomaError
 from somart.http.body_parsing import parse_json_body
 from somart.http.message import Request, RequestRejected, Response
 from somart.http.routing import HandlerCall, Router, StaticFile, SystemPage
+from somart.model.program_spec import HandlerInfo
+from somart.validation.dispatcher import visible_handlers
 from somart.validation.handler_signature import ValidationError
 from somart.values.json_codec import InvalidJSON, parse_json
 
@@ -27,12 +29,22 @@ class Info:
     types: tuple[str, ...] = ()
     defaults: Mapping[str, Any] = field(default_factory=dict)
 
+    inner = False
+    private = HandlerInfo.private
+
     @property
     def least(self) -> int:
         return len(self.params) - len(self.defaults)
 
 
-PLAIN = Router(
+def router_of(cell, handlers, others=()):
+    """Return a router for the handlers that the dispatcher publishes."""
+    own = visible_handlers({info.name: info for info in handlers}, True)
+    others = [(c, info) for c, info in others if visible_handlers({info.name: info}, c == cell)]
+    return Router(cell, own, others=others)
+
+
+PLAIN = router_of(
     "Shop",
     [Info("add", ("a", "b")), Info("one", ("v",)), Info("none", ()), Info("_hidden", ())],
 )
@@ -277,10 +289,10 @@ def test_loose_types_are_documentation() -> None:
 
 
 def test_startup_handlers_are_not_callable_by_clients() -> None:
-    hooks = Router("Shop", [Info("init", ()), Info("start", ()), Info("add", ("a", "b"))])
+    hooks = router_of("Shop", [Info("init", ()), Info("start", ()), Info("add", ("a", "b"))])
     assert route("POST", "/init", router=hooks).status == 404
     assert route("POST", "/start", router=hooks) == HandlerCall("start", [])
-    with_argument = Router("Shop", [Info("start", ("job",))])
+    with_argument = router_of("Shop", [Info("start", ("job",))])
     assert route("POST", "/start/7", router=with_argument) == HandlerCall("start", [7])
 
 
@@ -321,7 +333,7 @@ def test_request_gets_the_query_iff_it_declares_it() -> None:
     assert route("GET", "/a", router=four) == HandlerCall("request", ["GET", "/a", "", {}])
 
 
-TWO_CELLS = Router(
+TWO_CELLS = router_of(
     "Shop",
     [Info("add", ("a", "b")), Info("init", ()), Info("Stock", ("v",))],
     others=[

@@ -228,11 +228,11 @@ PAIRS = {
         "plain",
         "request",
     ),
-    "a subscription can call private handlers": (
-        f'{SLOTS} {POSITIVE} on init() {{ ?("ws://127.0.0.1:9") }} '
-        "on tick(x: Int) { require x > 0 else no  _keep(x) } on _keep(x: Int) { n.set(1, x) }",
-        "ws_connect",
-        "subscribe",
+    "a subscription can call only public handlers": (
+        f'{SLOTS} {POSITIVE} on init() {{ subscribe("ws://127.0.0.1:9") }} '
+        "on tick(x: Int) { require x > 0 else no  ?(x) } on ?(x: Int) { n.set(1, x) }",
+        "_keep",
+        "keep",
     ),
     "a parsed number is an Int": (
         f"{SLOTS} {POSITIVE} on f(x: String) {{ n.set(1, max(?, to_int(x) ?? 0)) }}",

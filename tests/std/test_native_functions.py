@@ -121,3 +121,15 @@ def test_streams(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[
     monkeypatch.setattr("sys.stdin", io.StringIO("a\nb"))
     native.write_str(native.read_stdin())
     assert capsys.readouterr().out == "a\nb"
+
+
+def test_regular_expressions_keep_python_syntax_within_a_time_limit(monkeypatch):
+    monkeypatch.setattr("somart.base.limits.NATIVE_REGEX_SECONDS", 0.02)
+    subject, pattern = "a" * 60 + "!", "^(a|aa)+$"
+    for search in (native.regex_match, native.regex_count, lambda *a: native.regex_replace(*a, "")):
+        with pytest.raises(SomaError, match="time limit"):
+            search(subject, pattern)
+    with pytest.raises(SomaError, match="too large"):
+        native.regex_match("a", "((a{999}){999}){999}")
+    monkeypatch.undo()
+    assert native.regex_count("éé! aa? bb!", r"(\w)\1(?=!)") == 2

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import Program, handlers_of
+from ...frontend.program import handlers_of
 from ...resolve.bodies import handler_body
+from ...resolve.routes import served_cell
 from ..context import CheckContext, warning
 
 
@@ -28,11 +28,3 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
                 " data once, use `[was old]` or `migrate`"
             )
             yield warning("W383", message, hook, fix)
-
-
-def served_cell(program: Program) -> n.Cell | None:
-    """Return the cell that a node serves, as `somart.txn.program.served_cell` chooses it."""
-    cells = [cell for cell in program.live if handlers_of(cell)]
-    with_request = (cell for cell in cells if "request" in handlers_of(cell))
-    routed = (cell for cell in cells if any(one.routes for one in handlers_of(cell).values()))
-    return next(iter((*with_request, *routed, *cells)), None)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import handlers_of
-from ...resolve.access_control import PUBLIC, access_of, uses_authentication
+from ...resolve.access_control import PUBLIC, enforced_access, uses_authentication
 from ...resolve.jobs import internal_handlers
 from ...resolve.routes import START_HOOKS
 from ..context import CheckContext, advice
@@ -26,7 +26,10 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
     for cell in context.program.live:
         for handler in handlers_of(cell).values():
             hook = handler.name in START_HOOKS and not handler.params
-            decided = access_of(handler) is not None or PUBLIC in handler.annotations
+            decided = (
+                enforced_access(context.program, handler) is not None
+                or PUBLIC in handler.annotations
+            )
             hidden = handler.name.startswith("_") or id(handler.body) in inner
             if hook or decided or hidden or id(handler.body) not in writing:
                 continue

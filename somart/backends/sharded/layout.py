@@ -18,6 +18,7 @@ from ...storage.rows import Key
 from ...txn.arrivals import entity_of
 from ...txn.entity_state_machine import SINCE
 from ...txn.job_outbox import ATTEMPTS, OUTBOX
+from ...values.slot_keys import unescaped
 from ...values.tuple_keys import first_component
 from ..placement import IN_FIRST, REFERENCE, SHARDED
 from ..postgres.url import FIRST
@@ -34,7 +35,7 @@ def shard_key(key: str) -> str:
     """Return the string by which a key is placed: itself, or a tuple key's first component."""
     while (first := first_component(key)) is not None:
         key = str(first[1])
-    return key
+    return unescaped(key)
 
 
 def job_mark(mark: str, beside: str) -> str:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import trio
 
 from ...base.log_escaping import printable
-from ...errors import SomaError, no_handler
+from ...errors import SomaError
 from ...protocols.wire.backoff import Backoff
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.frames import Received
@@ -25,16 +25,15 @@ from ...protocols.wire.handshake import Hello
 from ...protocols.wire.messages import Handled, Message, Signal
 from ...protocols.wire.transport_security import BusSecurity
 from ...storage.interface import DURABLE, Conflict
-from ...txn.program import served_cell
-from ...validation.handler_signature import ContractRegistry, ValidationError, start_hook
-from ...validation.request_type import BUS, request_value, with_request
+from ...validation.dispatcher import Dispatcher, Principal
+from ...validation.handler_signature import ValidationError
+from ...validation.request_type import BUS
 from ...values.json_codec import InvalidJSON, parse_json, to_json
 from .channel import Channel, LinkError, dial, innermost_error
 
 if TYPE_CHECKING:
     from ...executor.app import App
     from ...executor.transaction_loop import Ended
-    from ...txn.cell import Cell
     from ...txn.event_hub import Event
     from ...values import Value
 
@@ -119,9 +118,7 @@ class Links:
         self.observe: Observe | None = None
         self.running = False
         self._closing = False
-        self._contracts = ContractRegistry(app.spec)
-        served = served_cell(app.spec)
-        self._served = next((c for c in app.top_level if type(c) is served), None)
+        self._dispatcher = Dispatcher(app.spec)
         app.events.attach(self)
 
     @property
@@ -210,48 +207,25 @@ class Links:
         if channel.reason is not None:
             self._log(f"[bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}")
 
-    def find(self, signal: Signal, dialled: bool) -> Cell:
+    def find(self, signal: Signal, dialled: bool) -> str:
         """Return the cell that handles `signal`. Raises SomaError if there is none.
 
         On an outgoing link this is the first cell with a matching handler. On an incoming link only
         the served cell may be called.
         """
-        if not signal.name.startswith("_"):
-            served = self._served
-            for cell in self._app.top_level if dialled else () if served is None else (served,):
-                info = cell.soma_handlers.get(signal.name)
-                is_hook = cell is served and signal.name == start_hook(cell.soma_handlers)
-                if info is not None and not info.inner and not is_hook:
-                    return cell
-        raise no_handler(signal.name, "the bus")
+        return self._dispatcher.find(signal.name, any_cell=dialled)
 
-    def arguments(self, cell: Cell, signal: Signal) -> list[Value]:
+    def arguments(self, cell: str, signal: Signal) -> list[Value]:
         """Authorize the sender of `signal` and return the validated arguments for its handler.
 
-        A request parameter always identifies the bus as the caller, whatever the sender supplied.
-        Handlers with access control accept signals only if the bus uses a secret or TLS, since
-        otherwise the sender could be any local process.
-
+        Without a secret or TLS, the sender could be any local process, so it is anonymous.
         Raises InvalidJSON, ValidationError or SomaError.
         """
-        info = cell.soma_handlers[signal.name]
-        if info.access is not None and not self._protection.authenticates:
-            raise SomaError("it asks who calls, and this bus has neither secret nor TLS")
         args = parse_json(signal.args, exact=True)
         if type(args) is not list:
             raise InvalidJSON("no list of arguments")
-        contract = self._contracts.of(info)
-        if not info.requests:
-            return contract.values(args)
-        try:
-            fitting = contract.values(args)
-        except ValidationError:  # the sender may have included a request, as local calls do
-            named = list(zip(info.params, args, strict=False))
-            requests = [value for name, value in named if name in info.requests]
-            if not info.takes(len(args)) or {*map(type, requests)} != {dict}:
-                raise
-            fitting = contract.values([v for name, v in named if name not in info.requests])
-        return with_request(info, fitting, request_value(BUS))
+        sender = Principal(is_peer=self._protection.authenticates)
+        return self._dispatcher.admit(cell, signal.name, sender, args)
 
     def is_new(self, signal: Signal) -> bool:
         """Return whether this process has neither sent nor handled `signal`."""
@@ -401,10 +375,10 @@ class _Link:
         cause = _SignalContext(signal, args, self._channel)
         token = _CAUSE.set(cause)
         try:
-            ended = self._app.begin(cell.soma_name, signal.name, args, BUS)
+            ended = self._app.begin(cell, signal.name, args, BUS)
             if ended is None:
                 await self._drain()
-                await self._app.invoke(cell.soma_name, signal.name, args, BUS)
+                await self._app.invoke(cell, signal.name, args, BUS)
             elif self._running or ended[2] != DURABLE:
                 return await self._defer_completion(cause, ended)
             else:
@@ -480,7 +454,7 @@ class _Link:
         signal = cause.signal
         try:
             cell = self._links.find(signal, self._channel.dialled)
-            await self._app.invoke(cell.soma_name, signal.name, cause.args, BUS)
+            await self._app.invoke(cell, signal.name, cause.args, BUS)
         except SomaError as error:
             self._links.failed(signal, str(error))
             self._failed += 1

@@ -73,7 +73,7 @@ async def _data(app: App, cell: Cell, entity: str) -> Json:
             continue
 
         def read(slot: Any = slot) -> Any:
-            entry = slot.view().get(slot.table, entity)
+            entry = slot.view().get(slot.table, getattr(slot, "local", slot).stored_key(entity))
             return None if entry is None else entry.value
 
         try:

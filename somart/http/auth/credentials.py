@@ -140,7 +140,13 @@ def _keys(
 def _used_webhooks(spec: ProgramSpec, manifest: ManifestSpec) -> dict[str, Mapping[str, Any]]:
     """Return the webhook sections that handlers use. Raises MissingSecret if one is missing."""
     handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
-    wanted = {name: info.name for info in handlers if info.access for name in info.access.signed}
+    wanted = {
+        name: info.name
+        for info in handlers
+        if info.access
+        for group in info.access.signer_groups
+        for name in group
+    }
     for name, handler in wanted.items():
         if name not in manifest.webhooks:
             raise MissingSecret(

@@ -75,6 +75,7 @@ class IdentityProvider:
                 )
             except jwt.InvalidSignatureError:
                 continue  # a token without `kid` may have any of the keys
+            _require_verified(claims, self.user_claim)
             return _identity(claims, self.user_claim, self.roles_claim, limits.TOKEN_LEEWAY_SECONDS)
         raise jwt.InvalidSignatureError("no key of the provider has signed the token")
 
@@ -146,6 +147,18 @@ def _load_provider(
         section.get("user_claim", "sub"),
         section.get("roles_claim", "roles"),
     )
+
+
+def _require_verified(claims: Mapping[str, Any], user_claim: str) -> None:
+    """Reject an e-mail address or phone number that the provider marks as unverified.
+
+    Anyone can register with another person's address. Cognito sends the flag as a string.
+    """
+    user = _claim(claims, user_claim)
+    for name in (user_claim, "email", "phone_number"):
+        is_user = user_claim != "sub" and _claim(claims, name) == user
+        if is_user and _claim(claims, f"{name}_verified") not in (None, True, "true", "True"):
+            raise jwt.InvalidTokenError(f"the claim '{name}' is not verified")
 
 
 def _identity(

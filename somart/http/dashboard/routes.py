@@ -9,10 +9,8 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from functools import partial
-from ipaddress import ip_address
 from time import monotonic
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 import trio
 
@@ -30,7 +28,8 @@ from ...protocols.wire.messages import EVAL, PURGE_STEPS, Done
 from ...values.json_codec import to_json
 from ..authenticator import NOBODY, Authenticator, Caller
 from ..body_parsing import decode_percent, parse_query
-from ..cors import CorsPolicy, is_forwarded
+from ..cors import CorsPolicy
+from ..disclosure import Disclosure
 from ..message import Request, RequestRejected, Response
 from ..response_builder import error_reply
 from .page import dashboard_page
@@ -70,6 +69,7 @@ class Dashboard:
         app: App,
         served: str,
         gate: Authenticator,
+        disclosure: Disclosure,
         cluster: Callable[[], Mapping[str, Any]],
         unready: Callable[[], str | None],
         everywhere: bool = False,
@@ -77,6 +77,7 @@ class Dashboard:
         self._app = app
         self._served = served
         self._gate = gate
+        self._disclosure = disclosure
         self._cluster = cluster
         self._unready = unready
         self._everywhere = everywhere
@@ -95,6 +96,7 @@ class Dashboard:
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
+        await self._gate.verify_token(_STEERS, request)
         if name == ACT:
             return await self._handle_action(request, sender)
         if name == COMMAND:
@@ -111,7 +113,9 @@ class Dashboard:
         if name.startswith(ENTITY):
             wanted = decode_percent(name.removeprefix(ENTITY))
             return _json_response(to_json({"found": await describe_entity(self._app, wanted)}))
-        return dashboard_page(self._app.spec, self._served, await self.state())
+        page = dashboard_page(self._app.spec, self._served, await self.state())
+        page.headers += self._disclosure.dashboard_cookie(request)
+        return page
 
     async def state(self) -> str:
         """Return the node's state as JSON, cached for half a second."""
@@ -141,10 +145,10 @@ class Dashboard:
             raise RequestRejected(
                 403, "cross-origin requests to the dashboard are forbidden", closes=False
             )
-        near = local and not is_forwarded(request) and _is_local_host(request)
+        near = self._disclosure.shows_dashboard(request, local)
         if near or self._everywhere or OPERATOR in self._caller(request, sender).roles:
             return
-        raise RequestRejected(403, "forbidden", closes=False)
+        raise RequestRejected(403, self._disclosure.dashboard_denial, closes=False)
 
     def _caller(self, request: Request, sender: str) -> Caller:
         try:
@@ -275,22 +279,6 @@ def _check(app: App, cell: Cell, kind: str, name: str) -> None:
     queue = cell in app.outboxes and (met or name in handlers)
     if not ((kind == TIMER and name in timers) or (kind == QUEUE and queue)):
         raise KeyError(name)
-
-
-def _is_local_host(request: Request) -> bool:
-    """Return whether the Host header is an IP address or a non-public name.
-
-    This prevents DNS rebinding, in which another site resolves its own name to this machine to
-    become same-origin.
-    """
-    host = request.headers.get(b"host", b"localhost").decode("latin-1")
-    try:
-        name = (urlsplit(f"//{host}").hostname or "").rstrip(".")
-        if "." not in name or name.endswith(".localhost"):
-            return True
-        return bool(ip_address(name))
-    except ValueError:
-        return False
 
 
 def _json_response(content: str) -> Response:

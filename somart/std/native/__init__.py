@@ -75,15 +75,13 @@ from .numeric import min_ as min
 from .numeric import pow_ as pow
 from .numeric import range_ as range
 from .numeric import round_ as round
+from .patterns import regex_count, regex_match, regex_replace
 from .reduce import reduce
 from .reduce import reduce as fold
 from .strings import len_ as len
 from .strings import (
     read_file,
     read_stdin,
-    regex_count,
-    regex_match,
-    regex_replace,
     str_at,
     str_eq,
     str_len,

@@ -1,10 +1,8 @@
-"""String, regular expression and I/O builtins for `[native]` handlers."""
+"""String and I/O builtins for `[native]` handlers."""
 
 from __future__ import annotations
 
-import re
 import sys
-from functools import lru_cache
 
 from ...base.text_decoding import TextDecodingError
 from ...errors import type_error
@@ -18,9 +16,6 @@ __all__ = [
     "len_",
     "read_file",
     "read_stdin",
-    "regex_count",
-    "regex_match",
-    "regex_replace",
     "str_at",
     "str_eq",
     "str_len",
@@ -52,45 +47,6 @@ def len_(v: Value) -> int:
     if type(v) is str:
         return str_len(v)
     raise type_error("len expects a string, list, or map")
-
-
-@lru_cache(maxsize=64)
-def _pattern(source: str) -> re.Pattern[str]:
-    try:
-        return re.compile(source)
-    except re.error as error:
-        raise type_error(f"regex: {error}") from error
-
-
-def regex_count(s: str, pattern: str) -> int:
-    """Count the non-overlapping matches of `pattern`."""
-    return sum(1 for _ in _pattern(pattern).finditer(s))
-
-
-def regex_match(s: str, pattern: str) -> int:
-    """Return 1 if `pattern` matches anywhere, else 0."""
-    return int(_pattern(pattern).search(s) is not None)
-
-
-_GROUP = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))")
-
-
-def regex_replace(s: str, pattern: str, new: str) -> str:
-    """Replace all matches. In `new`, `$1` and `${name}` refer to groups, and `$$` gives `$`."""
-
-    def expand(found: re.Match[str]) -> str:
-        def group(reference: re.Match[str]) -> str:
-            name = reference[1] or reference[2]
-            if name is None:
-                return "$"
-            known = found.re.groupindex
-            if name in known or (name.isdigit() and int(name) <= found.re.groups):
-                return found[int(name) if name.isdigit() else name] or ""
-            return ""
-
-        return _GROUP.sub(group, new)
-
-    return _pattern(pattern).sub(expand, s)
 
 
 def read_stdin(*_: Value) -> str:

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap, StorageFacts
+from ._somart import Exposure, ManifestSpec, ProgramSpec, SourceMap, StorageFacts
 from .orders import Orders
 from .orders_tests import OrdersTests
 
@@ -45,6 +45,7 @@ PROGRAM = ProgramSpec(
     source_map=_source_map(),
     variants={},
     storage=StorageFacts(id_sources={"Orders.orders": {"Orders": "buy"}}),
+    exposure=Exposure(offers=(("Orders", "changes", ("order_changed",), False),)),
     package=__package__,
     app_class=App,
 )

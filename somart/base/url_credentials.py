@@ -1,0 +1,51 @@
+"""Remove credentials from a URL before it is shown in an error or a log."""
+
+from __future__ import annotations
+
+import re
+
+from .log_escaping import HIDDEN, SECRET
+
+_SCHEME = re.compile(r"[a-z][a-z0-9+.-]*+://", re.IGNORECASE)
+_HOST_AND_PORT = re.compile(r"(?:\[[^\]]*+\]|[^:]*+)(?::[0-9]{0,5})?")
+_PARAMETER = re.compile(r"(?<=[?&])([^?&#=]*+)=[^&#]*+")
+_SECRET_NAME = re.compile(rf"{SECRET}|api-key|signature|^(?:key|sig|auth)$", re.IGNORECASE)
+_PATH = re.compile(r"^([^/?#]*+//[^/?#]*+)([^?#]*+)")
+_SECRET_SEGMENTS = re.compile(r"(?<=hook/).+|(?<=hooks/).+|(?<=/)(?=[^/0-9]*+[0-9])[^/]{20,}+")
+"""What follows `/webhooks/`, and long segments with a digit, which are usually random tokens."""
+_URL_IN_TEXT = re.compile(r"""\b(https?|wss?)://([^\s/?#"]*+)([/?#][^\s"]*[^\s":,.)])?""")
+
+
+def without_userinfo(url: str) -> str:
+    """Return the URL without `user:password@`, also if the password makes it malformed."""
+    scheme = _SCHEME.match(url)
+    start = scheme.end() if scheme else 0
+    rest = url[start:]
+    authority = re.split("[/?#]", rest, maxsplit=1)[0]
+    well_formed = _HOST_AND_PORT.fullmatch(authority.rpartition("@")[2]) is not None
+    end = (authority if well_formed else rest).rfind("@") + 1
+    return url[:start] + rest[end:]
+
+
+def redacted(url: str) -> str:
+    """Return the URL without userinfo, secret query parameters and tokens in its path."""
+    url = without_secret_parameters(without_userinfo(url))
+    return _PATH.sub(lambda found: found[1] + _SECRET_SEGMENTS.sub(HIDDEN, found[2]), url)
+
+
+def without_secret_parameters(url: str) -> str:
+    """Return a URL or a request target without the values of secret query parameters."""
+    return _PARAMETER.sub(_hide_secret, url) if "?" in url else url
+
+
+def without_url_paths(message: str) -> str:
+    """Return a message with each URL reduced to its origin, since any path may be a secret."""
+
+    def origin(url: re.Match[str]) -> str:
+        return f"{url[1]}://{url[2].rpartition('@')[2]}{f'/{HIDDEN}' if url[3] else ''}"
+
+    return _URL_IN_TEXT.sub(origin, message)
+
+
+def _hide_secret(parameter: re.Match[str]) -> str:
+    return f"{parameter[1]}={HIDDEN}" if _SECRET_NAME.search(parameter[1]) else parameter[0]

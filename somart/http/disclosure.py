@@ -1,0 +1,106 @@
+"""What a client may learn about the node and its errors (decision 071)."""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from ..base.dashboard_token import TOKEN_HEADER, dashboard_token
+from ..base.log_escaping import printable
+from ..errors import SomaError
+from ..txn.program import ProgramSpec
+from ..values import Value
+from .access_log import ServerLog
+from .body_parsing import parse_query
+from .cors import is_forwarded
+from .log_format import ERROR
+from .message import Headers, Request
+from .request_value import cookies_of
+from .response_builder import error_status
+
+_COOKIE = "soma_dashboard"
+_FIXED_TEXTS = {503: "service unavailable", 504: "the outcome of the request is unknown"}
+
+
+class Disclosure:
+    """Tells the developer's and the operator's own requests from all others.
+
+    A loopback address is not enough, because a proxy on this machine gives it to every client.
+    """
+
+    def __init__(self, spec: ProgramSpec, log: ServerLog) -> None:
+        self._log = log
+        self._token = dashboard_token() if spec.exposure.dashboard_token else None
+        self._is_built = spec.folder is not None
+
+    def shows_dashboard(self, request: Request, local: bool) -> bool:
+        """Return whether a client may view the node's state without being an operator."""
+        return _is_direct(request, local) and (self._token is None or self._has_token(request))
+
+    def shows_metrics(self, request: Request, local: bool) -> bool:
+        """Return whether a client may read the metrics, which hold no data and need no token."""
+        return local and not is_forwarded(request) and not (self._token and request.http10)
+
+    def shows_errors(self, request: Request, local: bool) -> bool:
+        """Return whether a client may see the details of failures."""
+        if request.http10:  # as nginx sends by default, and no development tool does
+            return False
+        return (
+            self.shows_dashboard(request, local) if self._is_built else _is_direct(request, local)
+        )
+
+    def error_fields(self, error: SomaError, request: Request, local: bool) -> dict[str, Value]:
+        """Return the fields that replace an error's message, if any, and log what they withhold."""
+        status = error_status(error)
+        if status >= 500 and error.value is None and not self.shows_errors(request, local):
+            message = _FIXED_TEXTS.get(status, "internal server error")
+        elif (message := error.public_message) == str(error):
+            return {}
+        request_id = secrets.token_hex(8)
+        line = f"request {request_id} failed: {printable(str(error))}"
+        self._log.record(ERROR, line, {"request_id": request_id})
+        return {"error": message, "request_id": request_id}
+
+    def dashboard_cookie(self, request: Request) -> Headers:
+        """Return the header with which a browser keeps the token that it has sent."""
+        if not self._has_token(request):
+            return ()
+        scope = f"Path={request.root}/__soma; HttpOnly; SameSite=Strict"
+        return (("Set-Cookie", f"{_COOKIE}={self._token}; {scope}"),)
+
+    @property
+    def dashboard_denial(self) -> str:
+        """The message for a client that may not view the dashboard."""
+        if self._token is None:
+            return "forbidden"
+        return "forbidden: open the dashboard URL in the node's log, or authenticate as an operator"
+
+    def _has_token(self, request: Request) -> bool:
+        sent = (
+            request.headers.get(TOKEN_HEADER.lower().encode(), b"").decode("latin-1")
+            or dict(parse_query(request.query)).get("token")
+            or cookies_of(request).get(_COOKIE, "")
+        )
+        return self._token is not None and sent.isascii() and hmac.compare_digest(sent, self._token)
+
+
+def _is_direct(request: Request, local: bool) -> bool:
+    return local and not is_forwarded(request) and _is_local_host(request)
+
+
+def _is_local_host(request: Request) -> bool:
+    """Return whether the Host header is an IP address or a non-public name.
+
+    This prevents DNS rebinding, in which another site resolves its own name to this machine to
+    become same-origin.
+    """
+    host = request.headers.get(b"host", b"localhost").decode("latin-1")
+    try:
+        name = (urlsplit(f"//{host}").hostname or "").rstrip(".")
+        if "." not in name or name.endswith(".localhost"):
+            return True
+        return bool(ip_address(name))
+    except ValueError:
+        return False

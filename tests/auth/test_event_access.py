@@ -1,0 +1,95 @@
+"""Restricted events reach only the listeners that may see them."""
+
+from types import SimpleNamespace
+
+import pytest
+import trio
+from served_programs import Served
+from trio.testing import wait_all_tasks_blocked
+
+from somart.http.message import Request, TokenIdentity
+from somart.http.sse import EventStream
+from somart.http.websocket import SocketAccess
+from somart.txn.event_hub import Event
+
+STREAMS = """
+    on audit() [role(admin)] { _orders() }
+    on _orders() { sse("ordered", "news") }
+    on news() { sse("news") }
+    on inbox(req: Request) [user] { let name = "inbox:" + req.user  sse(name) }
+    on everything() { sse() }
+    on topic(name: String) { sse(name) }
+    on firehose() [role(admin)] { sse() }
+"""
+EVENTS = ["ordered", "news", "inbox:ann", "inbox:bob", "other"]
+
+
+def request(target, user):
+    sent = Request("GET", target)
+    sent.bearer = user and TokenIdentity(user, (user,), float("inf"))
+    return sent
+
+
+@pytest.mark.parametrize(
+    ("target", "user", "expected"),
+    [
+        ("/audit", "admin", ["ordered", "news"]),
+        ("/inbox", "ann", ["inbox:ann"]),
+        ("/everything", None, ["news", "other"]),
+        ("/everything", "ann", ["news", "other"]),
+        ("/everything", "admin", ["ordered", "news", "other"]),
+        ("/topic/ordered", None, []),
+        ("/topic/inbox:bob", "ann", []),
+        ("/topic/other", None, ["other"]),
+        ("/firehose", "admin", EVENTS),
+    ],
+)
+def test_event_streams_live_and_resumed(target, user, expected):
+    served = Served(f"cell A {{ {STREAMS} on send(name: String) {{ publish(name, 1) }} }}")
+
+    async def listen(last_id, names):
+        lines = []
+
+        async def send(data):
+            lines.extend(data.decode().splitlines())
+
+        pipe = SimpleNamespace(send=send, receive=trio.testing.MemoryReceiveStream().receive_some)
+        response = await served.site.respond(request(target, user), False)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(EventStream(served.site, pipe, response, False, last_id).run, b"")
+            await wait_all_tasks_blocked()
+            for name in names:
+                await served.app.invoke("A", "send", [name])
+            await wait_all_tasks_blocked()
+            nursery.cancel_scope.cancel()
+        assert [line[7:] for line in lines if line.startswith("event: ")][1:] == expected
+        return lines[0].removeprefix("id: ")
+
+    trio.run(listen, trio.run(listen, "", EVENTS), [])
+
+
+@pytest.mark.parametrize(
+    ("edition", "handlers", "user", "expected"),
+    [
+        (None, "on ws(m: String) { m }", None, EVENTS),
+        (None, "on ws(m: String) { m }  on all() [user] { sse() }", None, []),
+        ("2027", "on ws(m: String) { m }" + STREAMS, None, ["news", "other"]),
+        ("2027", "on ws(m: String) [user] { m }" + STREAMS, "ann", ["news", "other"]),
+        ("2027", "on ws(m: String) { m }" + STREAMS, "admin", ["ordered", "news", "other"]),
+        ("2027", "on ws(m: String) [events(news)] { m }", None, ["news"]),
+        ("2028", "on ws(m: String) { m }", None, []),
+        ("2028", "on ws(m: String) [events(news)] { sse(m) }", None, ["ordered", "news"]),
+        ("2028", "on ws(m: String) { sse(m) }" + STREAMS, None, []),
+        (
+            "2028",
+            'on ws(r: Request, m: String) [user] { sse("inbox:{r.user}") }' + STREAMS,
+            "bob",
+            ["inbox:bob"],
+        ),
+    ],
+)
+def test_websockets(edition, handlers, user, expected):
+    site = Served(f"cell A {{ {handlers} }}", edition=edition).site
+    socket = SocketAccess(site, request("/", user), "", False)
+    trio.run(socket.answer, "ordered")
+    assert [name for name in EVENTS if trio.run(socket.receives, Event(name, ()))] == expected
