@@ -31,6 +31,7 @@ class SlotDecl(SlotSpec, Generic[S]):
         tuple_key: Sequence[str] = (),
         table: str = "",
         fully_listed: bool = False,
+        any_key: bool = False,
     ) -> None: ...
 
     @overload
@@ -46,6 +47,7 @@ class SlotDecl(SlotSpec, Generic[S]):
         tuple_key: Sequence[str] = (),
         table: str = "",
         fully_listed: bool = False,
+        any_key: bool = False,
     ) -> None: ...
 
     def __init__(self, *args: Any, **options: Any) -> None:
