@@ -71,7 +71,7 @@ def cookie_of(answer: Answer) -> dict[str, str]:
     return {"Cookie": answer.headers["set-cookie"].partition(";")[0]}
 
 
-def test_unauthenticated_clients_get_401_and_are_told_how(shop: Served) -> None:
+def test_unauthenticated_clients_get_401_with_a_challenge(shop: Served) -> None:
     for headers in ({}, {"Authorization": "Bearer soma_wrong"}, {"Cookie": "app_session=x.y"}):
         answer = shop.ask("POST", "/order/pen", headers=headers)
         assert answer.status == 401
@@ -82,7 +82,7 @@ def test_unauthenticated_clients_get_401_and_are_told_how(shop: Served) -> None:
 
 
 @pytest.mark.slow
-def test_a_login_makes_a_session_that_scripts_cannot_read(shop: Served) -> None:
+def test_a_login_sets_an_http_only_session_cookie(shop: Served) -> None:
     assert login(shop, "coffee").status == 401
     answer = login(shop)
     attributes = answer.headers["set-cookie"].split("; ")[1:]
@@ -95,7 +95,7 @@ def test_a_login_makes_a_session_that_scripts_cannot_read(shop: Served) -> None:
 
 
 @pytest.mark.slow
-def test_others_are_answered_while_a_password_is_checked(shop: Served) -> None:
+def test_a_password_check_does_not_block_other_requests(shop: Served) -> None:
     answered: list[str] = []
 
     async def ask(target: str, body: bytes) -> None:
@@ -123,7 +123,7 @@ def test_a_tampered_cookie_is_unauthenticated(shop: Served) -> None:
 
 
 @pytest.mark.slow
-def test_logging_out_takes_the_cookie_away(shop: Served) -> None:
+def test_logout_clears_the_cookie(shop: Served) -> None:
     answer = shop.ask("POST", "/logout", headers=cookie_of(login(shop)))
     assert answer.headers["set-cookie"].startswith("app_session=; Path=/; Max-Age=0;")
 
@@ -143,7 +143,7 @@ def test_behind_https_the_cookie_is_secure(shop: Served) -> None:
 
 
 @pytest.mark.slow
-def test_a_role_is_asked_for_and_403_names_it(shop: Served) -> None:
+def test_a_missing_role_gives_403_with_its_name(shop: Served) -> None:
     customer = cookie_of(login(shop))
     answer = shop.ask("POST", "/refund/pen", headers=customer)
     assert (answer.status, answer.json["error"]) == (403, "this takes the role admin or clerk")
@@ -198,7 +198,7 @@ def test_cross_origin_pages_cannot_use_a_session(shop: Served) -> None:
     assert everybody.ask("POST", "/order/pen", headers=headers).status == 403
 
 
-def test_a_handler_that_fails_signs_nobody_in(shop: Served) -> None:
+def test_a_failed_handler_starts_no_session(shop: Served) -> None:
     assert "set-cookie" not in shop.ask("POST", "/failed/ann").headers
     answer = shop.ask("POST", "/tried/ann")
     assert answer.json == {"result": "division by zero"}
@@ -252,7 +252,7 @@ def test_missing_auth_configuration_fails_startup(environment: dict[str, str], s
     assert not any(value in str(raised.value) for value in environment.values() if len(value) > 5)
 
 
-def test_the_status_page_says_who_may_call(shop: Served) -> None:
+def test_the_dashboard_shows_access_rules(shop: Served) -> None:
     page = dashboard_page(shop.spec, "Shop", "{}").body.decode()
     for words in (
         "<td>user</td>",

@@ -37,7 +37,7 @@ def test_the_body_binds_to_the_unbound_parameter() -> None:
     assert put("/put?which=a", PICTURE, "image/png") == PICTURE
 
 
-def test_a_file_of_a_form() -> None:
+def test_a_form_file_binds_to_bytes() -> None:
     head = '--x\r\nContent-Disposition: form-data; name="picture"; filename="a"\r\n\r\n'
     body = head.encode() + PICTURE + b"\r\n--x--\r\n"
     assert put("/put/a", body, "multipart/form-data; boundary=x") == PICTURE
@@ -58,13 +58,13 @@ def test_bytes_parameter_next_to_a_request_parameter() -> None:
     assert Served(PROGRAM).ask("POST", "/whole", PICTURE).json == [len(PICTURE), "POST"]
 
 
-def test_a_picture_that_may_be_missing() -> None:
+def test_an_optional_bytes_parameter_may_be_omitted() -> None:
     served = Served(PROGRAM)
     assert served.ask("POST", "/maybe").json == {"result": True}
     assert served.ask("POST", "/maybe", PICTURE).json == {"result": False}
 
 
-def test_a_type_of_the_program_wins() -> None:
+def test_a_user_defined_bytes_type_takes_precedence() -> None:
     own = "cell type Bytes { count: Int } cell A { on f(b: Bytes) { b.count } }"
     assert Served(own).ask("POST", "/f", '{"count": 3}').json == {"result": 3}
 

@@ -50,7 +50,7 @@ def test_other_clients_may_write_by_get(headers: dict[str, str]) -> None:
     assert shop.ask("GET", "/count").json == {"result": 4}
 
 
-def test_pages_that_the_program_lists_may_write() -> None:
+def test_allowed_origins_may_write() -> None:
     listed = Served(SHOP, cors=("https://desk.example",))
     desk = {"Sec-Fetch-Site": "cross-site", "Origin": "https://desk.example"}
     assert listed.ask("GET", "/order/pen", headers=desk).json == {"result": 1}
@@ -61,7 +61,7 @@ def test_pages_that_the_program_lists_may_write() -> None:
         assert everybody.ask("GET", "/order/pen", headers=headers).status == 200
 
 
-def test_links_lead_to_a_site_that_answers_all_paths_itself() -> None:
+def test_cross_site_links_reach_the_catch_all_handler() -> None:
     site = Served(
         "cell Site { memory { seen: List<String> }"
         " on request(method: String, path: String, body: String) { seen.append(path)  method } }"

@@ -36,7 +36,7 @@ def run(bank, target, headers):
     return bank.ask("POST", target, headers={**KEY, **headers}).json.get("result")
 
 
-def test_users_have_keys_of_their_own_in_any_of_their_sessions(bank):
+def test_keys_are_scoped_to_the_user_across_sessions(bank):
     ann, bob, ann_again = login(bank, "ann"), login(bank, "bob"), login(bank, "ann")
     assert [run(bank, "/pay/5", who) for who in (ann, bob, ann_again, bob)] == [4, 5, 4, 5]
 

@@ -149,7 +149,7 @@ def test_a_password_matches_in_either_unicode_form():
     assert verify_password("tea", stored("tea", 2**16))
 
 
-def test_nodes_know_each_others_sessions(tmp_path: Path) -> None:
+def test_sessions_are_valid_on_all_nodes(tmp_path: Path) -> None:
     spec = Served(HALL).spec
     one, again = (credentials_of(spec, tmp_path / "one", environment={}) for _ in range(2))
     other = credentials_of(spec, tmp_path / "two", environment={})
@@ -164,7 +164,7 @@ def test_nodes_know_each_others_sessions(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_old_hashes_count_when_the_costs_rise() -> None:
+def test_old_hashes_stay_valid_when_the_cost_increases() -> None:
     salt = os.urandom(16)
     kept = make_password_hash("tea", salt)
     assert kept.startswith("scrypt$16384$8$5$")

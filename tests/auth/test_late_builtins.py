@@ -17,7 +17,7 @@ def result(text: str) -> object:
     return served.app.call("A", "run")
 
 
-def test_a_handler_of_the_name_is_called_as_before() -> None:
+def test_a_handler_shadows_a_builtin_of_the_same_name() -> None:
     text = """
     cell A {
         on hash_password(p: String) { "mine " + p }
@@ -45,7 +45,7 @@ LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)
 
 
 @pytest.mark.parametrize("name", LATE)
-def test_every_late_builtin_leaves_its_name_to_programs(name: str) -> None:
+def test_programs_can_shadow_every_late_builtin(name: str) -> None:
     text = f"""
     cell A {{
         on {name}(a: String, b: String) {{ "mine {{a}}{{b}}" }}
@@ -60,7 +60,7 @@ def test_every_late_builtin_leaves_its_name_to_programs(name: str) -> None:
 
 
 @pytest.mark.slow
-def test_passwords_from_the_inside() -> None:
+def test_password_builtins() -> None:
     text = """
     cell A {
         on run() {

@@ -90,7 +90,7 @@ def test_the_signature_and_content_type_decide(served, target, kind, body, argum
     assert post(served, target, kind, body).json == [argument]
 
 
-def test_openapi_asks_for_a_map_in_the_form_that_is_never_ambiguous(served):
+def test_openapi_documents_the_unambiguous_form_of_a_map_body(served):
     operation = served.ask("GET", "/openapi.json").json["paths"]["/save"]["post"]
     assert operation["requestBody"]["content"][JSON]["schema"]["required"] == ["data"]
 

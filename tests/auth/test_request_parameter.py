@@ -33,7 +33,7 @@ def shop() -> Served:
     return Served(SHOP)
 
 
-def test_it_holds_what_was_sent(shop: Served) -> None:
+def test_the_request_has_the_sent_fields(shop: Served) -> None:
     headers = {"Cookie": 'a=1; b="2"; a=3', "X-Kind": "new"}
     found = shop.ask("PATCH", "/look/?q=1&r=a+b&q=2", '{"a": 1}', headers, "192.0.2.7").json
     assert found["via"] == "http"
@@ -57,7 +57,7 @@ def test_the_other_parameters_are_filled_as_usual(shop: Served) -> None:
         assert shop.ask(method, target, body, sender="192.0.2.7").json == wanted, target
 
 
-def test_a_client_cannot_fill_it(shop: Served) -> None:
+def test_a_client_cannot_supply_the_request_parameter(shop: Served) -> None:
     forged = '{"item": "pen", "count": 2, "req": {"ip": "10.0.0.1"}}'
     answer = shop.ask("POST", "/buy", forged, sender="192.0.2.7")
     assert answer.status == 422
@@ -68,12 +68,12 @@ def test_a_client_cannot_fill_it(shop: Served) -> None:
     assert shop.ask("GET", "/buy/pen/x/2").status == 422
 
 
-def test_a_body_that_is_not_text_is_there_in_base64(shop: Served) -> None:
+def test_a_binary_body_is_available_as_base64(shop: Served) -> None:
     found = shop.ask("PUT", "/look", b"\x89PNG\xff").json
     assert (found["body"], found["base64"]) == (None, "iVBOR/8=")
 
 
-def test_files_of_a_form_are_by_field_beside_what_is_asked_for(shop: Served) -> None:
+def test_form_files_are_available_beside_bound_parameters(shop: Served) -> None:
     parts = (
         '--x\r\nContent-Disposition: form-data; name="title"\r\n\r\nTea\r\n'
         '--x\r\nContent-Disposition: form-data; name="scan"; filename="a.txt"\r\n'
@@ -89,12 +89,12 @@ def test_files_of_a_form_are_by_field_beside_what_is_asked_for(shop: Served) -> 
         assert (found["title"], found["files"][0]["text"]) == ("Tea", "hello")
 
 
-def test_from_inside_it_is_an_ordinary_map(shop: Served) -> None:
+def test_internal_callers_pass_the_request_as_a_map(shop: Served) -> None:
     assert shop.ask("GET", "/again").json == {"ip": "made here"}
     assert shop.app.call("Shop", "look", [{"ip": "of a test"}]) == {"ip": "of a test"}
 
 
-def test_a_program_may_have_a_type_of_that_name() -> None:
+def test_a_program_may_define_its_own_request_type() -> None:
     own = "cell type Request { variants { Ask(String) } } cell A { on f(r: Request) { 1 } }"
     assert Served(own).ask("GET", "/f").status == 422
 
@@ -104,7 +104,7 @@ def address(shop: Served, forwarded: str, sender: str) -> str:
     return found
 
 
-def test_the_address_behind_proxies_that_are_trusted() -> None:
+def test_the_client_address_behind_trusted_proxies() -> None:
     manifest = Manifest(serve=ServeSection(proxies=("127.0.0.1", "10.1.0.0/16", "fd00::/8")))
     shop = Served(SHOP, manifest)
     assert address(shop, "203.0.113.9", "127.0.0.1") == "203.0.113.9"
@@ -163,7 +163,7 @@ def test_a_face_lists_only_caller_supplied_parameters() -> None:
         assert (check(program, Manifest()) == ()) is right, declared
 
 
-def test_the_command_line_gives_the_others(
+def test_the_command_line_supplies_the_other_parameters(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "shop.cell"

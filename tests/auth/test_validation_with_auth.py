@@ -90,7 +90,7 @@ def test_named_parameters_are_still_validated(shop: Served) -> None:
 
 
 @pytest.mark.parametrize("target", ["/put", "/Shop/put", "/Audit/put"])
-def test_a_unauthenticated_client_learns_nothing_of_parameters(shop: Served, target: str) -> None:
+def test_an_unauthenticated_client_gets_no_validation_details(shop: Served, target: str) -> None:
     for headers, status in (({}, 401), ({"X-API-Key": READER}, 403)):
         answers = [shop.ask("POST", target, body, headers) for body in (FITS, DOES_NOT, "", "{")]
         assert {answer.status for answer in answers} == {status}
@@ -138,7 +138,7 @@ def test_the_docs_page_accepts_a_key_where_required(shop: Served) -> None:
     assert 'id="key"' not in Served("cell A { on f(req: Request) { 1 } }").ask("GET", "/docs").body
 
 
-def test_the_command_line_may_omit_the_same(
+def test_the_command_line_may_omit_optional_parameters(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "shop.cell"

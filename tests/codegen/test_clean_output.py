@@ -75,7 +75,7 @@ def shipped_rules() -> str:
 
 
 @pytest.mark.slow
-def test_python_compiles_it_without_a_warning(packages: Path) -> None:
+def test_generated_code_compiles_without_warnings(packages: Path) -> None:
     assert run(packages, "-W", "error", "-m", "compileall", "-q", ".") == ""
 
 
@@ -93,7 +93,7 @@ def test_mypy_passes(packages: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_form_is_stable(packages: Path) -> None:
+def test_formatting_is_stable(packages: Path) -> None:
     for path in sorted(packages.glob("p_*/*.py"))[::5]:
         text = path.read_text("utf-8")
         assert not text or format_module(text) == text, path.name

@@ -64,7 +64,7 @@ PROVEN = {
 
 
 @pytest.mark.parametrize("name", PROVEN)
-def test_proven_types_use_python(name: str, tmp_path: Path) -> None:
+def test_proven_types_use_python_operators(name: str, tmp_path: Path) -> None:
     body, wanted, piece = PROVEN[name]
     got, module = run(f"on main() {{ {body} }}", tmp_path)
     assert got == wanted

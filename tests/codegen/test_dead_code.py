@@ -23,7 +23,7 @@ def test_code_after_a_failure_is_omitted(failing: str) -> None:
     assert "answer" not in body
 
 
-def test_a_branch_that_fails_leaves_the_others() -> None:
+def test_a_failing_branch_does_not_affect_other_branches() -> None:
     source = "cell A { on f(x: Int) { if x > 0 { nowhere(1) print(1) } print(2) x } }"
     loaded = load_text(source)
     assert loaded.program is not None

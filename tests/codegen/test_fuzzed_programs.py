@@ -35,12 +35,12 @@ def test_it_compiles_and_runs(name: str) -> None:
         assert app.call("A", "f", []) == 1
 
 
-def test_a_range_that_no_list_can_hold() -> None:
+def test_an_oversized_range() -> None:
     with pytest.raises(SomaError, match="range: more items than a List can hold"):
         std.range(1, 99999999999999999999)
 
 
-def test_of_two_scale_keys_the_last_one_counts() -> None:
+def test_the_last_duplicate_scale_key_wins() -> None:
     loaded = load_text(PROGRAMS["a scale key twice"], "app.cell")
     assert loaded.program is not None
     spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

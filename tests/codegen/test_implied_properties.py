@@ -48,7 +48,7 @@ def spec(tmp_path: Path) -> ProgramSpec:
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
 
-def test_what_a_property_implies_is_enforced(spec: ProgramSpec, tmp_path: Path) -> None:
+def test_implied_properties_are_enforced(spec: ProgramSpec, tmp_path: Path) -> None:
     with App(spec, StandaloneEngine(tmp_path / "data")) as app:
         assert app.call("Store", "put", ["a"]) == 1
         with pytest.raises(SomaError, match="slot 'trail' is immutable"):
@@ -74,7 +74,7 @@ def test_a_slot_that_is_local_by_implication_is_not_shared(spec: ProgramSpec) ->
         assert app.call("Store", "note", ["x"]) == "memory"
 
 
-def test_timers_stand_in_source_order(spec: ProgramSpec) -> None:
+def test_timers_are_in_source_order(spec: ProgramSpec) -> None:
     with App(spec, StandaloneEngine(None)) as app:
         timers = [(t.info.kind, t.info.milliseconds) for t in schedule_of(app).timers]
     assert timers == [("after", 5000), ("every", 1000), ("after", 2000)]
@@ -97,7 +97,7 @@ cell Store {
 """
 
 
-def test_a_backend_of_the_program_decides_what_is_kept(tmp_path: Path) -> None:
+def test_a_custom_backend_determines_persistence(tmp_path: Path) -> None:
     (tmp_path / "app.cell").write_text(BACKENDS, encoding="utf-8")
     loaded = load(tmp_path / "app.cell")
     assert loaded.program is not None

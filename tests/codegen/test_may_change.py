@@ -86,6 +86,6 @@ def test_mutating_handlers_are_never_missed(body: str, tmp_path: Path) -> None:
     assert changes(body, tmp_path)
 
 
-def test_an_endless_recursion_has_an_answer(tmp_path: Path) -> None:
+def test_the_analysis_terminates_on_infinite_recursion(tmp_path: Path) -> None:
     assert not changes("asked(x)", tmp_path)
     assert changes("asked(add(x))", tmp_path)

@@ -40,7 +40,7 @@ def program(body: str) -> ProgramSpec:
 
 
 @pytest.mark.parametrize("body", BODIES)
-def test_only_handlers_that_reach_nothing_outside_are_memory_only(body: str) -> None:
+def test_only_handlers_without_external_effects_are_memory_only(body: str) -> None:
     handlers = program(body).cells[0].soma_handlers
     assert handlers["run"].memory_only is (BODIES[body] and handlers["run"].is_async)
     assert handlers["_plain"].memory_only

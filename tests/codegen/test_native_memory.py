@@ -73,14 +73,14 @@ def test_naive_recursion_ends(app: App) -> None:
         assert len(str(app.call("C", "paths", [150, 150]))) == 89
 
 
-def test_the_newest_results_stay() -> None:
+def test_the_cache_keeps_the_newest_results() -> None:
     known = no_results()
     known.update((n, -n) for n in range(7))
     forget_half(known)
     assert known == {3: -3, 4: -4, 5: -5, 6: -6}
 
 
-def test_no_python_function_stands_between_two_levels(app: App) -> None:
+def test_recursion_adds_no_wrapper_frames(app: App) -> None:
     """Each call uses one frame, so recursion can use the whole recursion limit."""
     limit = sys.getrecursionlimit()
     assert app.call("C", "odd", [limit - 200]) == (limit % 2 == 1)

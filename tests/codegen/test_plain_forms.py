@@ -36,7 +36,7 @@ def test_conditions_are_positive(soma: str, python: str) -> None:
     assert python in body(soma)
 
 
-def test_an_order_of_floats_keeps_its_negation() -> None:
+def test_a_negated_float_comparison_is_not_inverted() -> None:
     """NaN: `!(x < y)` is not `x >= y`."""
     text = body("let x = sqrt(2.0) + 0.5 let y = 1.5 if !(x < y) { print(1) }")
     assert ">=" not in text
@@ -48,12 +48,12 @@ def test_failures_are_raised() -> None:
     assert "ops.fail(" in body("let g = x => nowhere(x) print(g)")  # inside an expression
 
 
-def test_variables_without_a_reader_are_marked() -> None:
+def test_unused_variables_are_marked() -> None:
     assert "_x = " in body("let x = len(s.keys) if a { nowhere(1) print(x) }")
     assert "x += 1" not in body("x += 1")
 
 
-def test_nested_patterns_enter_by_key() -> None:
+def test_nested_patterns_look_up_by_key() -> None:
     text = body("match a { {o: {i: 1}} -> 1 _ -> 2 }")
     assert 'isinstance(a.get("o"), dict)' in text
     assert 'a["o"].get("i")' in text

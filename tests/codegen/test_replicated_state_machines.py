@@ -33,5 +33,5 @@ def test_a_machine_of_a_cell_with_scale_is_shared(consistency: str) -> None:
     assert "Desk.#machine.ticket" in found
 
 
-def test_without_scale_it_is_the_nodes_own() -> None:
+def test_a_machine_without_scale_is_local() -> None:
     assert not compiled("").cells[0].soma_machines["ticket"].shared

@@ -33,7 +33,7 @@ def told(source, name="f"):
         ('on f() { delegate("A", "g") } on g() { 1 |> html() }', ("", ("200 text/html",))),
     ],
 )
-def test_answers(source, expected):
+def test_response_types(source, expected):
     assert told(f"cell A {{ {source} }}") == expected
 
 
@@ -42,6 +42,6 @@ def test_a_transition_may_be_rejected():
     assert told(f'cell A {{ {machine} on f() {{ transition("1", "b") }} }}')[1] == ("409",)
 
 
-def test_handlers_that_run_each_other_share_their_answers():
+def test_mutually_recursive_handlers_share_their_response_types():
     source = "cell A { on f(n: Int) { g(n) } on g(n: Int) { if n > 1 { f(n) } response(404, n) } }"
     assert told(source)[1] == told(source, "g")[1] == ("404",)

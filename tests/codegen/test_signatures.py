@@ -54,7 +54,7 @@ def test_declared_types(params, written):
         ('n = "text" n', "f(1)", "Value"),
     ],
 )
-def test_what_the_program_itself_passes(body, call, written):
+def test_argument_types_of_internal_calls(body, call, written):
     source = (
         f"cell A {{ on f(n: Int) {{ {body} }} on g(n: Int) {{ {call} }} on h() {{ random(5) }} }}"
     )

@@ -37,7 +37,7 @@ def test_the_page_is_up_to_date() -> None:
 
 
 @pytest.mark.parametrize("entry", entries().values(), ids=lambda entry: entry.name)
-def test_a_signature_says_what_the_catalog_does(entry: BuiltinDoc) -> None:
+def test_signatures_match_the_catalog(entry: BuiltinDoc) -> None:
     """The parameter count matches, as does the result type where it is fixed."""
     builtin = BUILTINS.get(entry.name) or NATIVE[entry.name]
     found = re.fullmatch(r"\w+\((.*)\) -> (\w+)\??", entry.signature)
@@ -75,7 +75,7 @@ def program(examples: list[BuiltinDoc]) -> str:
 
 
 @pytest.mark.slow
-def test_the_examples_give_what_the_page_says(tmp_path: Path) -> None:
+def test_examples_produce_the_documented_results(tmp_path: Path) -> None:
     shell = Shell(tmp_path)
     (tmp_path / "served.cell").write_text(SERVED, "utf-8")
     (tmp_path / "secret").write_text("s" * 32, "utf-8")

@@ -211,7 +211,7 @@ CONSOLE_PAGES = [p for p in PAGES if p != TUTORIAL and any(f.kind in SHELLS for 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("page", CONSOLE_PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
-def test_commands_print_what_the_page_says(page: Path, tmp_path: Path) -> None:
+def test_commands_print_the_documented_output(page: Path, tmp_path: Path) -> None:
     type_pages([page], tmp_path)
 
 
@@ -247,7 +247,7 @@ LINK = re.compile(r"\]\(([^)#:]+)(?:#[^)]*)?\)")
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
-def test_links_lead_somewhere(page: Path) -> None:
+def test_links_resolve(page: Path) -> None:
     missing = [
         target
         for target in LINK.findall(page.read_text("utf-8"))

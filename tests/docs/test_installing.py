@@ -23,7 +23,7 @@ def blocks(page: Path) -> dict[str, Fence]:
     return {fence.title.removeprefix("install").strip(): fence for fence in found}
 
 
-def test_the_front_page_says_the_same() -> None:
+def test_the_front_page_matches_the_readme() -> None:
     assert blocks(ROOT / "README.md")[""].body == blocks(PAGE)[""].body
     assert blocks(PAGE).keys() == {"", "pipx", "uv"}
 

@@ -33,11 +33,11 @@ def scope(path: str = "/", **more: Any) -> dict[str, Any]:
         (scope("/a", root_path="/shop"), "/a"),  # a server that leaves the root out of the path
     ],
 )
-def test_paths_begin_where_the_application_is_mounted(given: dict[str, Any], path: str) -> None:
+def test_paths_are_relative_to_the_mount_point(given: dict[str, Any], path: str) -> None:
     assert path_of(given) == path
 
 
-def test_headers_that_come_twice_are_read_as_on_a_node() -> None:
+def test_repeated_headers_are_joined_as_on_a_node() -> None:
     cookies = [(b"Cookie", b"a=1"), (b"cookie", b"b=2"), (b"x-a", b"1"), (b"x-a", b"2")]
     request = request_of(scope(headers=cookies, query_string=b"q=%20"), b"")
     assert request.headers == {b"cookie": b"a=1; b=2", b"x-a": b"1, 2"}
@@ -46,14 +46,14 @@ def test_headers_that_come_twice_are_read_as_on_a_node() -> None:
         request_of(scope(headers=[(b"host", b"a"), (b"host", b"b")]), b"")
 
 
-def test_only_a_known_address_is_of_this_machine() -> None:
+def test_an_unknown_address_is_not_local() -> None:
     assert is_local(scope(client=("127.0.0.1", 1)))
     assert is_local(scope(client=("::1", 1)))
     for client in (None, ("192.0.2.1", 1), ("localhost", 1)):
         assert not is_local(scope(client=client))
 
 
-def test_no_header_can_end_the_head() -> None:
+def test_header_injection_is_rejected() -> None:
     start, body = messages_of(Response(headers=(("X-A", "1\r\nX-B: 2"),)), None)
     assert start["status"] == 500
     assert b"invalid value of response header" in body["body"]
@@ -90,7 +90,7 @@ def test_the_program_starts_with_the_first_request_if_no_server_starts_it(
         application.app.close()
 
 
-def test_members_of_clusters_are_sent_elsewhere(
+def test_cluster_members_cannot_run_under_asgi(
     orders: ProgramSpec, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SOMA_SEEDS", "other:8082")

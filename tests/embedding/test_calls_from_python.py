@@ -49,7 +49,7 @@ def test_handlers_are_functions_of_their_cell(orders: ProgramSpec, tmp_path: Pat
         (lambda app: app.call("Order", "place"), "no handler found for signal 'place'"),
     ],
 )
-def test_what_is_wrong_is_a_soma_error(
+def test_invalid_calls_raise_soma_error(
     orders: ProgramSpec, call: Callable[[EmbeddedApp], Any], message: str
 ) -> None:
     with open_app(orders, None) as app:
@@ -66,7 +66,7 @@ def test_misspelled_names_are_attribute_errors(orders: ProgramSpec) -> None:
             app.Orders.plaec  # noqa: B018
 
 
-def test_neither_side_can_change_what_the_other_holds(orders: ProgramSpec) -> None:
+def test_arguments_and_results_are_copied(orders: ProgramSpec) -> None:
     class Size(StrEnum):
         SMALL = "small"
 
@@ -185,12 +185,12 @@ def test_closing_waits_for_calls_in_flight(orders: ProgramSpec) -> None:
 
 
 @pytest.mark.slow
-def test_a_directory_is_open_once(orders: ProgramSpec, tmp_path: Path) -> None:
+def test_a_data_directory_cannot_be_opened_twice(orders: ProgramSpec, tmp_path: Path) -> None:
     with open_app(orders, tmp_path), pytest.raises(SomaError, match="is in use"):
         open_app(orders, tmp_path)
 
 
-def test_timers_run_if_they_are_wanted(orders: ProgramSpec) -> None:
+def test_timers_run_when_enabled(orders: ProgramSpec) -> None:
     with open_app(orders, None, timers=True) as app:
         while app.Orders.count("ticks") < 3:
             os.sched_yield()
@@ -220,7 +220,7 @@ def python(script: str, data: Path) -> str:
 
 
 @pytest.mark.slow
-def test_a_program_that_forgets_to_close_ends(tmp_path: Path) -> None:
+def test_a_process_exits_without_closing_the_app(tmp_path: Path) -> None:
     assert python("print('end')", tmp_path) == "end\n"
     assert python("print(app.Orders.count('n'))", tmp_path) == "2\n"
 

@@ -73,7 +73,7 @@ def minute(line: str) -> tuple[str, float]:
     return name, (int(milliseconds) / 1000 - NOON.timestamp()) / 60
 
 
-def test_time_stands_still_until_it_is_moved(offers: TestApp) -> None:
+def test_the_clock_advances_only_when_moved(offers: TestApp) -> None:
     assert abs(offers.clock.now - datetime.now(UTC)) < timedelta(minutes=1)
     offers.clock.set(NOON)
     seconds = int(NOON.timestamp())
@@ -84,7 +84,7 @@ def test_time_stands_still_until_it_is_moved(offers: TestApp) -> None:
     assert offers.Offers.time() == [seconds + 43_200, seconds * 1000 + 43_200_500, "2030-02-01"]
 
 
-def test_jobs_run_when_their_time_has_come(tmp_path: Path) -> None:
+def test_jobs_run_when_due(tmp_path: Path) -> None:
     with TestApp(compiled(CALLING), tmp_path) as app:
         app.clock.set(NOON)
         app.Invoices.write("a")
@@ -125,7 +125,7 @@ def test_pending_waits_continue_when_the_clock_is_set(offers: TestApp) -> None:
     assert [minute(line) for line in offers.Offers.lines()] == [("a", 5)]
 
 
-def test_a_timer_that_fails_is_told_after_all_have_run() -> None:
+def test_timer_failures_are_reported_after_all_timers_run() -> None:
     with TestApp(compiled(FAILING), None) as app:
         app.clock.move(minutes=2)
         with pytest.raises(SomaError, match="worn out") as caught:
@@ -134,7 +134,7 @@ def test_a_timer_that_fails_is_told_after_all_have_run() -> None:
         assert app.Worker.runs_of("good") == 2
 
 
-def test_time_has_a_zone_and_one_direction(offers: TestApp) -> None:
+def test_the_clock_requires_a_zone_and_cannot_go_back(offers: TestApp) -> None:
     with pytest.raises(ValueError, match="needs a time zone"):
         offers.clock.set(datetime(2030, 1, 31))
     with pytest.raises(ValueError, match="only goes forward"):

@@ -26,7 +26,7 @@ def phases(shown: str) -> dict[str, str]:
 
 
 @pytest.mark.slow
-def test_the_demonstration_ends_as_promised(tmp_path: Path) -> None:
+def test_the_demo_succeeds(tmp_path: Path) -> None:
     found_first = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     environment = {**os.environ, "PATH": found_first, "TMPDIR": str(tmp_path)}
     command = [sys.executable, str(ROOT / "examples" / "demo.py")]

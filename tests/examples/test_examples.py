@@ -27,7 +27,7 @@ def _own_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
 
 
-def test_all_examples_are_there() -> None:
+def test_all_examples_exist() -> None:
     assert EXAMPLES == [
         "agent",
         "appointments",
@@ -44,7 +44,7 @@ def test_all_examples_are_there() -> None:
 
 
 @pytest.mark.parametrize(("name", "lines"), LINES_MAX.items())
-def test_the_papers_sizes_hold(name: str, lines: int) -> None:
+def test_examples_meet_the_sizes_in_the_paper(name: str, lines: int) -> None:
     assert len(Path(app(name)).read_text("utf-8").splitlines()) <= lines
 
 
@@ -111,7 +111,7 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ci_keeps(EXAMPLES, "inventory", "orders", "agent", "appointments"))
-def test_its_package_is_clean(
+def test_the_example_package_passes_linters(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     """mypy --strict, ruff and black pass with the package's own settings.

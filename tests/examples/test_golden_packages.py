@@ -33,7 +33,7 @@ def own_files(dist: Path) -> dict[str, str]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-def test_the_package_is_as_it_was(name: str, tmp_path: Path) -> None:
+def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
     source = ROOT / "examples" / name / "app.cell"
     assert run_command(["build", str(source), "-o", str(tmp_path / "dist")]) == 0
     files = own_files(tmp_path / "dist")
@@ -46,6 +46,6 @@ def test_the_package_is_as_it_was(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_source_and_output_stand_side_by_side(name: str) -> None:
+def test_snapshots_include_source_and_output(name: str) -> None:
     kept = (GOLDEN / name / "app" / "app.cell").read_text("utf-8")
     assert kept == (ROOT / "examples" / name / "app.cell").read_text("utf-8")

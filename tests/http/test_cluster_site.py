@@ -40,7 +40,7 @@ from somart.http.response_builder import error_reply
         (UNKNOWN, 504, False),
     ],
 )
-def test_errors_of_a_cluster_report_whether_anything_happened(
+def test_cluster_errors_report_whether_they_are_definite(
     kind: str, status: int, definite: bool
 ) -> None:
     response = error_reply(SomaError('no "quorum"', kind))
@@ -98,7 +98,7 @@ def answer(node: Standing, *, local: bool = True, path: str, **headers: str) -> 
     return trio.run(ask)
 
 
-def test_answers_carry_a_token_and_wait_for_that_of_the_client() -> None:
+def test_responses_carry_a_causal_token_and_requests_wait_for_it() -> None:
     node = Standing()
     response = answer(node, path="/add/1/2", soma_token="mine")
     assert response.body == b'{"result": 3}'
@@ -110,7 +110,7 @@ def test_answers_carry_a_token_and_wait_for_that_of_the_client() -> None:
     assert answer(node, path="/add/1/2", soma_token="mine").status == 400
 
 
-def test_readiness_says_what_is_waited_for() -> None:
+def test_readiness_reports_its_reason() -> None:
     node = Standing()
     assert answer(node, path="/__soma/ready").status == 200
     node.reason = "joining: fetching its data"
@@ -119,7 +119,7 @@ def test_readiness_says_what_is_waited_for() -> None:
     assert json.loads(response.body)["reason"] == node.reason
 
 
-def test_the_members_are_shown_on_this_machine() -> None:
+def test_cluster_status_is_shown_to_local_clients() -> None:
     node = Standing()
     assert answer(node, path="/__soma/cluster", local=False).status == 403
     shown = json.loads(answer(node, path="/__soma/cluster").body)
@@ -177,7 +177,7 @@ def test_the_log_reports_why_a_node_is_not_ready_for_long() -> None:
     }
 
 
-def test_the_log_says_once_an_hour_that_a_clock_was_far_ahead() -> None:
+def test_clock_skew_is_logged_once_an_hour() -> None:
     stamps = ClockSkewLogger()
     assert not stamps.look(0, 1)
     assert "others take that in 7200 s" in stamps.look(7_200_000, 2)

@@ -45,7 +45,7 @@ def test_keep_alive_continues_after_errors_of_the_program() -> None:
     run(test)
 
 
-def test_pipelined_requests_are_answered_in_order() -> None:
+def test_pipelined_responses_are_in_order() -> None:
     async def test() -> None:
         async with serving() as server:
             client = server.client()
@@ -98,7 +98,7 @@ def test_connection_close_and_http_1_0() -> None:
     run(test)
 
 
-def test_an_upgrade_is_answered_as_an_ordinary_request_and_ends_there() -> None:
+def test_an_upgrade_request_gets_a_normal_response_and_closes() -> None:
     async def test() -> None:
         async with serving() as server:
             client = server.client()
@@ -218,7 +218,7 @@ def test_a_running_handler_has_no_deadline() -> None:
     run(test)
 
 
-def test_one_client_too_many_is_turned_away() -> None:
+def test_connections_beyond_the_limit_are_rejected() -> None:
     async def test() -> None:
         async with serving(limits=ServeLimits(connections=2)) as server:
             clients = [server.client() for _ in range(2)]
@@ -296,7 +296,7 @@ def test_health_ready_and_status_page() -> None:
     run(test)
 
 
-def test_the_status_page_is_for_this_machine() -> None:
+def test_the_dashboard_is_local_only() -> None:
     async def test() -> None:
         from somart.http.message import Request
 
@@ -315,7 +315,7 @@ def test_the_status_page_is_for_this_machine() -> None:
     run(test)
 
 
-def test_files_are_sent_in_chunks_and_on_conditions(tmp_path: Path) -> None:
+def test_static_files_support_chunks_and_conditional_requests(tmp_path: Path) -> None:
     (tmp_path / "film.mp4").write_bytes(b"0123456789" * 30_000)
 
     async def test() -> None:
@@ -344,7 +344,7 @@ def test_files_are_sent_in_chunks_and_on_conditions(tmp_path: Path) -> None:
     run(test, virtual=False)
 
 
-def test_static_files_and_nothing_else(tmp_path: Path) -> None:
+def test_only_files_in_the_static_folder_are_served(tmp_path: Path) -> None:
     root = tmp_path / "static"
     (root / "css").mkdir(parents=True)
     (root / "css" / "a b.css").write_text("p {}")
@@ -397,7 +397,7 @@ def test_static_files_and_nothing_else(tmp_path: Path) -> None:
     run(test, virtual=False)
 
 
-def test_origins_are_allowed_only_where_the_program_says() -> None:
+def test_only_configured_origins_are_allowed() -> None:
     async def test() -> None:
         origin = "Origin: https://a.example"
         async with serving() as server:
@@ -456,7 +456,7 @@ def test_cross_origin_pages_change_nothing() -> None:
 # --- log -----------------------------------------------------------------------------------------
 
 
-def test_the_request_log_is_one_line_that_no_client_forges() -> None:
+def test_clients_cannot_forge_request_log_lines() -> None:
     out = io.StringIO()
 
     async def test() -> None:
@@ -556,7 +556,7 @@ def without_id(frame: bytes) -> bytes:
     return rest
 
 
-def test_a_client_that_comes_back_gets_what_it_has_missed() -> None:
+def test_a_reconnecting_client_gets_missed_events() -> None:
     async def test() -> None:
         async with serving() as server:
             other = server.client()
@@ -588,7 +588,7 @@ def test_a_client_that_comes_back_gets_what_it_has_missed() -> None:
     run(test)
 
 
-def test_a_client_that_leaves_ends_its_stream() -> None:
+def test_a_disconnect_ends_the_stream() -> None:
     async def test() -> None:
         async with serving() as server:
             client = server.client()
@@ -622,7 +622,7 @@ def test_a_stream_that_breaks_while_sending_is_harmless() -> None:
     run(test)
 
 
-def test_a_fault_of_the_server_costs_one_client(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_internal_error_affects_only_one_client(monkeypatch: pytest.MonkeyPatch) -> None:
     async def test() -> None:
         out = io.StringIO()
         async with serving(log=ServerLog(requests=False, stream=out)) as server:
@@ -638,7 +638,7 @@ def test_a_fault_of_the_server_costs_one_client(monkeypatch: pytest.MonkeyPatch)
     run(test)
 
 
-def test_a_handler_that_blocks_the_loop_costs_others_no_deadline() -> None:
+def test_a_blocked_event_loop_does_not_time_out_other_clients() -> None:
     async def test() -> None:
         async with serving(limits=ServeLimits(request_seconds=5)) as server:
             client = server.client()

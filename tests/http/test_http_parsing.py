@@ -76,7 +76,7 @@ def test_ambiguous_framing_is_rejected(name: str, step: int) -> None:
     assert not parser.requests
 
 
-def test_the_opening_of_a_bus_is_known_as_such() -> None:
+def test_a_bus_handshake_is_recognized() -> None:
     parser = parse(opening_of_a_bus())
     assert parser.refusal is not None
     assert (parser.refusal.status, parser.refusal.silent) == (400, True)

@@ -74,7 +74,7 @@ async def silent(client: Client) -> bool:
 
 
 @pytest.mark.slow
-def test_requests_that_come_together_share_a_commit_and_wake_nobody(
+def test_concurrent_requests_share_a_commit_without_task_wakeups(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test() -> None:
@@ -123,7 +123,7 @@ async def become_alone(client: Client) -> None:
         assert (await client.ask("GET", "/add/1/2"))[2] == THREE
 
 
-def test_the_only_client_has_its_commit_written_at_once(
+def test_a_single_client_commits_immediately(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The gate stays shut, so the response cannot come from the task that awaits commits."""
@@ -148,7 +148,7 @@ def test_the_only_client_has_its_commit_written_at_once(
 
 
 @pytest.mark.parametrize("hindrance", ["another client", "a slow disk"])
-def test_a_client_that_may_hold_others_up_waits_for_a_group(
+def test_concurrent_clients_wait_for_a_group_commit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hindrance: str
 ) -> None:
     monkeypatch.setattr(limits, "LONE_COMMIT_SECONDS", -1.0 if hindrance == "a slow disk" else 100)
@@ -169,7 +169,7 @@ def test_a_client_that_may_hold_others_up_waits_for_a_group(
     run(test, quiet=QUIET)
 
 
-def test_a_commit_that_lost_to_another_is_retried(tmp_path: Path) -> None:
+def test_a_conflicting_commit_is_retried(tmp_path: Path) -> None:
     class Late(StandaloneEngine):
         waits = 0
 
@@ -190,7 +190,7 @@ def test_a_commit_that_lost_to_another_is_retried(tmp_path: Path) -> None:
     run(test, quiet=QUIET)
 
 
-def test_what_follows_a_request_waits_for_its_response(tmp_path: Path) -> None:
+def test_a_pipelined_request_waits_for_the_previous_response(tmp_path: Path) -> None:
     async def test() -> None:
         engine = Gated(tmp_path)
         async with serving(engine=engine) as server:
@@ -210,7 +210,7 @@ def test_what_follows_a_request_waits_for_its_response(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("half", [True, False])
-def test_a_client_that_leaves_before_its_response(half: bool, tmp_path: Path) -> None:
+def test_a_client_disconnects_before_its_response(half: bool, tmp_path: Path) -> None:
     async def test() -> None:
         out = io.StringIO()
         engine = Gated(tmp_path)
@@ -253,7 +253,7 @@ HEADS: tuple[tuple[str, ...], ...] = (
 
 @pytest.mark.slow
 @pytest.mark.parametrize("target", ["/add", "/add?a=1", "/add/1", "/signal/add", "/nothing", "/#x"])
-def test_a_cached_head_decides_nothing_that_depends_on_the_body(target: str) -> None:
+def test_caching_a_request_head_does_not_change_responses(target: str) -> None:
     """Caching a request head never changes a response."""
 
     async def test() -> None:
@@ -271,7 +271,7 @@ def test_a_cached_head_decides_nothing_that_depends_on_the_body(target: str) -> 
     run(test, quiet=QUIET)
 
 
-def test_a_request_without_a_trace_does_not_follow_the_one_before() -> None:
+def test_a_request_does_not_inherit_the_previous_trace() -> None:
     async def test() -> None:
         async with serving() as server:
             site = server.site
@@ -284,7 +284,7 @@ def test_a_request_without_a_trace_does_not_follow_the_one_before() -> None:
     run(test, quiet=QUIET)
 
 
-def test_the_log_names_the_handler_of_a_known_head() -> None:
+def test_the_log_names_the_handler_of_a_cached_head() -> None:
     async def test() -> None:
         lines = io.StringIO()
         async with serving(log=ServerLog(stream=lines, form="json")) as server:
@@ -340,7 +340,7 @@ def test_a_flooding_client_does_not_starve_others() -> None:
     run(test)
 
 
-def test_shutdown_answers_pending_requests_and_closes(tmp_path: Path) -> None:
+def test_shutdown_completes_pending_requests_and_closes(tmp_path: Path) -> None:
     async def test() -> None:
         engine = Gated(tmp_path)
         async with serving(engine=engine) as server:
@@ -373,7 +373,7 @@ def test_after_the_grace_period_pending_requests_are_dropped(tmp_path: Path) -> 
     run(test, quiet=QUIET)
 
 
-def test_a_handler_that_waits_for_the_outside_lets_others_pass() -> None:
+def test_a_handler_waiting_for_io_does_not_block_others() -> None:
     async def test() -> None:
         async with serving() as server:
             napping = server.client()
@@ -385,7 +385,7 @@ def test_a_handler_that_waits_for_the_outside_lets_others_pass() -> None:
     run(test)
 
 
-def test_a_handler_that_keeps_its_turn_has_others_wait() -> None:
+def test_a_handler_holding_the_cell_lock_blocks_others() -> None:
     async def test() -> None:
         async with serving() as server:
             napping, quick = server.client(), server.client()
@@ -400,7 +400,7 @@ def test_a_handler_that_keeps_its_turn_has_others_wait() -> None:
 
 
 @pytest.mark.parametrize("reason", ["no epoll", "no watches left"])
-def test_sockets_that_are_not_watched_together(
+def test_sockets_without_a_shared_poller(
     reason: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: object) -> None:

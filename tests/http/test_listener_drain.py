@@ -46,7 +46,7 @@ def test_new_connections_are_refused_and_existing_ones_stay() -> None:
         assert late.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == errno.ECONNREFUSED
 
 
-def test_where_there_are_no_filters_everything_continues(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_draining_works_without_socket_filters(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("somart.http.listener_drain.IS_LINUX", False)
     with socket.socket() as listener:
         assert not block_new_connections(listener)
@@ -55,7 +55,7 @@ def test_where_there_are_no_filters_everything_continues(monkeypatch: pytest.Mon
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="filters on sockets are Linux's")
-def test_all_that_have_connected_are_accepted_however_long_that_takes() -> None:
+def test_the_whole_accept_backlog_is_drained() -> None:
     clients = 20
     accepted = []
 

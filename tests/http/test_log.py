@@ -122,7 +122,7 @@ def test_a_log_continues_in_a_new_file_when_the_old_one_was_moved(tmp_path: Path
     assert path.read_text().split()[3::4] == ["three"]
 
 
-def test_a_full_disk_costs_lines_and_no_more() -> None:
+def test_a_full_disk_only_drops_log_lines() -> None:
     if not os.access("/dev/full", os.W_OK):
         pytest.skip("no /dev/full here")
     log = log_on(LogFile(Path("/dev/full")))
@@ -144,7 +144,7 @@ def test_a_full_disk_costs_lines_and_no_more() -> None:
         ("", False),
     ],
 )
-def test_headers_of_traces_are_read_as_the_standard_says(header: str, known: bool) -> None:
+def test_trace_headers_follow_the_standard(header: str, known: bool) -> None:
     assert (trace_context.parse_traceparent(header) is not None) is known
 
 

@@ -17,7 +17,7 @@ OPEN = "Accept: application/openmetrics-text;version=1.0.0,text/plain;version=0.
 
 
 @pytest.mark.parametrize("accept", ["Accept: */*", OPEN], ids=["text", "open"])
-def test_its_parser_takes_the_metrics(accept: str) -> None:
+def test_the_prometheus_parser_accepts_the_metrics(accept: str) -> None:
     found: dict[str, object] = {}
 
     async def test() -> None:
@@ -68,7 +68,7 @@ def test_metrics_require_dashboard_access() -> None:
     run(test)
 
 
-def test_names_of_the_program_are_text() -> None:
+def test_program_names_are_escaped_in_metrics() -> None:
     odd = 'a"b\\c\nd'
     text = exposition(
         [MetricFamily("x", COUNTER, "Odd.", [MetricSample(1, {"cell": odd}, "_total")])], True

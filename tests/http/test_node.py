@@ -76,7 +76,7 @@ def node(
 
 
 @pytest.mark.slow
-def test_a_node_from_banner_to_signal(tmp_path: Path) -> None:
+def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
         assert running.lines[:7] == [
@@ -166,7 +166,7 @@ run_on_deep_stack(body)
 
 
 @pytest.mark.slow
-def test_a_signal_that_another_thread_gets_is_heard() -> None:
+def test_a_signal_delivered_to_another_thread_is_handled() -> None:
     """The kernel chooses which thread gets a signal; here it cannot choose the main thread."""
     process = subprocess.Popen([sys.executable, "-c", ELSEWHERE], stdout=subprocess.PIPE)
     assert process.stdout is not None
@@ -215,7 +215,7 @@ def test_streams_and_sockets_over_tcp_end_with_the_node(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
+def test_acknowledged_writes_survive_a_kill(tmp_path: Path) -> None:
     acknowledged: dict[str, int] = {}
     with node(tmp_path / "data", "--quiet") as running:
         enough = threading.Event()

@@ -123,7 +123,7 @@ def test_parameters_and_bodies_are_the_declared_types() -> None:
         ("GET", "/page?title=x", None, 200),
     ],
 )
-def test_answers_have_the_documented_form(
+def test_responses_match_the_documented_schema(
     method: str, target: str, body: object, status: int
 ) -> None:
     async def test() -> None:
@@ -146,7 +146,7 @@ def test_answers_have_the_documented_form(
     run(test)
 
 
-def test_the_page_needs_nothing_from_elsewhere_and_escapes_what_it_shows() -> None:
+def test_the_docs_page_is_self_contained_and_escaped() -> None:
     async def test() -> None:
         spec = compiled('cell A { on f(a: String = "<script>\\"") { a } }')
         async with serving(program=spec) as harness:
@@ -162,7 +162,7 @@ def test_the_page_needs_nothing_from_elsewhere_and_escapes_what_it_shows() -> No
     run(test)
 
 
-def test_programs_keep_these_paths_and_may_turn_the_pages_off() -> None:
+def test_programs_can_override_or_disable_the_docs_paths() -> None:
     async def test() -> None:
         own = 'cell A { on docs() { "mine" } }'
         every = "cell A { on request(method: String, path: String, body: String) { path } }"

@@ -120,7 +120,7 @@ def test_a_handler_may_call_its_own_server(name: str) -> None:
     assert Caller.runs == 2, "what it asked for is no conflict, so it does not run again"
 
 
-def test_any_request_may_go_to_the_own_server(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_any_http_method_can_call_the_same_server(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NO_PROXY", "*")
 
     async def body(app: App, url: str) -> None:
@@ -131,14 +131,14 @@ def test_any_request_may_go_to_the_own_server(monkeypatch: pytest.MonkeyPatch) -
     serve(body)
 
 
-def test_calls_of_calls() -> None:
+def test_nested_reentrant_calls() -> None:
     async def body(app: App, url: str) -> None:
         assert await app.invoke("Caller", "twice", ["k"]) == [0, 1, 1]
 
     serve(body)
 
 
-def test_while_the_program_starts() -> None:
+def test_reentrant_calls_during_startup() -> None:
     async def body(app: App, url: str) -> None:
         assert await app.invoke("Caller", "through", ["bump", "k"]) == [0, 1, 1]
 
@@ -146,7 +146,7 @@ def test_while_the_program_starts() -> None:
 
 
 @pytest.mark.slow
-def test_updates_of_others_are_not_lost() -> None:
+def test_concurrent_updates_are_not_lost() -> None:
     async def body(app: App, url: str) -> None:
         async with trio.open_nursery() as nursery:
             for _ in range(5):
@@ -169,7 +169,7 @@ def test_a_handler_that_calls_itself_forever_ends() -> None:
     serve(body)
 
 
-def test_names_of_calls_that_do_not_run_mean_nothing() -> None:
+def test_unknown_call_ids_are_ignored() -> None:
     async def body(app: App, url: str) -> None:
         stream = await trio.open_tcp_stream("127.0.0.1", int(url.rpartition(":")[2]))
         async with stream:
@@ -182,7 +182,7 @@ def test_names_of_calls_that_do_not_run_mean_nothing() -> None:
     serve(body)
 
 
-def test_other_hosts_do_not_learn_of_calls(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_call_ids_are_not_sent_to_other_hosts(monkeypatch: pytest.MonkeyPatch) -> None:
     sent: list[bytes] = []
 
     async def answer(stream: trio.SocketStream) -> None:

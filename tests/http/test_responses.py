@@ -81,7 +81,7 @@ def test_unusable_status(status: Any) -> None:
 
 
 @pytest.mark.parametrize("status", ["x", None, 2.5, True, {"error": "no"}])
-def test_a_status_that_is_no_number_is_an_error(status: Any) -> None:
+def test_a_non_numeric_status_is_an_error(status: Any) -> None:
     with pytest.raises(SomaError, match="status must be an Int"):
         reply({"_status": status, "_body": ()})
 
@@ -158,7 +158,7 @@ def test_bodies_that_are_not_sent() -> None:
     assert empty.endswith(b"\r\n\r\n")
 
 
-def test_http_1_0_is_told_about_keep_alive() -> None:
+def test_http_1_0_gets_a_keep_alive_header() -> None:
     request = Request("GET", "/", http10=True)
     assert b"Connection: keep-alive\r\n" in encode(Response(), request, True)
     assert b"Connection: close\r\n" in encode(Response(), request, False)

@@ -103,7 +103,7 @@ NESTINGS = [(b"[", b"]"), (b"[1,", b"]"), (b'{"a":', b"}"), (b'{"}":', b"}"), (b
 
 
 @pytest.mark.parametrize(("opening", "closing"), NESTINGS)
-def test_a_body_is_nested_no_deeper_than_json_of_the_language(opening, closing) -> None:
+def test_a_body_has_the_json_nesting_limit(opening, closing) -> None:
     assert route("POST", "/one", opening * 127 + b"1" + closing * 127).handler == "one"
     for depth in (128, 600, 20_000):
         with pytest.raises(RequestRejected, match="no valid JSON: nested too deeply") as refused:
@@ -124,7 +124,7 @@ TEXTS = st.recursive(
 @pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(TEXTS)
-def test_a_body_is_read_as_the_language_reads_json(written: str) -> None:
+def test_a_body_is_parsed_like_from_json(written: str) -> None:
     def outcome(parse, *args) -> str:
         try:
             return repr(parse(*args))
@@ -134,7 +134,7 @@ def test_a_body_is_read_as_the_language_reads_json(written: str) -> None:
     assert outcome(parse_json_body, written.encode()) == outcome(parse_json, written, True)
 
 
-def test_keys_of_a_json_body_come_sorted() -> None:
+def test_json_body_keys_are_sorted() -> None:
     call = route("POST", "/one", b'{"z": {"b": 1, "a": [{"d": 1, "c": 2}]}, "a": 1}')
     assert str(call.args) == "[{'a': 1, 'z': {'a': [{'c': 2, 'd': 1}], 'b': 1}}]"
 
@@ -149,13 +149,13 @@ def test_keys_of_a_json_body_come_sorted() -> None:
         ("/one/1/2", b'{"v": 1}', "one() expected 1 argument, got 2"),
     ],
 )
-def test_wrong_calls_are_errors_of_the_client(target: str, body: bytes, message: str) -> None:
+def test_invalid_calls_are_client_errors(target: str, body: bytes, message: str) -> None:
     with pytest.raises(ValidationError) as failed:
         route("POST", target, body)
     assert str(failed.value) == message
 
 
-def test_a_signal_that_nobody_handles_is_an_error() -> None:
+def test_an_unhandled_signal_is_an_error() -> None:
     with pytest.raises(SomaError) as failed:
         route("POST", "/signal/nobody")
     assert str(failed.value) == "no handler found for signal 'nobody' in cell 'Shop'"
@@ -315,7 +315,7 @@ def test_not_found_names_the_public_handlers_in_one_string() -> None:
     )
 
 
-def test_request_catches_what_no_handler_takes() -> None:
+def test_on_request_receives_unmatched_paths() -> None:
     three = with_request("method", "path", "body")
     assert route("GET", "/a%20b?x=1", router=three) == HandlerCall("request", ["GET", "/a%20b", ""])
     assert route("PUT", "/a", b"x=1", router=three) == HandlerCall(
@@ -372,7 +372,7 @@ def test_all_cells_are_routed_under_their_names(
     assert route(method, target, body, TWO_CELLS) == call
 
 
-def test_what_no_cell_offers_is_not_found() -> None:
+def test_unpublished_handlers_are_not_found() -> None:
     for target in ("/Store", "/Store/_hidden", "/Store/%5Fhidden", "/Store/add", "/Shop/init"):
         found = route("GET", target, router=TWO_CELLS)
         assert found.status == 404
@@ -384,7 +384,7 @@ def test_arguments_of_other_cells_are_checked_as_well() -> None:
         route("GET", "/Store/put/pen/many", router=TWO_CELLS)
 
 
-def test_a_served_cell_that_takes_every_path_keeps_them() -> None:
+def test_a_catch_all_handler_shadows_other_cells() -> None:
     catching = Router(
         "Web", [Info("request", ("m", "p", "b"))], others=[("Store", Info("all", ()))]
     )
@@ -411,7 +411,7 @@ def test_pages_and_files_come_before_handlers() -> None:
     assert route("GET", "/static", router=router) == HandlerCall("static", [])
 
 
-def test_options_is_answered_without_a_handler() -> None:
+def test_options_runs_no_handler() -> None:
     found = route("OPTIONS", "/add/1/2")
     assert isinstance(found, Response)
     assert (found.status, found.body) == (204, b"")

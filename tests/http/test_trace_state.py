@@ -19,13 +19,13 @@ LONG = [f"k{number}={'v' * 200}" for number in range(3)]
         (",".join(LONG), ",".join(LONG[:2])),
     ],
 )
-def test_a_job_gets_the_valid_part(sent, kept):
+def test_a_job_inherits_the_valid_part_of_tracestate(sent, kept):
     trace = trace_of({b"traceparent": PARENT, b"tracestate": sent.encode("latin-1")})
     assert trace.state == kept
     with use_trace(trace):
         assert parse_stored(stored_trace()) == trace
 
 
-def test_it_is_ignored_without_a_valid_parent():
+def test_tracestate_is_ignored_without_a_valid_parent():
     assert trace_of({b"traceparent": b"00-0", b"tracestate": b"a=1"}) is None
     assert parse_stored("") is None

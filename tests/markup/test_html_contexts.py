@@ -77,12 +77,12 @@ def test_a_context_without_safe_escaping_is_rejected(code: str, template: str) -
         app_of(program).call("A", "show", ["x"])
 
 
-def test_what_follows_a_rejected_interpolation_reads_right() -> None:
+def test_parsing_recovers_after_a_rejected_interpolation() -> None:
     program = "cell A { on show(v: String) { markup(\"<p class={v} title='{v}'>\") } }"
     assert codes(program) == ["E241"]
 
 
-def test_a_text_from_elsewhere_is_no_markup() -> None:
+def test_a_computed_string_is_not_markup() -> None:
     program = "cell A { on show(v: String) { markup(v) } }"
     assert codes(program) == ["E240"]
     with pytest.raises(SomaError, match="takes a text in quotes"):
@@ -102,7 +102,7 @@ def test_a_text_from_elsewhere_is_no_markup() -> None:
         ("vbscript:x", "about:invalid"),
     ],
 )
-def test_a_whole_url_runs_no_code(address: str, written: str) -> None:
+def test_an_interpolated_url_cannot_run_scripts(address: str, written: str) -> None:
     assert str(page("<a href='{v}'>").call("A", "show", [address])) == f"<a href='{written}'>"
 
 
@@ -111,6 +111,6 @@ def test_a_url_segment_cannot_traverse_upwards() -> None:
     assert str(show.call("A", "show", [".."])) == "<a href='/order/%252E%252E/cancel?from=..'>"
 
 
-def test_numbers_need_no_function() -> None:
+def test_numbers_need_no_escaping() -> None:
     text = "cell A { on show() { let n = 3 markup(\"<p style='width: {n}%'>{n}</p>\") } }"
     assert str(app_of(text).call("A", "show")) == "<p style='width: 3%'>3</p>"

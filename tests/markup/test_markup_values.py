@@ -59,7 +59,7 @@ def test_stored_markup_stays_markup(tmp_path: Path) -> None:
     again.engine.close()
 
 
-def test_data_never_count_as_markup() -> None:
+def test_data_is_never_treated_as_markup() -> None:
     """This includes data shaped like stored markup or like the result of `html`."""
     app = app_of(GUESTS)
     fields = {"__kind__": "tuple", "__name__": "markup", "__fields__": ["<script>"]}
@@ -101,17 +101,17 @@ def test_pages_with_a_status() -> None:
         ("true", "true"),
     ],
 )
-def test_what_values_give_between_tags(value: str, written: str) -> None:
+def test_rendering_of_values_between_tags(value: str, written: str) -> None:
     program = f'cell A {{ on f() {{ let v = {value} markup("<p>{{v}}</p>") }} }}'
     assert str(app_of(program).call("A", "f", [])) == f"<p>{written}</p>"
 
 
-def test_markup_and_a_number_do_not_add_up() -> None:
+def test_adding_markup_and_a_number_is_an_error() -> None:
     with pytest.raises(SomaError, match="cannot add Variant and Int"):
         app_of('cell A { on f() { markup("<b>") + 1 } }').call("A", "f", [])
 
 
-def test_tests_may_ask_what_a_page_says() -> None:
+def test_tests_can_inspect_markup() -> None:
     program = """cell A { on page(name: String) { markup("<p>{name}</p>") } on f() { [
         page("<") == "<p>&lt;</p>", "<p>" == page("<"), page("a") == page("a"), page("a") != "",
         contains(page("a"), "<p>a"), contains(list("<p>a</p>"), page("a"))
@@ -119,7 +119,7 @@ def test_tests_may_ask_what_a_page_says() -> None:
     assert app_of(program).call("A", "f", []) == [True, False, True, True, True, True]
 
 
-def test_others_get_its_text() -> None:
+def test_other_builtins_receive_markup_as_a_string() -> None:
     app = app_of('cell A { on f() { markup("<p>") } }')
     page = app.call("A", "f", [])
     assert json_or_text(page) == "<p>"  # event streams can carry HTML fragments
@@ -128,7 +128,7 @@ def test_others_get_its_text() -> None:
     assert debug(page) == 'Markup("<p>")'
 
 
-def test_a_page_may_be_put_together_in_a_loop() -> None:
+def test_markup_can_be_built_in_a_loop() -> None:
     program = """cell A { on f(names: List) {
         let rows = ""
         for name in names { rows += markup("<li>{name}</li>") }
@@ -146,7 +146,7 @@ def test_in_an_attribute_markup_is_text() -> None:
     assert str(app_of(program).call("A", "f", [])) == "<p title='&lt;b title=&#39;x&#39;&gt;'>"
 
 
-def test_a_page_with_htmx_gets_its_script_as_html_gives_it() -> None:
+def test_markup_with_htmx_includes_the_script() -> None:
     program = 'cell A { on f() { markup("<html><body hx-boost=true></body></html>") } }'
     page = served(app_of(program).call("A", "f", []))[2]
     assert page.startswith('<html><script src="https://unpkg.com/htmx.org@2.0.4"></script><body')
@@ -178,11 +178,11 @@ def test_data_in_html_get_a_warning(handler: str) -> None:
 
 
 @pytest.mark.parametrize("handler", FINE)
-def test_html_that_holds_no_data_gets_none(handler: str) -> None:
+def test_html_without_interpolation_gets_no_warning(handler: str) -> None:
     assert codes(f"cell A {{ memory {{ s: Map<String, String> }} {handler} }}") == []
 
 
-def test_a_handler_and_a_variable_of_the_name_keep_it() -> None:
+def test_handlers_and_variables_shadow_the_markup_builtin() -> None:
     program = "cell A { on markup(v: Int) { v + 1 } on f() { list(markup(1), 1 |> markup) } }"
     assert codes(program) == []
     assert app_of(program).call("A", "f", []) == [2, 2]

@@ -56,7 +56,7 @@ class Shape(HTMLParser):
 
 
 @pytest.mark.slow
-def test_no_value_makes_a_tag_or_an_attribute() -> None:
+def test_no_value_can_inject_a_tag_or_an_attribute() -> None:
     rng = random.Random(SEED)
     show = page(TEMPLATE)
     plain = Shape(str(show.call("A", "show", ["x"]))).tags

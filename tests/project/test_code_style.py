@@ -47,7 +47,7 @@ def place(path: Path) -> str:
     return path.relative_to(ROOT).as_posix()
 
 
-def test_no_two_files_of_tests_have_one_name() -> None:
+def test_test_file_names_are_unique() -> None:
     """pytest imports them by their names alone, and collects nothing when two are the same."""
     names = [path.name for path in TRACKED if path.name.startswith("test_")]
     assert not {name for name in names if names.count(name) > 1}
@@ -138,7 +138,7 @@ def test_nothing_is_left_unfinished(folder: str) -> None:
 
 
 @pytest.mark.slow
-def test_nothing_names_a_machine() -> None:
+def test_no_file_contains_a_machine_specific_path() -> None:
     """No absolute path of a developer's machine in what is published."""
     path_of_machine = re.compile(r"(?<![\w.])/(?:work|farm|root|home|Users)/[a-z.]")
     found = [

@@ -54,12 +54,12 @@ def test_the_runtime_imports_itself_only_relatively() -> None:
 
 
 @pytest.mark.slow
-def test_the_runtime_knows_nothing_of_the_compiler() -> None:
+def test_the_runtime_does_not_import_the_compiler() -> None:
     found = [(p, name) for p in files("somart") for name in imports(p, "somart")]
     assert not [(p, name) for p, name in found if name.startswith("somac")]
 
 
-def test_each_file_of_the_runtime_has_a_place_in_its_order() -> None:
+def test_each_runtime_file_belongs_to_a_layer() -> None:
     """import-linter ignores files that its layer contract does not name."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     contracts = project["tool"]["importlinter"]["contracts"]

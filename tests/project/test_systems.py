@@ -37,7 +37,7 @@ def python(folder, *words):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=200)
 
 
-def test_only_one_module_asks_for_the_platform():
+def test_only_one_module_checks_the_platform():
     sources = (path for name in ("somac", "somart") for path in (ROOT / name).rglob("*.py"))
     asking = [path.name for path in sources if PLATFORM_TEST.search(path.read_text("utf-8"))]
     assert asking == ["system.py"]
@@ -52,7 +52,7 @@ def test_every_module_can_be_imported_without_unix(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("without_unix")
-def test_what_needs_unix_says_so(tmp_path):
+def test_unix_only_features_report_an_error(tmp_path):
     (tmp_path / "app.cell").write_text(PYTHON_HANDLERS)
     assert python(tmp_path, "-m", "somac", "run", "app.cell", "thread", "4").stdout == "2.0\n"
     for words in (["run", "app.cell", "process", "4"], ["serve", "app.cell", "--workers", "2"]):
@@ -60,7 +60,7 @@ def test_what_needs_unix_says_so(tmp_path):
         assert "needs Linux or macOS" in done.stdout + done.stderr
 
 
-def test_writes_reach_the_medium_on_macos(tmp_path, monkeypatch):
+def test_macos_uses_full_fsync(tmp_path, monkeypatch):
     assert connect(str(tmp_path / "a.db")).execute("PRAGMA fullfsync").fetchall() == [(1,)]
     commands = []
     fcntl = SimpleNamespace(F_FULLFSYNC=51, fcntl=lambda _, command: commands.append(command))

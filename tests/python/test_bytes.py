@@ -52,7 +52,7 @@ def run(tmp_path: Path):
         ("let bytes = 5  bytes", 5),
     ],
 )
-def test_in_a_program(run, body: str, found: object) -> None:
+def test_bytes_in_a_program(run, body: str, found: object) -> None:
     result = run(body)
     assert (result, type(result)) == (found, type(found))
 
@@ -70,7 +70,7 @@ def test_in_a_program(run, body: str, found: object) -> None:
         ('bytes("a") + "a"', "cannot add Bytes and String"),
     ],
 )
-def test_errors_say_what_is_wrong(run, body: str, message: str) -> None:
+def test_errors_name_their_cause(run, body: str, message: str) -> None:
     with pytest.raises(SomaError, match=message):
         run(body)
 
@@ -83,7 +83,7 @@ def test_files(run, tmp_path: Path) -> None:
     assert copy.read_bytes() == PICTURE
 
 
-def test_a_handler_of_the_name_is_called_as_before(tmp_path: Path) -> None:
+def test_a_handler_shadows_a_builtin_of_the_same_name(tmp_path: Path) -> None:
     with opened_in(tmp_path) as opened:
         app = opened("cell A { on bytes(x: Int) { x + 1 } on f() { bytes(1) } }", "")
         assert app.call("A", "f") == 2
@@ -92,11 +92,11 @@ def test_a_handler_of_the_name_is_called_as_before(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "value", [PICTURE, b"", [PICTURE, {"a": PICTURE}], Variant("T", "V", (b"x",))]
 )
-def test_stored_values_come_back(value: object) -> None:
+def test_stored_values_round_trip(value: object) -> None:
     assert equal(decode(*encode(storable(value))), value)
 
 
-def test_older_versions_can_keep_them() -> None:
+def test_older_versions_preserve_stored_bytes() -> None:
     """Older versions store unknown variants unchanged."""
     tag, stored = encode(b"hi")
     assert tag == "variant"

@@ -30,7 +30,7 @@ def echoing(declared: str, returns: str = "") -> str:
     return f'cell A {{ on f(x: {declared}){arrow} [python("MODULE:echo"), pure] }}'
 
 
-def test_a_function_gets_copies_and_gives_its_own(open_program: Open) -> None:
+def test_function_arguments_and_results_are_copied(open_program: Open) -> None:
     text = """
     cell A {
         memory { kept: Map<String, Map> [persistent] }
@@ -56,7 +56,7 @@ def test_a_function_gets_copies_and_gives_its_own(open_program: Open) -> None:
         ("Map", "", {}, {"seen": True}),
     ],
 )
-def test_values_are_converted_where_nothing_is_lost(
+def test_lossless_conversions_are_applied(
     open_program: Open, declared: str, returns: str, given: object, found: object
 ) -> None:
     result = open_program(echoing(declared, returns), ECHO).call("A", "f", [given])
@@ -117,7 +117,7 @@ def test_an_unsupported_value_is_rejected(open_program: Open, returned: str, why
         app.call("A", "f")
 
 
-def test_a_lambda_stays_in_the_program(open_program: Open) -> None:
+def test_a_lambda_cannot_be_passed_to_python(open_program: Open) -> None:
     text = 'cell A { on f(x: Any) [python("MODULE:echo"), pure] on g() { f(x => x) } }'
     with pytest.raises(SomaError, match="a lambda cannot go to Python"):
         open_program(text, ECHO).call("A", "g")
@@ -167,7 +167,7 @@ def test_a_process_is_kept_for_the_next_call_and_replaced_when_it_ends(open_prog
 
 
 @pytest.mark.slow
-def test_others_of_the_cell_continue_meanwhile(open_program: Open) -> None:
+def test_other_handlers_run_during_a_python_call(open_program: Open) -> None:
     text = """
     cell A {
         memory { n: Map<String, Int> [persistent] }
@@ -210,7 +210,7 @@ def test_a_recorded_call_is_replayed_without_the_function(open_program: Open) ->
     assert app.call("A", "f") == 2
 
 
-def test_it_takes_no_part_in_the_transaction(open_program: Open) -> None:
+def test_a_python_function_is_outside_the_transaction(open_program: Open) -> None:
     python = """
 from somart import current_app
 def f():
@@ -220,7 +220,7 @@ def f():
         open_program('cell A { on f() [python("MODULE:f")] }', python).call("A", "f")
 
 
-def test_two_programs_with_one_name_of_a_module(open_program: Open, tmp_path: Path) -> None:
+def test_two_programs_can_use_the_same_module_name(open_program: Open, tmp_path: Path) -> None:
     app = open_program('cell A { on f() [python("MODULE:f")] }', "def f():\n    return 1\n")
     assert app.call("A", "f") == 1
     name = next(tmp_path.glob("papers_*.py"))
@@ -235,7 +235,7 @@ def test_two_programs_with_one_name_of_a_module(open_program: Open, tmp_path: Pa
 
 
 @pytest.mark.slow
-def test_a_package_brings_its_modules(tmp_path: Path) -> None:
+def test_a_package_includes_its_python_modules(tmp_path: Path) -> None:
     (tmp_path / "words.py").write_text("import more\ndef f(x):\n    return more.twice(x)\n")
     (tmp_path / "more.py").write_text("def twice(x):\n    return x * 2\n")
     text = 'cell A { on f(x: Int) -> Int [python("words:f"), process] }'

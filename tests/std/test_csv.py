@@ -39,7 +39,7 @@ def test_separators_in_quotes_do_not_count() -> None:
     assert std.from_csv("") == []
 
 
-def test_what_is_not_text_is_an_error(tmp_path: Path) -> None:
+def test_binary_input_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "book.xlsx").write_bytes(b"PK\x03\x04\x00\x00")
     assert std.read_csv(str(tmp_path / "book.xlsx")) == {
         "error": "stream did not contain valid UTF-8",
@@ -76,7 +76,7 @@ def test_all_columns_are_written() -> None:
         ("'tis", "'tis"),
     ],
 )
-def test_no_text_is_a_live_formula(value: Any, cell: str) -> None:
+def test_formulas_are_escaped(value: Any, cell: str) -> None:
     written = std.to_csv([{"a": value}])
     assert written == f"a\n{cell}\n"
     assert std.from_csv(written, ",") == [{"a": value}]
@@ -139,7 +139,7 @@ def test_data_that_would_be_lost_is_an_error(content, message):
         ('a\tb\n\t"x"', [{"a": "", "b": "x"}]),
     ],
 )
-def test_fields_are_split_as_they_were_meant(content, rows):
+def test_fields_are_split_correctly(content, rows):
     assert std.from_csv(content) == rows
 
 
@@ -154,7 +154,7 @@ def test_fields_are_split_as_they_were_meant(content, rows):
         ("1|2.5", {"strings": ["n"]}, ["1", "2.5"]),
     ],
 )
-def test_which_cells_are_numbers(cells, options, values):
+def test_numeric_cell_detection(cells, options, values):
     content = "n\n" + cells.replace("|", "\n")
     assert repr(std.pluck(std.from_csv(content, {"separator": ";", **options}), "n")) == repr(
         values

@@ -27,7 +27,7 @@ def test_print_joins_strings_by_whitespace(capsys: pytest.CaptureFixture[str]) -
     assert capsys.readouterr().out == '1 a ["b"] null\n\n'
 
 
-def test_files_come_back_as_written(tmp_path: Path) -> None:
+def test_files_round_trip(tmp_path: Path) -> None:
     path = str(tmp_path / "note.txt")
     assert std.write_file(path, "é\r\n{x}") is True
     assert std.read_file(path) == "é\r\n{x}"
@@ -76,7 +76,7 @@ def test_csv_as_spreadsheets_write_it(tmp_path: Path) -> None:
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.tuples(words, words), max_size=5), st.sampled_from(["a", "x,y", 'q"']))
-def test_strings_come_back_from_csv(cells: list[tuple[str, str]], name: str) -> None:
+def test_strings_round_trip_through_csv(cells: list[tuple[str, str]], name: str) -> None:
     rows: list[Value] = [{name: one, "b": other} for one, other in cells]
     with tempfile.TemporaryDirectory() as folder:
         path = str(Path(folder) / "rows.csv")
@@ -84,7 +84,7 @@ def test_strings_come_back_from_csv(cells: list[tuple[str, str]], name: str) -> 
         assert std.read_csv(path) == rows
 
 
-def test_read_files_skips_what_is_not_text(tmp_path: Path) -> None:
+def test_read_files_skips_binary_files(tmp_path: Path) -> None:
     for name, content in (("b", b"2"), ("a", b"1"), ("bad", b"\xff\0"), ("c", b"3")):
         (tmp_path / name).write_bytes(content)
     (tmp_path / "folder").mkdir()
@@ -93,7 +93,7 @@ def test_read_files_skips_what_is_not_text(tmp_path: Path) -> None:
     assert len(std.read_files(str(tmp_path), 1)) == 1
 
 
-def test_time_moves_and_agrees() -> None:
+def test_clock_builtins_advance_and_agree() -> None:
     seconds, milliseconds = std.now(), std.now_ms()
     assert abs(milliseconds / 1000 - seconds) < 2
     assert std.today() in (std.format_date(seconds), std.format_date(seconds + 1))
@@ -120,7 +120,7 @@ def test_html_pages_get_htmx_once() -> None:
     )
 
 
-def test_errors_of_lambdas_arrive_as_raised() -> None:
+def test_lambda_errors_propagate_unchanged() -> None:
     def fail(_: Value) -> Value:
         raise SomaError("division by zero")
 
@@ -156,7 +156,7 @@ def test_plain_functions_serve_as_lambdas() -> None:
     assert std.map([1, 2], lambda x: x * 2) == [2, 4]
 
 
-def test_omitted_families_name_themselves() -> None:
+def test_unsupported_builtins_name_their_family() -> None:
     with pytest.raises(SomaError, match=r"think\(\) is not supported: model calls"):
         std.think("hi")
     with pytest.raises(SomaError, match=r"svd_lowrank.*linear algebra and risk"):

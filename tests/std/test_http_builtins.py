@@ -133,7 +133,7 @@ def test_bad_addresses(url: str) -> None:
     assert result["error"].startswith(url)
 
 
-def test_refused_connections_report_it() -> None:
+def test_a_refused_connection_is_reported() -> None:
     async def refused() -> Any:
         with trio.socket.socket() as unused:
             await unused.bind(("127.0.0.1", 0))

@@ -171,7 +171,7 @@ def test_decompression_in_pieces_of_any_size(encoding, compress, step):
 
 
 @pytest.mark.parametrize("encoding", ["br", "gzip," * 5, "gzip"])
-def test_what_cannot_be_decompressed_is_an_error(encoding):
+def test_invalid_compressed_data_is_an_error(encoding):
     with pytest.raises(BodyDecodingError):
         list(Decompressor(encoding).feed(b"plain text"))
 

@@ -107,7 +107,7 @@ def test_an_explicit_timeout_applies_in_a_job():
     assert trio.run(main)["error"].endswith("no answer within 20 ms")
 
 
-def test_a_host_that_hangs_delays_no_other_and_waiting_for_it_is_free(monkeypatch):
+def test_a_hanging_host_does_not_delay_other_hosts(monkeypatch):
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS", 4)
     results, idle, waiters = [], [], []
 

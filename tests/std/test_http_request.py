@@ -133,7 +133,7 @@ def parsed(seen: dict[str, Any]) -> Message:
     return message_from_string(head + seen["body"])
 
 
-def test_files_go_with_the_fields_of_a_form(peer: str) -> None:
+def test_files_are_sent_with_form_fields(peer: str) -> None:
     brought = {"name": "note.txt", "type": "text/plain", "bytes": 3, "text": "tea"}
     files = {
         "plain": b"\x00\x01",
@@ -162,7 +162,7 @@ def test_files_go_with_the_fields_of_a_form(peer: str) -> None:
     ]
 
 
-def test_other_statuses_are_answers(peer: str) -> None:
+def test_error_statuses_are_returned_as_responses(peer: str) -> None:
     answer = ask("GET", f"{peer}/nothing")
     assert (answer["status"], answer["body"], answer["url"]) == (404, "nö", f"{peer}/nothing")
     assert "error" not in answer
@@ -186,13 +186,13 @@ def test_redirects(peer: str) -> None:
     }
 
 
-def test_compressed_bodies_count_as_they_are(peer: str) -> None:
+def test_the_size_limit_applies_after_decompression(peer: str) -> None:
     assert ask("GET", f"{peer}/zipped")["body"] == "x" * 100_000
     answer = ask("GET", f"{peer}/zipped", {"max_bytes": 99_999})
     assert answer["error"].endswith("the body has more than 99999 bytes (`max_bytes`)")
 
 
-def test_a_file_has_its_name_when_it_is_whole(peer: str, tmp_path: Path) -> None:
+def test_a_download_is_renamed_only_when_complete(peer: str, tmp_path: Path) -> None:
     target = tmp_path / "page.txt"
     answer = ask("GET", f"{peer}/zipped", {"file": str(target)})
     assert (answer["status"], answer["file"], answer["bytes"]) == (200, str(target), 100_000)
@@ -262,7 +262,7 @@ def test_connections_are_reused(peer: str) -> None:
 
 
 @pytest.mark.slow
-def test_many_at_once(peer: str) -> None:
+def test_concurrent_requests(peer: str) -> None:
     done: list[int] = []
 
     async def one() -> None:
@@ -290,7 +290,7 @@ def test_many_at_once(peer: str) -> None:
         (b"abc", "", "abc"),
     ],
 )
-def test_bodies_by_their_type(data: bytes, content_type: str, body: Any) -> None:
+def test_bodies_are_decoded_by_content_type(data: bytes, content_type: str, body: Any) -> None:
     assert body_of(data, content_type) == {"body": body}
 
 

@@ -237,7 +237,7 @@ def test_wrong_addresses(kind: str, address: Value, message: str) -> None:
         app.call("Hub", "open", [kind, address])
 
 
-def test_refused_connections_report_it() -> None:
+def test_a_refused_connection_is_reported() -> None:
     async def serve(stream: trio.SocketStream) -> None:
         await stream.send_all(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
         await stream.receive_some()

@@ -103,7 +103,7 @@ def test_base64_both_ways(text: str) -> None:
     assert std.base64_decode(std.base64_encode(text, "base64url")) == text
 
 
-def test_names_and_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_uuid_and_env(monkeypatch: pytest.MonkeyPatch) -> None:
     assert re.fullmatch(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", std.uuid())
     assert std.uuid() != std.uuid()
     monkeypatch.setenv("PAY_URL", "https://pay.example")

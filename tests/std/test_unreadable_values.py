@@ -95,7 +95,7 @@ def test_an_unreadable_value_is_named_and_rejected_with_422(name, args, message)
     ],
     ids=lambda v: v if type(v) is str else "",
 )
-def test_the_right_value(name, args, expected):
+def test_builtins_return_the_correct_value(name, args, expected):
     found = getattr(std, name)(*args)
     assert (found, type(found)) == (expected, type(expected))
 

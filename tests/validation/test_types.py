@@ -118,7 +118,7 @@ def test_strings_of_urls_and_forms(declared, word, wanted):
     ("declared", "word"),
     [("Int", "1.5"), ("Int", ""), ("Int", "١"), ("Float", "nan"), ("Bool", "maybe"), ("Map", "x")],
 )
-def test_strings_that_stand_for_nothing_declared(declared, word):
+def test_strings_that_do_not_match_the_declared_type(declared, word):
     with pytest.raises(TypeMismatch):
         type_of(declared).read(word)
 

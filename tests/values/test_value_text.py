@@ -57,7 +57,7 @@ def test_text(v: Any, expected: str) -> None:
     assert text(v) == expected
 
 
-def test_huge_integers_print_whatever_python_allows() -> None:
+def test_huge_integers_print_despite_the_python_digit_limit() -> None:
     n = -(10**5000) - 7
     assert text(n) == "-1" + "0" * 4999 + "7"
     assert text([n]).startswith("[-1000")
@@ -82,7 +82,7 @@ def test_comparison_of_int_and_float_is_exact(n: int, x: float) -> None:
 
 @LAWS
 @given(st.integers(), st.integers().filter(bool))
-def test_division_and_remainder_belong_together(a: int, b: int) -> None:
+def test_division_and_remainder_are_consistent(a: int, b: int) -> None:
     quotient, remainder = ops.trunc_div(a, b), ops.mod(a, b)
     assert quotient * b + remainder == a
     assert abs(remainder) < abs(b)
@@ -159,7 +159,7 @@ def test_responses_have_the_same_json(v: Any) -> None:
 @pytest.mark.slow
 @LAWS
 @given(JSON_VALUES)
-def test_json_is_what_python_reads(v: Any) -> None:
+def test_json_output_matches_python(v: Any) -> None:
     assert equal(json.loads(to_json(v)), v)
 
 
