@@ -63,7 +63,7 @@ class _Session:
     ) -> None:
         parts = urlsplit(url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ValueError(f"no address of a service: {url!r} (like {LOCAL})")
+            raise ValueError(f"invalid service URL: {url!r} (like {LOCAL})")
         self._secure = parts.scheme == "https"
         self._host, self._port = parts.hostname, parts.port
         self._root = parts.path.rstrip("/")
@@ -85,7 +85,7 @@ class _Session:
             content = response.read()
         except HTTPException as error:
             connection.close()
-            raise ConnectionError(f"the service did not answer in HTTP: {error!r}") from error
+            raise ConnectionError(f"invalid HTTP response from the service: {error!r}") from error
         except BaseException:
             connection.close()
             raise
@@ -200,7 +200,7 @@ def _as_string(value: object) -> str:
         return b64encode(value).decode("ascii")
     if isinstance(value, Decimal):
         return f"{value:f}"
-    raise TypeError(f"{type(value).__name__} has no form in JSON")
+    raise TypeError(f"{type(value).__name__} cannot be serialized as JSON")
 
 
 def value_of(text: str, returns: str) -> Value:

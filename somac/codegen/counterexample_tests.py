@@ -41,15 +41,15 @@ def emitted_tests(report: VerifyReport, source: str) -> dict[str, str]:
 def skipped_counterexamples(report: VerifyReport) -> list[str]:
     """Return the counterexamples that cannot be replayed by a test, each with the reason."""
     found = [
-        f"{verdict.property}: there is no path to walk"
+        f"{verdict.property}: the counterexample has no transitions"
         for verdict in report.verdicts
         if not verdict.passed and not verdict.counter_example
     ]
     for survival in report.survivals:
         told = {story.text for story in survival.stories}
-        why = "it is about replicas that go on for ever"
+        why = "the counterexample is an infinite run of replicas"
         if survival.of_cluster:
-            why = "it is about the nodes of a cluster, not about a program"
+            why = "the property concerns cluster nodes, not the program"
         found += [
             f"{check.message}: {why}"
             for check, diagram in survival.checks

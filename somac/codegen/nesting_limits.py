@@ -11,7 +11,7 @@ from .templates import LineTable
 _MANY_BRANCHES = 500  # Python compiles a chain of `elif` recursively
 
 _LIMITS = {
-    "statically nested": f"more than {limits.LOOP_DEPTH} loops and `try` blocks inside each other",
+    "statically nested": f"more than {limits.LOOP_DEPTH} loops and `try` blocks are nested",
     "nested parentheses": f"about {limits.CHAINED_OPERATIONS} operations in one expression",
     "levels of indentation": f"about {limits.NESTED_BRANCHES} branches that depend on each other",
 }

@@ -218,7 +218,7 @@ def _inside(path: str) -> PurePosixPath:
     """Parse a relative path. Raise `ValueError` if it would leave the output directory."""
     pure = PurePosixPath(path)
     if pure.is_absolute() or ".." in pure.parts or "\\" in path or not pure.parts:
-        raise ValueError(f"a path of a package must be relative and inside it: {path!r}")
+        raise ValueError(f"a package path must be relative and inside the package: {path!r}")
     return pure
 
 
@@ -237,7 +237,7 @@ def _reject_unmanaged(content: Mapping[str, bytes], before: Mapping[str, str], o
     if not out.exists() or not any(out.iterdir()):
         return
     if not before:
-        raise UnmanagedFilesError(f"{out} holds files that somac did not write")
+        raise UnmanagedFilesError(f"{out} contains files that somac did not write")
     for path in content:
         found = [out / path, *(out / path).rglob("*")] if path not in before else []
         if any(one.is_file() and one.relative_to(out).as_posix() not in before for one in found):

@@ -37,12 +37,12 @@ def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr
     while todo:
         old, new = todo.pop()
         if type(old) is not type(new):
-            raise ValueError("the formatted module says something else")
+            raise ValueError("formatting changed the meaning of the module")
         if hasattr(old, "lineno"):
             yield old, new  # type: ignore[misc]  # both have lineno and col_offset
         olds, news = list(ast.iter_child_nodes(old)), list(ast.iter_child_nodes(new))
         if len(olds) != len(news):
-            raise ValueError("the formatted module says something else")
+            raise ValueError("formatting changed the meaning of the module")
         todo.extend(zip(olds, news, strict=True))
 
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
     from .messages import Receive, Scope, Send
 
-ONE_PROCESS = "one process uses a data directory: start the server with one worker"
+ONE_PROCESS = "only one process can use a data directory: start the server with one worker"
 
 
 class AsgiApp:
@@ -107,7 +107,7 @@ class AsgiApp:
 
             await AsgiSocketSession(self._site, portal, scope, send).run(receive)
         else:
-            raise ValueError(f"an ASGI server asks for '{scope['type']}', which is not known here")
+            raise ValueError(f"unsupported ASGI scope type '{scope['type']}'")
 
     async def _run_lifespan(self, receive: Receive, send: Send) -> None:
         """Run the ASGI lifespan protocol."""
@@ -130,7 +130,7 @@ class AsgiApp:
 
         seeds = self._spec.manifest.seeds and not environment.get(VARIABLE)
         if seeds or environment.get("SOMA_SEEDS"):
-            raise SomaError("a member of a cluster listens for the others: start it as a node")
+            raise SomaError("a cluster member cannot run under an ASGI server: start it as a node")
         try:
             return EmbeddedApp(self._spec, self._serving(environment))
         except SomaError as error:

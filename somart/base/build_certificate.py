@@ -57,5 +57,5 @@ def mismatch(folder: Path) -> str | None:
         except OSError:
             return f"{path} is missing, and {CERTIFICATE} lists it"
         if digest(content) != known:
-            return f"{path} is not what {CERTIFICATE} was written for"
+            return f"{path} does not match {CERTIFICATE}"
     return None

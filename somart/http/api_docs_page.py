@@ -110,7 +110,7 @@ def _callers(operation: Json) -> str:
         ways = [roles for way in operation["security"] for roles in way.values()]
         roles = dict.fromkeys(role for some in ways for role in some)
         needed = f", with the role {' or '.join(roles)}" if roles else ""
-        found.append(f"Takes a session or a key{needed}.")
+        found.append(f"Requires a session or an API key{needed}.")
     return f"<p>{escape(' '.join(found))}</p>" if found else ""
 
 

@@ -80,8 +80,8 @@ JOIN_SECONDS = 5.0
 
 _ONLY_JOBS = "this node only runs jobs (--role jobs): send requests to another node"
 _NOT_ONE = (
-    "an Idempotency-Key holds for one transaction, and this handler has an `each`, which is many:"
-    " send the request without it, and go on after an error from the number of items it says"
+    "an Idempotency-Key covers one transaction, but this handler uses `each`, which runs several:"
+    " omit the header, and after an error resume from the `stored` count in the response"
 )
 _CALL_HEADER = reentrant_calls.HEADER.lower().encode()
 _TRACE_HEADER = trace_context.HEADER.encode()
@@ -672,7 +672,7 @@ class Site:
                 await self._opened.wait()
             outside = "" if self._node is None else self._node.outside()
             if outside:
-                raise SomaError(f"cluster: this node is no member yet ({outside})", UNAVAILABLE)
+                raise SomaError(f"cluster: this node has not joined yet ({outside})", UNAVAILABLE)
 
     def _error_response(
         self, error: Exception, request: Request, local: bool
@@ -683,7 +683,7 @@ class Site:
         if isinstance(error, ValidationError):
             return validation_reply(error), {}
         if isinstance(error, reentrant_calls.CallDepthExceeded):
-            return rejection_reply(508, "too many calls of this server wait for this one"), {}
+            return rejection_reply(508, "too many nested requests to this server"), {}
         failure = as_soma_error(error)
         shown = self.disclosure.error_fields(failure, request, local)
         response = error_reply(failure, shown)

@@ -88,12 +88,12 @@ class Authenticator:
             return caller
         wanted = " or ".join(denied.names)
         if denied.missing == SIGNATURE:
-            raise self._unauthorized(f"the signature of {wanted} is missing, wrong or too old")
+            raise self._unauthorized(f"the signature of {wanted} is missing, invalid or expired")
         if denied.missing == ROLE:
-            raise RequestRejected(403, f"this takes the role {wanted}", closes=False)
+            raise RequestRejected(403, f"requires role {wanted}", closes=False)
         if caller.refusal:
             raise RequestRejected(403, caller.refusal, closes=False)
-        reason = "log in first, or send a key: Authorization: Bearer …"
+        reason = "authentication required: log in, or send Authorization: Bearer …"
         raise self._unauthorized(reason, invalid=_key_of(request.headers) is not None)
 
     def _unauthorized(self, reason: str, invalid: bool = False) -> RequestRejected:
@@ -158,9 +158,9 @@ class Authenticator:
         if request.method in _READING and _UPGRADE not in request.headers:
             if not info.writes_on_get:
                 return ""
-            return f"'{info.name}' changes something: with a session it takes POST"
+            return f"'{info.name}' has side effects, so a request with a session must use POST"
         if not self._origins.trusts(request):
-            return "a page of elsewhere may not use the session of this one"
+            return "cross-origin requests cannot use the session cookie"
         return ""
 
     # --- sessions --------------------------------------------------------------------------------

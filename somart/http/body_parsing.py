@@ -58,7 +58,9 @@ def text_of(request: Request) -> str:
     except TextDecodingError as error:
         if name is None:
             raise RequestRejected(400, f"request body is not valid UTF-8: {error}") from error
-        raise RequestRejected(400, f"the body is no text in '{name}'", closes=False) from error
+        raise RequestRejected(
+            400, f"request body cannot be decoded as '{name}'", closes=False
+        ) from error
 
 
 def _check_coding(request: Request) -> None:
@@ -68,7 +70,7 @@ def _check_coding(request: Request) -> None:
         request.body.decode("utf-8")
     except UnicodeDecodeError as error:
         if coding != "identity":
-            reason = f"a body in content-encoding '{coding}' is not read here: send it as it is"
+            reason = f"content encoding '{coding}' is not supported: send an uncompressed body"
             headers = (("Accept-Encoding", "identity"),)
             raise RequestRejected(415, reason, closes=False, headers=headers) from error
 
@@ -101,7 +103,9 @@ def content_of(request: Request) -> Value | Form | None:
         kind = media_type(request)
         if kind not in ("", FORM) and not is_json(kind) and type(error) is InvalidJSON:
             return text_of(request)
-        raise RequestRejected(400, f"the body is no valid JSON: {error}", closes=False) from error
+        raise RequestRejected(
+            400, f"request body is not valid JSON: {error}", closes=False
+        ) from error
 
 
 def media_type(request: Request) -> str:
@@ -151,7 +155,7 @@ def parse_query(query: str) -> list[tuple[str, str]]:
     """Return the pairs of a query or form in order; a name without `=` has the value `""`."""
     parts = query.split("&", MAX_FIELDS)
     if len(parts) > MAX_FIELDS:
-        raise RequestRejected(413, f"a form of more than {MAX_FIELDS} fields", closes=False)
+        raise RequestRejected(413, f"the form has more than {MAX_FIELDS} fields", closes=False)
     pairs = []
     for part in parts:
         if part:

@@ -83,9 +83,9 @@ class CorsPolicy:
             return
         page = request.headers.get(b"origin", b"elsewhere").decode("latin-1")
         if request.method in _SAFE:
-            reason = f"pages of {page} may not call '{changes}', which changes something"
+            reason = f"origin {page} may not call '{changes}', which has side effects"
         else:
-            reason = f"pages of {page} may not call this node: [serve] cors does not list them"
+            reason = f"origin {page} may not call this node: [serve] cors does not list it"
         raise RequestRejected(403, reason, closes=False)
 
     def headers_for(self, request: Request, response: Response) -> Headers:

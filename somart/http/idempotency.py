@@ -177,7 +177,7 @@ class IdempotencyStore:
     ) -> None:
         if len(response.body) > LARGEST_ANSWER:
             raise SomaError(
-                f"an answer of {len(response.body)} bytes is too large for an Idempotency-Key: "
+                f"a response of {len(response.body)} bytes is too large for an Idempotency-Key: "
                 f"at most {LARGEST_ANSWER}"
             )
         record = [

@@ -52,7 +52,7 @@ def parse_multipart(request: Request) -> Form:
 def _check_limits(body: bytes, boundary: bytes) -> None:
     parts = (b"\r\n" + body).split(b"\r\n--%b\r\n" % boundary, MAX_PARTS + 1)[1:]
     if len(parts) > MAX_PARTS:
-        raise RequestRejected(413, f"a form of more than {MAX_PARTS} fields", closes=False)
+        raise RequestRejected(413, f"the form has more than {MAX_PARTS} fields", closes=False)
     if sum(len(part.partition(b"\r\n\r\n")[0]) for part in parts) > MAX_HEADER_BYTES:
         reason = f"the headers of a form's fields have more than {MAX_HEADER_BYTES} bytes"
         raise RequestRejected(413, reason, closes=False)

@@ -43,7 +43,7 @@ _BYTES: Json = {"type": "string", "format": "binary"}
 _ANY_STATUS = "default"
 _TOKEN = "token"
 _VARIABLE = re.compile(r"\{(\w+)\}")
-_ELSEWHERE = "All other paths are answered by the program itself (`on request`)."
+_ELSEWHERE = "All other paths are handled by `on request`."
 
 
 def document(
@@ -290,7 +290,7 @@ def _response(status: str, media: str, schema: Json) -> Json:
     try:
         phrase = HTTPStatus(int(status)).phrase
     except ValueError:
-        phrase = "Answered by the program"
+        phrase = "Response from the handler"
     if status == "204":
         return {"description": phrase}
     return {"description": phrase, "content": {media: {"schema": schema} if schema else {}}}
@@ -316,7 +316,7 @@ def _result(kind: Type) -> Json:
     if inner is kind:
         whole["required"] = ["result"]
     if isinstance(inner, String):
-        as_it_is = "A String that is JSON, as it is"
+        as_it_is = "A String that contains JSON, sent unchanged"
         others = [{**kind, "description": as_it_is} for kind in (_ANY_MAP, _ANY_LIST)]
         return {"anyOf": [whole, *others]}  # some tools do not support a list of types here
     return whole
@@ -341,7 +341,7 @@ _SCHEMAS: Json = {
             "error": {"description": "What went wrong"},
             "definite": {
                 "type": "boolean",
-                "description": "Whether it is certain that nothing has happened",
+                "description": "Whether the request certainly had no effect",
             },
         },
         "required": ["error"],
@@ -374,20 +374,20 @@ def _error_response(description: str, schema: str) -> Json:
 
 
 _SCHEMES: Json = {
-    "key": {"type": "http", "scheme": "bearer", "description": "A key of `soma auth new`"},
-    "header": {"type": "apiKey", "in": "header", "name": "X-API-Key", "description": "The same"},
+    "key": {"type": "http", "scheme": "bearer", "description": "An API key from `soma auth new`"},
+    "header": {"type": "apiKey", "in": "header", "name": "X-API-Key", "description": "An API key"},
 }
 """The security schemes. Sessions need none, since browsers send the cookie automatically."""
 
 _RESPONSES = {
-    "Refused": "The program has refused it; nothing has changed",
-    "Unknown": "It is not known who calls",
-    "Forbidden": "This caller, or a page of another origin, may not call this",
-    "Unreadable": "The request cannot be read",
-    "Foreign": "A page of another origin may not call this",
+    "Refused": "Rejected; the transaction was rolled back",
+    "Unknown": "Authentication required",
+    "Forbidden": "Missing role, or cross-origin request forbidden",
+    "Unreadable": "Malformed request",
+    "Foreign": "Cross-origin request forbidden",
     "TooLarge": "The body is too large",
     "Packed": "The body is compressed",
-    "Unfit": "What came does not fit the declared types; nothing was called",
-    "Failed": "The program has failed; nothing has changed",
-    "Later": "Not now: try again after `Retry-After` seconds",
+    "Unfit": "Validation failed; the handler did not run",
+    "Failed": "Internal error; the transaction was rolled back",
+    "Later": "Temporarily unavailable: retry after `Retry-After` seconds",
 }

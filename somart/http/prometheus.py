@@ -56,7 +56,9 @@ async def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> list[Metr
     if ready:  # otherwise the tables may not be loaded yet
         stored = await read_briefly(app, lambda hints: [*_entities(app), *_jobs(app, hints)])
     return [
-        MetricFamily("soma_ready", GAUGE, "Whether requests may come here.", [MetricSample(ready)]),
+        MetricFamily(
+            "soma_ready", GAUGE, "Whether this node is ready for requests.", [MetricSample(ready)]
+        ),
         *_calls(app),
         *_contention(app),
         *(stored or ()),
@@ -155,13 +157,15 @@ def _cluster(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
         [MetricSample(count, {"status": state}) for state, count in states.items()],
     )
     leads = status.get("leader") == status.get("node")
-    yield MetricFamily("soma_leader", GAUGE, "Whether this node leads.", [MetricSample(leads)])
+    yield MetricFamily(
+        "soma_leader", GAUGE, "Whether this node is the leader.", [MetricSample(leads)]
+    )
     unsent = status.get("outbox") or 0
     text = "Commits of this node that some member has not acknowledged."
     yield MetricFamily("soma_unsent_commits", GAUGE, text, [MetricSample(unsent)])
     consensus = status.get("consensus")
     if consensus:
-        text = "The revision of strong memory: nodes behind have a lower one."
+        text = "The revision of strong memory, which is lower on lagging nodes."
         yield MetricFamily("soma_revision", GAUGE, text, [MetricSample(consensus["revision"])])
     if "shards" in status:
         yield from _shards(status)
@@ -174,7 +178,7 @@ def _shards(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
     yield MetricFamily("soma_shard_rows", GAUGE, "Rows of sharded slots in a database.", rows)
     for key, text in (
         ("commits", "Transactions of this node that wrote to a database."),
-        ("cross_shard_commits", "Those of them that used several databases."),
+        ("cross_shard_commits", "Transactions of this node that used several databases."),
     ):
         yield MetricFamily(f"soma_{key}", COUNTER, text, [MetricSample(status[key], {}, "_total")])
 
@@ -185,7 +189,7 @@ def _process() -> Iterator[MetricFamily]:
     yield MetricFamily(
         "process_cpu_seconds", COUNTER, "CPU time.", [MetricSample(seconds, {}, "_total")]
     )
-    text = "Start of the process since the epoch."
+    text = "Start time of the process, in Unix seconds."
     yield MetricFamily("process_start_time_seconds", GAUGE, text, [MetricSample(_started[-1])])
     for name, text, value in (
         ("process_resident_memory_bytes", "Memory in use.", system.resident_bytes()),

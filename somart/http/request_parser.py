@@ -171,7 +171,7 @@ class RequestParser:
             elif not self._headers and self._wire > limits.target_bytes + limits.receive_bytes:
                 self.refusal = RequestRejected(414, "URL too long")
         elif self._wire > limits.framing_factor * (self._body_bytes + limits.receive_bytes):
-            self.refusal = RequestRejected(400, "too much framing for the body")
+            self.refusal = RequestRejected(400, "chunked encoding overhead is too large")
 
     # --- httptools callbacks ----------------------------------------------------------------------
 
@@ -203,7 +203,7 @@ class RequestParser:
         headers = self._headers
         version = self._parser.get_http_version()
         if version not in ("1.1", "1.0"):
-            raise RequestRejected(505, "only HTTP/1.1 and HTTP/1.0 are spoken here")
+            raise RequestRejected(505, "only HTTP/1.1 and HTTP/1.0 are supported")
         self._http10 = version == "1.0"
         if b"host" not in headers and not self._http10:
             raise RequestRejected(400, "missing header 'host'")
@@ -239,7 +239,7 @@ class RequestParser:
             raise RequestRejected(413, "request body too large")
         self._body.append(part)
         if len(self._body) > self._limits.body_chunks:
-            raise RequestRejected(400, "too much framing for the body")
+            raise RequestRejected(400, "chunked encoding overhead is too large")
 
     def on_message_complete(self) -> None:
         parser = self._parser

@@ -480,7 +480,7 @@ def path_of(request: Request) -> str:
     if not path.startswith("/"):
         scheme, separator, rest = path.partition("://")
         if not separator or scheme.lower() not in ("http", "https"):
-            raise RequestRejected(400, "unusable request target")
+            raise RequestRejected(400, "invalid request target")
         path = f"/{rest.partition('/')[2]}"
     if "#" in request.target:
         raise RequestRejected(400, "request target with a fragment")

@@ -105,7 +105,7 @@ class StreamPipe:
             continue
 
     def release(self, step: int) -> None:
-        raise RuntimeError("a stream is not held")
+        raise RuntimeError("this pipe does not support inline handling")
 
     def try_receive(self, limit: int) -> bytes:
         return b""

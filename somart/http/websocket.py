@@ -135,7 +135,7 @@ class SocketSession:
     async def _accept(self) -> bool:
         handshake = await self._handshake()
         if handshake is None:
-            refusal = rejection_reply(426, "this port speaks WebSocket only")
+            refusal = rejection_reply(426, "this port accepts only WebSocket connections")
             refusal.headers = (("Sec-WebSocket-Version", "13"),)
             await self._pipe.send(encode(refusal, None, False))
             await self._pipe.linger()

@@ -54,7 +54,7 @@ class Calendar:
             for due in self._due(today + days * _DAY):
                 if due > ms:
                     return due
-        raise AssertionError("no month is that long")
+        raise AssertionError("the day of the month is out of range")
 
     def latest(self, ms: int) -> int:
         """Return the last due time at or before `ms`."""
@@ -63,7 +63,7 @@ class Calendar:
             for due in reversed(list(self._due(today - days * _DAY))):
                 if due <= ms:
                     return due
-        raise AssertionError("no month is that long")
+        raise AssertionError("the day of the month is out of range")
 
     def _due(self, day: date) -> Iterator[int]:
         if self._matches_day(day):

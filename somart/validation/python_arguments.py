@@ -20,7 +20,7 @@ def arguments_of(
     given = dict(zip(params, args, strict=False))
     for name in named:
         if name in given or name not in params:
-            why = "was given twice" if name in given else "is none of its parameters"
+            why = "was given twice" if name in given else "is not one of its parameters"
             raise type_error(f"{contract.name}({', '.join(params)}): '{name}' {why}")
     try:
         values = from_python({**given, **named})

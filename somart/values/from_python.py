@@ -40,7 +40,7 @@ def from_python(given: object) -> Value:
     if isinstance(given, int | float):
         return int(given) if isinstance(given, int) else float(given)
     raise type_error(
-        f"{kind.__name__} is no value of Soma: pass None, a bool, int, float, str or bytes, "
+        f"{kind.__name__} is not a Soma value: pass None, a bool, int, float, str or bytes, "
         "or a list or dict of these"
     )
 
@@ -62,7 +62,7 @@ def to_python(value: Value) -> Value:
 def _key(key: object) -> str:
     if isinstance(key, str):
         return str.__str__(key)
-    raise type_error(f"the keys of a Map are Strings, got {type(key).__name__}")
+    raise type_error(f"Map keys must be Strings, got {type(key).__name__}")
 
 
 def _variant(value: Variant) -> Variant:

@@ -146,7 +146,7 @@ def test_behind_https_the_cookie_is_secure(shop: Served) -> None:
 def test_a_missing_role_gives_403_with_its_name(shop: Served) -> None:
     customer = cookie_of(login(shop))
     answer = shop.ask("POST", "/refund/pen", headers=customer)
-    assert (answer.status, answer.json["error"]) == (403, "this takes the role admin or clerk")
+    assert (answer.status, answer.json["error"]) == (403, "requires role admin or clerk")
     admin = cookie_of(shop.ask("POST", "/promote/eve"))
     assert shop.ask("POST", "/refund/pen", headers=admin).status == 200
 

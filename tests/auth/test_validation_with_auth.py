@@ -133,7 +133,7 @@ def test_openapi_lists_security_and_omits_request_parameters(shop: Served) -> No
 def test_the_docs_page_accepts_a_key_where_required(shop: Served) -> None:
     page = shop.ask("GET", "/docs").body
     assert '<input id="key" type="password"' in page
-    assert page.count("Takes a session or a key, with the role admin.") == 2
+    assert page.count("Requires a session or an API key, with the role admin.") == 2
     assert "Signed by github." in page
     assert 'id="key"' not in Served("cell A { on f(req: Request) { 1 } }").ask("GET", "/docs").body
 

@@ -105,7 +105,7 @@ def test_rejections_say_what_is_wrong(package: tuple[ModuleType, Server]) -> Non
         ]
         with pytest.raises(client.ServiceError, match="500: division by zero"):
             shop.fail_()
-    with pytest.raises(ValueError, match="no address of a service: 'localhost:80'"):
+    with pytest.raises(ValueError, match="invalid service URL: 'localhost:80'"):
         client.Client("localhost:80")
     with pytest.raises(OSError, match="refused"), client.Client("http://127.0.0.1:1") as nobody:
         nobody.count()

@@ -211,7 +211,7 @@ def test_a_failure_without_a_trace_emits_no_test_and_reports_it(soma, cell) -> N
     done = soma("verify", path, "--emit-tests", "found")
     assert done.err.splitlines()[-2:] == [
         "tests: 0 written to found",
-        "tests: none for back: EF(done & EF(new)): there is no path to walk",
+        "tests: none for back: EF(done & EF(new)): the counterexample has no transitions",
     ]
 
 

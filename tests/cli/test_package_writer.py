@@ -55,7 +55,7 @@ def test_a_file_and_a_folder_can_replace_each_other(tmp_path: Path) -> None:
 
 def test_a_foreign_directory_is_rejected_whole(tmp_path: Path) -> None:
     (tmp_path / "thesis.tex").write_text("years")
-    with pytest.raises(UnmanagedFilesError, match="holds files that somac did not write"):
+    with pytest.raises(UnmanagedFilesError, match="contains files that somac did not write"):
         write_package({"a.py": "1"}, tmp_path)
     assert [p.name for p in tmp_path.iterdir()] == ["thesis.tex"]
 

@@ -53,7 +53,9 @@ def parse_keys(text: str, place: str) -> tuple[ApiKey, ...]:
         for entry in filter(None, map(str.strip, line.partition("#")[0].split(";"))):
             parts = _LINE.fullmatch(entry)
             if parts is None:
-                raise ValueError(f"{place}, line {number}: no key as `soma auth new` writes it")
+                raise ValueError(
+                    f"{place}, line {number}: invalid key entry; create one with `soma auth new`"
+                )
             roles = () if parts[2] == "-" else tuple(parts[2].split(","))
             found.append(ApiKey(parts[1], roles, parts[3]))
     return tuple(found)

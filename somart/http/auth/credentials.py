@@ -114,7 +114,7 @@ def _persistent_secret(path: Path) -> bytes:
         write_atomic(path, made)
         return made
     except OSError as error:
-        reason = f"cannot keep the secret of sessions in '{path}': {error.strerror}"
+        reason = f"cannot store the session secret in '{path}': {error.strerror}"
         raise MissingSecret(f'{reason}; or name one: [auth] secret = "env:NAME"') from None
 
 
@@ -130,8 +130,8 @@ def _keys(
             return ApiKeyStore(keys_in_file(path, log))
         found = parse_keys(secret_of(reference, place, environment), reference)
     except FileNotFoundError:
-        hint = "`soma auth new NAME --keys FILE` makes a key, and the file"
-        raise MissingSecret(f"{place} in soma.toml: there is no '{path}': {hint}") from None
+        hint = "`soma auth new NAME --keys FILE` creates a key and the file"
+        raise MissingSecret(f"{place} in soma.toml: '{path}' does not exist: {hint}") from None
     except (OSError, ValueError) as error:
         raise MissingSecret(f"{place} in soma.toml: {error}") from None
     return ApiKeyStore(lambda: found)

@@ -58,7 +58,7 @@ def secret_of(reference: str, place: str, environment: Mapping[str, str] | None 
     found = (os.environ if environment is None else environment).get(name, "").strip()
     if not found:
         raise MissingSecret(
-            f"{place} in soma.toml wants the environment variable {name}, which is not set: "
+            f"{place} in soma.toml requires the environment variable {name}, which is not set: "
             f"start with `{name}=… soma serve …`"
         )
     return found
