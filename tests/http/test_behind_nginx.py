@@ -51,12 +51,14 @@ http {
 """
 
 
-def configuration(folder: Path, port: int, running: RunningNode) -> str:
+def configuration(folder: Path, port: int, running: RunningNode, bare: bool) -> str:
     """Return the documented nginx configuration, adapted to these ports and to loopback."""
     shown = re.search(r"^```nginx\n(.*?)^```$", PAGE.read_text("utf-8"), re.M | re.S)
     assert shown is not None
     sockets = running.line("websocket:").rpartition(":")[2]
     locations = shown[1].replace(":8080", f":{running.port}").replace(":8081", f":{sockets}")
+    if bare:
+        locations = re.sub(r"proxy_set_header .*", "", locations)
     text = AROUND.replace("PREFIX", str(folder)).replace("USER", getpass.getuser())
     if (folder / "tls.pem").exists():
         locations += f"ssl_certificate {folder}/tls.pem; ssl_certificate_key {folder}/tls.pem;"
@@ -65,12 +67,12 @@ def configuration(folder: Path, port: int, running: RunningNode) -> str:
 
 
 @contextmanager
-def nginx_before(running: RunningNode, folder: Path) -> Iterator[int]:
+def nginx_before(running: RunningNode, folder: Path, bare: bool = False) -> Iterator[int]:
     """Run nginx as a subprocess and yield its port. It uses TLS if `folder` has `tls.pem`."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port: int = probe.getsockname()[1]
     file = folder / "nginx.conf"
-    file.write_text(configuration(folder, port, running), "utf-8")
+    file.write_text(configuration(folder, port, running, bare), "utf-8")
     process = subprocess.Popen([str(NGINX), "-p", str(folder), "-c", str(file)])
     try:
         deadline = time.monotonic() + START_SECONDS
@@ -166,3 +168,22 @@ def test_a_browser_logs_in_and_opens_a_websocket_over_tls(tmp_path: Path) -> Non
         assert (page.evaluate(CALL, "/me"), page.evaluate(TALK)) == (200, "heard hello")
         assert page.evaluate(CALL, "/logout") == 200
         assert (page.evaluate(CALL, "/me"), page.evaluate(TALK)) == (401, "closed")
+
+
+@pytest.mark.skipif(CHROMIUM is None, reason="needs the command `chromium`")
+def test_a_bare_proxy_does_not_publish_the_dashboard_in_edition_2028(tmp_path: Path) -> None:
+    (tmp_path / "club.cell").write_text(CLUB)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "club"\nedition = "2028"\n')
+    soma = [sys.executable, "-m", "somac"]
+    with (
+        node(tmp_path / "data", program=[*soma, "serve", str(tmp_path / "club.cell")]) as running,
+        nginx_before(running, tmp_path, bare=True) as port,
+        opened_browser() as browser,
+    ):
+        page = browser.new_page()
+        for path in ("", "state", "cluster"):
+            assert page.request.get(f"http://127.0.0.1:{port}/__soma/{path}").status == 403
+        with page.expect_response("**/events") as updates:
+            page.goto(running.line("dashboard:").split()[-1])
+        assert updates.value.status == 200
+        subprocess.run([*soma, "top", f"localhost:{running.port}"], check=True, capture_output=True)
