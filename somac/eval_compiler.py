@@ -78,7 +78,7 @@ def _parsed(code: str, params: Sequence[str]) -> n.Handler:
     parsed = parse(source)
     end = source.text.index("\n") + len(code) + 1
     if all(one.span and one.span.start > end for one in parsed.diagnostics) and not parsed.module:
-        raise Rejected("the code ends too early: a bracket, a quote or an operand is missing")
+        raise Rejected("unexpected end of input: a bracket, a quote or an operand is missing")
     _reject(parsed.diagnostics)
     match parsed.module:
         case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), ()):
@@ -125,7 +125,7 @@ def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:
     if wanted:
         named = [cell for cell in cells if cell.name == wanted]
         if not named:
-            raise Rejected(f"no cell '{wanted}': there are {', '.join(c.name for c in cells)}")
+            raise Rejected(f"no cell '{wanted}': the cells are {', '.join(c.name for c in cells)}")
         return named[0]
     for name in (node.name for node in walk(handler.body) if isinstance(node, n.Name)):
         owners = [cell for cell in cells if name in slots_of(cell)]

@@ -67,9 +67,7 @@ def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
     refused = difference(digests_of(old), digests_of(new))
     if refused is not None and all(one.weight == "adds" for one in found):
-        found.append(
-            MigrationFinding("stop", f"nodes of both would not talk to each other: {refused}")
-        )
+        found.append(MigrationFinding("stop", f"old and new nodes cannot communicate: {refused}"))
     order: tuple[Weight, ...] = ("breaks", "stop", "adds")
     return tuple(sorted(found, key=lambda one: order.index(one.weight)))
 
@@ -82,7 +80,7 @@ def _compare_migrations(old: Schema, new: ProgramSpec) -> Iterator[MigrationFind
         lacking = last_lacking(cell.soma_migrations or ())
         if done > max(numbers, default=0) or (done < lacking and path in old.cells):
             text = f"'{cell.soma_name}' lacks migration {max(done, lacking)}"
-            yield MigrationFinding("breaks", text, "put it back")
+            yield MigrationFinding("breaks", text, "restore the migration")
         for number in pending:
             text = f"migration {number} of '{cell.soma_name}'"
             if old.edition is None and cell.soma_scale is not None and path in old.cells:
@@ -145,27 +143,32 @@ def _compare_scale(
     if before is None or after is None:
         if before is not None:
             yield MigrationFinding(
-                "breaks", f"'{path}' is no longer scaled: each node would go its own way", _FRESH
+                "breaks", f"'{path}' is no longer scaled: the nodes' data would diverge", _FRESH
             )
         elif after is not None:
             yield MigrationFinding(
                 "stop",
-                f"'{path}' is scaled now: its memory was each node's own until now",
-                "start with the node whose data shall count, and join others with --discard-local",
+                f"'{path}' is now scaled: its memory was previously local to each node",
+                "start the node whose data you want to keep, and join the others with"
+                " --discard-local",
             )
         return
     if before.consistency != after.consistency:
         strong = _STRONG in (before.consistency, after.consistency)
-        text = f"consistency of '{path}': {before.consistency} is {after.consistency} now"
+        text = f"consistency of '{path}' changes from {before.consistency} to {after.consistency}"
         yield MigrationFinding("breaks" if strong else "stop", text, _FRESH if strong else _STOP)
     if before.shards != after.shards:
         was, now = (", ".join(scale.shards) or "none" for scale in (before, after))
-        text = f"shard of '{path}': {was} is {now} now"
-        yield MigrationFinding("breaks", f"{text}: keys would lie on the wrong nodes", _RESHARD)
+        text = f"shard of '{path}' changes from {was} to {now}"
+        yield MigrationFinding(
+            "breaks", f"{text}: keys would be stored on the wrong nodes", _RESHARD
+        )
     for name in ("replicas", "tolerance"):
         one, other = getattr(before, name), getattr(after, name)
         if one != other:
-            yield MigrationFinding("stop", f"{name} of '{path}': {one} is {other} now", _STOP)
+            yield MigrationFinding(
+                "stop", f"{name} of '{path}' changes from {one} to {other}", _STOP
+            )
 
 
 def _first_log(old: Mapping[str, Scale], new: Mapping[str, Scale]) -> Iterator[MigrationFinding]:
@@ -174,7 +177,7 @@ def _first_log(old: Mapping[str, Scale], new: Mapping[str, Scale]) -> Iterator[M
         return
     for path, scale in new.items():
         if scale.consistency == _STRONG and path not in old:
-            text = f"'{path}' is the first strong cell: a cluster that runs has no log for it"
+            text = f"'{path}' is the first strong cell: the running cluster has no Raft log for it"
             yield MigrationFinding("breaks", text, _FRESH)
             return
 
@@ -185,7 +188,7 @@ def _first_log(old: Mapping[str, Scale], new: Mapping[str, Scale]) -> Iterator[M
 def _changed_properties(where: str, old: Any, new: Any) -> Iterator[MigrationFinding]:
     before, after = _properties(old), _properties(new)
     for prop in sorted(before ^ after):
-        verb = "gone" if prop in before else "new"
+        verb = "removed" if prop in before else "new"
         yield MigrationFinding("stop", f"{where}: [{prop}] is {verb}", _STOP)
 
 
@@ -216,8 +219,8 @@ def _changed_machine(where: str, old: MachineDecl, new: MachineDecl) -> Iterator
             "*",
         }:
             stuck = not any(one in (source, "*") for one, _ in after) and source != "*"
-            hint = f"instances in '{source}' would stay there for ever" if stuck else ""
-            yield MigrationFinding("stop", f"{where}: {arrow} is gone", hint or _STOP)
+            hint = f"instances in '{source}' could never leave that state" if stuck else ""
+            yield MigrationFinding("stop", f"{where}: {arrow} is removed", hint or _STOP)
     for ends, arrow in after.items():
         if ends not in before:
             yield MigrationFinding("adds", f"{where}: {arrow} is new")

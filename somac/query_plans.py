@@ -41,8 +41,8 @@ after a restart if the slot is in memory, and after a power failure or a Raft sn
 _ENCRYPTED = "only while the slot fits in the cache: an encrypted slot has no index on disk"
 _MERGED = "on every node; this node merges their results"
 _HELP = (
-    "an index could answer comparisons of a field at the beginning of the lambda:",
-    "filter(o => o.status == s && …), and so with find, any and count",
+    "an index can be used if the lambda starts with a field comparison:",
+    "filter(o => o.status == s && …); the same applies to find, any and count",
 )
 
 
@@ -127,7 +127,7 @@ def _page(page: PagedRead) -> str:
 def _by_item(condition: ColumnPredicate) -> tuple[str, ...]:
     return (
         f"reads the rows whose {condition.column} contains {expr_text(condition.value)}",
-        f"by an index of the items of {condition.column}; on PostgreSQL, it reads all rows",
+        f"using an index on the items of {condition.column}; on PostgreSQL, it reads all rows",
     )
 
 
@@ -159,7 +159,7 @@ def _lines(
     else:
         yield _selection(one, storage)
         where = f" {_MERGED}" if storage.sharded else ""
-        yield f"by an index of {' and '.join(map(_column, columns))}{where}"
+        yield f"using an index on {' and '.join(map(_column, columns))}{where}"
         if storage.encrypted_on_disk:
             yield _ENCRYPTED
     if storage.sharded and one is not None and any(map(is_state, one.columns)):
@@ -170,14 +170,14 @@ def _selection(one: Asking, storage: _Storage) -> str:
     """Describe the rows that an index selects."""
     rows = "" if isinstance(one, GroupCountQuery) else _rows(one.conditions)
     if isinstance(one, GroupCountQuery):
-        return f"counts the rows of each {one.column}, and reads none"
+        return f"counts the rows per {one.column} without reading them"
     if isinstance(one, TopNQuery):
-        order = f"in the order of {one.order}" if one.order else "in the order of their keys"
+        order = f"ordered by {one.order}" if one.order else "ordered by key"
         if one.descending:
-            order += ", the last ones first"
+            order += ", descending"
         first = "row" if one.most is None else f"{_skipped(one)}{expr_text(one.most)} rows"
         return f"reads the first {first} {rows}{order}"
-    until = ", up to the first one that fits" if one.few and not storage.sharded else ""
+    until = ", stopping at the first match" if one.few and not storage.sharded else ""
     return f"reads the rows {rows.rstrip()}{until}"
 
 
@@ -211,8 +211,8 @@ def _declared(program: Program, line: int | None) -> Iterator[str]:
                 name = slot.span.source.path.rsplit("/", 1)[-1]
                 asking = ", ".join(users.get((id(slot), columns), ())) or "no handler yet"
                 yield (
-                    f"{name}:{slot.span.line}  {cell.name}  {slot.name}\n"
-                    f"    keeps an index of {' and '.join(columns)}, used by {asking}"
+                    f"{name}:{slot.span.line}  {cell.name}  {slot.name}\n    has an index on"
+                    f" {' and '.join(columns)}, used by {asking}"
                 )
 
 

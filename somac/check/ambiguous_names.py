@@ -51,5 +51,8 @@ def ambiguous_calls(context: CheckContext, body: Body) -> Iterator[tuple[str, n.
 
 def _ambiguous(what: str, name: str, cells: list[n.Cell], node: n.Node, fix: str) -> Diagnostic:
     names = ", ".join(f"'{cell.name}'" for cell in cells)
-    message = f"{what} '{name}' is ambiguous: the cells {names} define it, and their order decides"
+    message = (
+        f"{what} '{name}' is ambiguous: cells {names} define it, and source order decides which is"
+        " used"
+    )
     return advice("A349", message, node, fix)

@@ -94,7 +94,7 @@ def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix:
 
 def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> Diagnostic:
     """Return a `✓ …` note, which is not counted in the summary."""
-    fix = "nothing to do: this is proven"
+    fix = "no action is needed"
     return Diagnostic(
         code, Severity.NOTE, message, node.span, fix=fix, notes=tuple(notes), counted=False
     )

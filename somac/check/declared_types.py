@@ -104,7 +104,7 @@ def _suspicious_type_names(program: Program) -> Iterator[Diagnostic]:
                 continue
             near = _ELSEWHERE.get(ref.name.lower()) or misspelt(ref.name, BUILT_IN)
             if near is not None and misspelt(ref.name, declared) is None:
-                message = f"'{ref.name}' is no type, and is not checked (did you mean '{near}'?)"
+                message = f"unknown type '{ref.name}' is not checked (did you mean '{near}'?)"
                 yield advice("A345", message, ref, f"write `{near}`")
 
 
@@ -112,7 +112,10 @@ def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
     seen: set[str] = set()
     for param in handler.params:
         if param.name in seen:
-            message = f"'{handler.name}' has two parameters '{param.name}': the first one is lost"
+            message = (
+                f"'{handler.name}' has a duplicate parameter '{param.name}', which shadows the"
+                " first"
+            )
             yield advice("A346", message, param, f"rename one `{param.name}`")
         seen.add(param.name)
 
@@ -125,7 +128,7 @@ def _records(program: Program) -> Iterator[Diagnostic]:
         for record in sections(cell, n.RecordFields):
             yield from _fields(cell, record)
             if cell.name in seen:
-                message = f"there is another type '{cell.name}'"
+                message = f"duplicate definition of type '{cell.name}'"
                 yield error("E185", "other", message, cell, f"rename `cell type {cell.name}`")
         seen.add(cell.name)
 
@@ -138,8 +141,8 @@ def _fields(cell: n.Cell, record: n.RecordFields) -> Iterator[Diagnostic]:
             yield error("E185", "other", message, field, f"rename or remove one '{field.name}'")
         if field.name in HIDDEN_FIELDS:
             gives = field.name if field.name in ("keys", "values") else "number"
-            message = f"`x.{field.name}` gives the {gives} of all fields, not this one"
-            fix = f'rename it, or read it by `x.get("{field.name}")`'
+            message = f"`x.{field.name}` returns the {gives} of the whole record, not this field"
+            fix = f'rename it, or read it with `x.get("{field.name}")`'
             yield advice("A351", message, field, fix)
         seen.add(field.name)
 
@@ -148,6 +151,6 @@ def _defaults(params: tuple[n.Param, ...], program: Program) -> Iterator[Diagnos
     for param in params:
         if param.default is not None:
             for found in type_mismatches(param.type, param.default, program):
-                message = f"the default of '{param.name}' does not fit: {found.problem}"
+                message = f"invalid default for '{param.name}': {found.problem}"
                 fix = f"give '{param.name}' a default of type {param.type.name}"
                 yield error("E187", "other", message, param, fix)

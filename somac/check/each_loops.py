@@ -78,14 +78,14 @@ def _body(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
         if id(node) not in running:
             continue  # inside an interpolation that is left as literal text
         if id(node) not in standing:
-            yield _misplaced(node, around or "an `if` or `match` that something follows")
+            yield _misplaced(node, around or "an `if` or `match` that is not the last statement")
         if not node.size:
             yield error(
                 "E224",
                 "other",
-                "an `each` of 0 items in one transaction never gets on",
+                "the batch size of `each` must be at least 1",
                 node,
-                "write how many items one transaction takes, say `each 1000`",
+                "specify the number of items per transaction, such as `each 1000`",
             )
         yield from _unrepeatable(node, body, resolution)
 
@@ -94,10 +94,9 @@ def _misplaced(node: n.Each, around: str) -> Diagnostic:
     return error(
         "E221",
         "other",
-        f"an `each` cannot stand in {around}: it ends the transaction of its handler",
+        f"`each` is not allowed in {around}, because it commits the handler's transaction",
         node,
-        "let it stand in the body of the handler itself, or in a branch of the `if` or `match` that"
-        " ends it",
+        "move it to the top level of the handler, or into a branch of its final `if` or `match`",
     )
 
 
@@ -123,10 +122,10 @@ def _unrepeatable(each: n.Each, body: Body, resolution: Resolution) -> Iterator[
         yield error(
             "E222",
             "other",
-            f"{word} cannot leave an `each`: the steps before are committed",
+            f"{word} cannot exit an `each`, because earlier batches are already committed",
             node,
-            "fail with `require`, which undoes this step and ends the import; `continue` goes on"
-            " with the next item",
+            "use `require` to roll back this batch and stop the loop, or `continue` to skip the"
+            " item",
         )
     scopes = resolution.scopes(body)
     own = scopes.functions.get(id(each.step))
@@ -136,9 +135,11 @@ def _unrepeatable(each: n.Each, body: Body, resolution: Resolution) -> Iterator[
             yield error(
                 "E222",
                 "other",
-                f"an `each` cannot assign to '{var.name}' of its handler: a step may run again",
+                f"`each` cannot assign to the outer variable '{var.name}', because a batch may be"
+                " retried",
                 node,
-                f"write `let {var.name} = …` for a variable of one item, or keep it in a slot",
+                f"declare a per-item variable with `let {var.name} = …`, or store the value in a"
+                " slot",
             )
 
 
@@ -172,9 +173,8 @@ def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
                 yield error(
                     "E223",
                     "other",
-                    f"'{name}' has an `each`, and so is several transactions: it cannot be part of"
-                    " its caller's",
+                    f"'{name}' uses `each`, so it cannot run inside its caller's transaction",
                     step.node,
-                    f"call '{name}' from outside, or write the `each` here around a handler that"
-                    " stores one item",
+                    f"call '{name}' from a client, or move the `each` here and call a handler for"
+                    " each item",
                 )

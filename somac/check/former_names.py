@@ -86,5 +86,5 @@ def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
         fix = "write a number, a string, a Bool, a variant without fields, or a List or Map of them"
         yield error("E382", "other", message, field.default, fix)
     for found in type_mismatches(field.type, field.default, program):
-        message = f"the default of '{field.name}' does not fit: {found.problem}"
+        message = f"invalid default for '{field.name}': {found.problem}"
         yield error("E187", "other", message, field, found.fix)

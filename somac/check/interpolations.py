@@ -57,7 +57,8 @@ def _check_interpolation(
         if hole.error is not None and hole.text.strip():
             yield advice(
                 "A302",
-                f"'{{{hole.text}}}' is no expression ({hole.error}): it stays literal text",
+                f"'{{{hole.text}}}' is not a valid expression ({hole.error}) and is not"
+                " interpolated",
                 hole,
                 "write an expression between the braces, or leave it as text",
             )
@@ -67,10 +68,10 @@ def _check_interpolation(
     if late is not None:
         yield advice(
             "A301",
-            f"'{{{hole.text}}}' stays literal text: `{late}` is not called in braces, where pages"
-            " have functions of their own",
+            f"'{{{hole.text}}}' is not interpolated: calling `{late}` inside a string requires an"
+            " edition",
             hole,
-            f"put it into a variable before this string: `let value = {hole.text.strip()}`",
+            f"assign it to a variable first: `let value = {hole.text.strip()}`",
         )
         return
     certain = [d for d in names.judge(hole.expr, None) if d.severity is Severity.ERROR]
@@ -89,17 +90,18 @@ def _check_interpolation(
         yield Diagnostic(
             "E208",
             Severity.ERROR,
-            f"'{{{hole.text}}}' stays literal text: {first.finding.message}",
+            f"'{{{hole.text}}}' is not interpolated: {first.finding.message}",
             hole.span,
             hint=f"did you mean '{first.near}'?",
-            fix=f'write `{first.near}`, or keep the braces apart: "{{" + "{first.name}}}"',
+            fix=f'write `{first.near}`, or split the string for literal braces: "{{" +'
+            f' "{first.name}}}"',
         )
         return
     yield advice(
         "A301",
-        f"'{{{hole.text}}}' stays literal text: {first.finding.message}",
+        f"'{{{hole.text}}}' is not interpolated: {first.finding.message}",
         hole,
-        "bind the name before this string, or leave it for `render`",
+        "define the variable before this string, unless it is a placeholder for `render`",
         first.finding.hint,
     )
 

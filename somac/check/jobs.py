@@ -58,7 +58,7 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
             "A332",
             "jobs are lost at a restart: no slot of the program is [persistent]",
             stored[0].node,
-            "mark the memory that must last as `[persistent]`: jobs are then stored with it",
+            "mark a slot as `[persistent]`, which also makes jobs persistent",
         )
 
 
@@ -70,11 +70,11 @@ def _missing_callback(call: JobCall) -> Iterator[Diagnostic]:
         return
     if call.failed is None and policy_of(call.node).get("tries") == 0:
         return  # retried forever, so it never fails permanently
-    ending, last = (FAILED, "error") if call.failed is None else (DONE, "answer")
-    why = "may fail for good" if call.failed is None else "yields an answer"
+    ending, last = (FAILED, "error") if call.failed is None else (DONE, "result")
+    why = "may fail permanently" if call.failed is None else "returns a result"
     yield advice(
         "A330",
-        f"`later {callee.name}(…)` {why}, and no handler '{callee.name}{ending}' hears of it",
+        f"`later {callee.name}(…)` {why}, but there is no callback '{callee.name}{ending}'",
         call.node,
         f"add `on {callee.name}{ending}({_params(callee)}{last}: Map)`",
     )
@@ -97,8 +97,8 @@ def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
                 name = step.callee.name
                 yield advice(
                     "A331",
-                    f"'{name}' is [outside], and is called here within a transaction: what"
-                    " it has done stays done if that fails",
+                    f"[outside] handler '{name}' is called inside a transaction: a rollback does"
+                    " not undo its effects",
                     step.node,
                     f"write `later {name}(…)`",
                 )
@@ -124,25 +124,25 @@ def _call(call: JobCall, program: Program) -> Iterator[Diagnostic]:
         near = nearest(node.name, {h for cell in program.all_cells for h in handlers_of(cell)})
         word = "cancel" if call.cancels else "later"
         fix = f"write `{word} {near}(…)`" if near else f"add `on {node.name}(…) [{OUTSIDE}]`"
-        yield error("E250", "other", f"no handler '{node.name}' to be called later", node, fix)
+        yield error("E250", "other", f"undefined job handler '{node.name}'", node, fix)
     elif not callee.takes(len(node.args)):
-        fix = f"give `{node.name}` what `on {node.name}(…)` takes"
+        fix = f"pass `{node.name}` the arguments that `on {node.name}(…)` declares"
         yield error("E203", "other", arity_message(callee, len(node.args)), node, fix)
     elif in_steps(callee.root) and not call.cancels:
         yield error(
             "E252",
             "other",
-            f"'{callee.name}' has an `each`, and so is several transactions: after a crash nobody"
-            " would go on with the rest",
+            f"'{callee.name}' uses `each` and cannot run as a job: it would not resume after a"
+            " crash",
             node,
-            "write the `each` here, around a `later` for each item",
+            "move the `each` here, and enqueue one job per item with `later`",
         )
 
 
 def _useless_cancel(call: JobCall) -> Diagnostic:
     name = call.node.name
-    message = f"`cancel {name}(…)` takes back what nobody stores: there is no `later {name}(…)`"
-    return error("E250", "other", message, call.node, f"take `cancel {name}(…)` out")
+    message = f"`cancel {name}(…)` has no effect: the program has no `later {name}(…)`"
+    return error("E250", "other", message, call.node, f"remove `cancel {name}(…)`")
 
 
 def _check_placement(call: JobCall) -> Iterator[Diagnostic]:
@@ -153,18 +153,18 @@ def _check_placement(call: JobCall) -> Iterator[Diagnostic]:
         yield error(
             "E253",
             "other",
-            f"`{word}` is a variable here: it is no word before a call",
+            f"variable `{word}` shadows the keyword of this statement",
             node,
-            "give the variable another name",
+            "rename the variable",
         )
     if body.kind not in STORING or is_outside(body):
         where = "an [outside] handler" if is_outside(body) else f"the {body.kind} of a cell"
         yield error(
             "E253",
             "other",
-            f"`{word}` cannot stand in {where}: it has no transaction that could store the call",
+            f"`{word}` is not allowed in {where}, because it needs a writable transaction",
             node,
-            "store it in the handler that takes the result",
+            "move it to the handler that receives the result",
         )
 
 
@@ -232,8 +232,8 @@ def _option(option: n.Option) -> Iterator[Diagnostic]:
         fix = f"write one of {', '.join(f'`{example}`' for _, example in _OPTIONS.values())}"
         yield error("E251", "other", message, option, fix)
     elif not known[0](option):
-        message = f"`{option.word}` of `later` takes something else"
-        yield error("E251", "other", message, option, f"write it like `{known[1]}`")
+        message = f"invalid value for option `{option.word}` of `later`"
+        yield error("E251", "other", message, option, f"use the form `{known[1]}`")
 
 
 # --- callbacks ------------------------------------------------------------------------------------
@@ -243,14 +243,15 @@ def _check_callbacks(call: JobCall) -> Iterator[Diagnostic]:
     """Check that the `_done` and `_failed` callbacks take the job's arguments plus one."""
     callee = call.callee
     assert callee is not None
-    for body, last in ((call.done, "answer: Map"), (call.failed, "error: Map")):
+    for body, last in ((call.done, "result: Map"), (call.failed, "error: Map")):
         if body is None or body.handler is None or body.takes(len(callee.params) + 1):
             continue
         wanted = ", ".join((*callee.params, last.partition(":")[0]))
         yield error(
             "E255",
             "other",
-            f"'{body.name}' is told what comes of `later {callee.name}(…)`: it takes ({wanted})",
+            f"callback '{body.name}' of `later {callee.name}(…)` must have the parameters"
+            f" ({wanted})",
             body.handler,
             f"write `on {body.name}({_params(callee)}{last})`",
         )

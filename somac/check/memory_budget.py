@@ -70,7 +70,7 @@ def check_budget(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
         yield error(
             "E165",
             "other",
-            f"scale: memory size '{entry.value}' in cell '{cell.name}' is not a size",
+            f"scale: invalid memory size '{entry.value}' in cell '{cell.name}'",
             entry,
             f"write the memory of cell '{cell.name}' as a whole number with Ki, Mi, Gi or Ti"
             ' (or K, M, G, T): "8Gi"',
@@ -166,7 +166,7 @@ def _verdict(
             f" {format_size(peak.bounded)}, but the following handlers call unbounded builtins so"
             " the proof is incomplete:"
         )
-        fix = f"bound these calls in cell '{cell.name}', or take the budget as an estimate"
+        fix = f"bound these calls in cell '{cell.name}', or treat the budget as an estimate"
         found = warning("W196", "\n".join((message, *shown)), entry, fix)
         return found
     if peak.total > budget:

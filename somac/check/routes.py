@@ -111,9 +111,12 @@ def _annotation_problem(handler: n.Handler) -> tuple[str, str] | None:
         near = nearest(method.upper(), METHODS)
         return f"unknown method '{method}'", f"write {near or 'one of ' + ', '.join(METHODS)}"
     if handler.name in ("request", "ws") or handler.name.startswith("_"):
-        return "`request`, `ws` and names that begin with `_` cannot have one", "rename the handler"
+        return (
+            "`request`, `ws` and names that begin with `_` cannot have a route",
+            "rename the handler",
+        )
     if handler.name in START_HOOKS and not handler.params:
-        return "the startup handler cannot have one", "rename the handler"
+        return "the startup handler cannot have a route", "rename the handler"
     if SIGNED in words and "{" in handler.routes[0].path:
         return "a signature does not cover path variables", "take these arguments from the body"
     if STATUS in words and not 200 <= (status_of(handler) or 0) <= 299:
@@ -131,7 +134,7 @@ def _path_problem(path: str) -> tuple[str, str] | None:
         return "the path has a query", "remove it: other parameters are read from the query"
     segments = path[1:].split("/")
     if segments[0] == _RESERVED:
-        return f"paths under /{_RESERVED} belong to the runtime", "choose another path"
+        return f"paths under /{_RESERVED} are reserved for the runtime", "choose another path"
     for segment in segments if segments[-1] else segments[:-1]:
         if not (_VARIABLE.fullmatch(segment) or _LITERAL.fullmatch(segment)):
             fix = "write either plain text or one `{parameter}` between two slashes"
@@ -205,13 +208,13 @@ def _check_error_handlers(
 ) -> Iterator[Diagnostic]:
     for handler in handlers:
         if handler is not handlers[0]:
-            problem, fix = f"is the second, after '{handlers[0].name}'", "keep only one"
+            problem, fix = f"duplicates '{handlers[0].name}'", "keep only one"
         elif handler.routes:
             problem, fix = "cannot have a route", "remove the route"
         elif len(handler.params) != 1 or program.requests(handler):
             problem, fix = "must take one parameter", f"write `on {handler.name}(error: Map)`"
         elif id(handler.body) in writing:
-            problem, fix = "may write, but a rejected request changes nothing", "remove the write"
+            problem, fix = "may write, but must be read-only", "remove the write"
         else:
             continue
         yield error("E404", _KIND, f"error handler '{handler.name}' {problem}", handler, fix)

@@ -52,15 +52,15 @@ def _check_state_timeout(
         )
     elif len(having) > 1:
         names = " and ".join(f"'{machine.name}'" for machine in having)
-        hint = "give it another name in one of them"
+        hint = "rename the state in one of the machines"
         yield error("E292", "other", f"both {names} have a state '{state}'", after, hint)
     elif having[0].initial == state:
         yield error(
             "E293",
             "other",
-            f"nobody knows since when something is in the initial state '{state}'",
+            f"the initial state '{state}' cannot have a timeout, because it has no entry time",
             after,
-            f'add a state before it, and bring new ones in by transition(id, "{state}")',
+            f'add a new initial state, and enter this one with transition(id, "{state}")',
         )
 
 
@@ -69,12 +69,12 @@ def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
         hours, minutes = map(int, time.split(":"))
         if hours > 23 or minutes > 59:
             hint = "midnight is 00:00" if (hours, minutes) == (24, 0) else "from 00:00 to 23:59"
-            yield error("E291", "other", f"no clock shows {time}", calendar, hint)
+            yield error("E291", "other", f"invalid time of day {time}", calendar, hint)
     if calendar.day and calendar.day != n.LAST_DAY and not 1 <= calendar.day <= LONGEST_MONTH:
         yield error(
             "E291",
             "other",
-            f"no month has a day {calendar.day}",
+            f"invalid day of the month: {calendar.day}",
             calendar,
             "write a day from 1 to 31, or `last`",
         )
@@ -86,5 +86,5 @@ def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
     try:
         zone_of(calendar.zone)
     except UnknownZone as unknown:
-        hint = 'zones have the names of the IANA database: "Europe/Berlin", "UTC"'
+        hint = 'use an IANA time zone name, such as "Europe/Berlin" or "UTC"'
         yield error("E290", "other", str(unknown), calendar, hint)

@@ -92,7 +92,7 @@ class Routing(NamedTuple):
     def verdict(self) -> str:
         """The verdict as a phrase that follows the handler's name."""
         if self.causes:
-            return f"{'asks all' if self.scope == ALL else 'may span'} shards: {self.reason}"
+            return f"{'uses all' if self.scope == ALL else 'may span'} shards: {self.reason}"
         if self.scope == NONE:
             return "uses no shared memory"
         if not self.keys:

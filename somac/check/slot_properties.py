@@ -45,7 +45,7 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
         promise="all readers see the same order of writes",
     ),
     PropertyInfo(
-        "eventual", CONSISTENCY, ("consistent", "local"), promise="copies converge in the end"
+        "eventual", CONSISTENCY, ("consistent", "local"), promise="replicas converge eventually"
     ),
     PropertyInfo("local", CONSISTENCY, ("consistent", "eventual"), promise="stays on one node"),
     PropertyInfo(
@@ -65,7 +65,7 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
         parameterised=True,
         promise="entries are kept for a time",
     ),
-    PropertyInfo("capacity", parameterised=True, promise="at most so many entries"),
+    PropertyInfo("capacity", parameterised=True, promise="limits the number of entries"),
     PropertyInfo(
         "evict",
         None,
@@ -73,7 +73,7 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
         (),
         ("capacity",),
         parameterised=True,
-        promise="a full slot makes room by this rule",
+        promise="the eviction policy of a full slot",
     ),
     PropertyInfo(
         "replicated",
@@ -81,20 +81,20 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
         (),
         ("persistent",),
         parameterised=True,
-        promise="so many copies are kept",
+        promise="the number of stored copies",
     ),
     PropertyInfo("encrypted", promise="data is encrypted at rest"),
     PropertyInfo("sampled", promise="reads may be sampled"),
-    PropertyInfo("max_key_bytes", promise="the longest key, for the memory budget"),
-    PropertyInfo("max_value_bytes", promise="the largest value, for the memory budget"),
-    PropertyInfo("max_element_bytes", promise="the largest log entry, for the memory budget"),
-    PropertyInfo("max_instances", promise="the most instances of a machine"),
+    PropertyInfo("max_key_bytes", promise="maximum key size, for the memory budget"),
+    PropertyInfo("max_value_bytes", promise="maximum value size, for the memory budget"),
+    PropertyInfo("max_element_bytes", promise="maximum log entry size, for the memory budget"),
+    PropertyInfo("max_instances", promise="maximum number of state machine instances"),
 )
 
 
 ADDED: tuple[PropertyInfo, ...] = (
-    PropertyInfo(INDEXED, parameterised=True, promise="rows are found by these fields"),
-    PropertyInfo(UNIQUE, parameterised=True, promise="no two rows agree in these fields"),
+    PropertyInfo(INDEXED, parameterised=True, promise="indexes the rows by these fields"),
+    PropertyInfo(UNIQUE, parameterised=True, promise="these fields are unique across rows"),
     PropertyInfo(REFERENCE, promise="every database holds all rows"),
 )
 """Properties added after the first release, whose names existing programs may already use.
@@ -261,7 +261,8 @@ def _implications(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
                     prop,
                     f"'{prop.name}' implies '{implied}', but '{implied}' contradicts other"
                     " properties on this slot",
-                    f"remove `{prop.name}` from slot '{slot.name}', or what excludes `{implied}`",
+                    f"remove `{prop.name}` from slot '{slot.name}', or the property that conflicts"
+                    f" with `{implied}`",
                 )
             else:
                 yield Diagnostic(

@@ -112,13 +112,13 @@ def _check_handler_annotation(note: str, handler: n.Handler) -> Iterator[Diagnos
     known = OF_HANDLERS if python_of(handler) is None else (*OF_HANDLERS, *OF_PYTHON)
     if word in OF_PYTHON and word in known:
         if word == "timeout" and not names:
-            message = f"'timeout' of handler '{handler.name}' takes a time"
+            message = f"'timeout' of handler '{handler.name}' requires a duration"
             yield error("E108", "invalid_properties", message, handler, "write `timeout(10s)`")
         return
     if word not in OF_HANDLERS and (not names or misspelt(word, OF_HANDLERS)):
         yield from _unused_annotation(word, known, f"handler '{handler.name}'", handler)
     elif word not in OF_HANDLERS:
-        message = f"'{word}(…)' means nothing on handler '{handler.name}'"
+        message = f"unknown annotation '{word}(…)' on handler '{handler.name}'"
         fix = f"write one of {', '.join(f'`{one}(…)`' for one in NAMED)}"
         yield error("E108", "invalid_properties", message, handler, fix)
     elif takes != bool(names):

@@ -56,7 +56,7 @@ def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator
     ]
     if slots:
         yield "### Memory"
-        yield _table(("slot", "holds", "properties", "what for"), slots)
+        yield _table(("slot", "holds", "properties", "description"), slots)
     for machine in sections(cell, n.Machine):
         yield from _machine(machine, machines.index(machine))
     helpers = set(map(id, unrouted_handlers(program)))
@@ -88,7 +88,7 @@ def _machine(machine: n.Machine, number: int) -> Iterator[str]:
     yield f"### State machine {_escape_markdown(machine.name)}"
     yield _comment(machine)
     yield f"drawing {number}"
-    yield f"It begins with `{machine.initial}`."
+    yield f"The initial state is `{machine.initial}`."
     arrows = [
         (
             _escape_markdown(a.source),
@@ -97,7 +97,7 @@ def _machine(machine: n.Machine, number: int) -> Iterator[str]:
         )
         for a in machine.transitions
     ]
-    yield _table(("from", "to", "only if"), arrows)
+    yield _table(("from", "to", "guard"), arrows)
 
 
 def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:

@@ -69,8 +69,8 @@ class FindingFormatter:
         first = failing[0]
         verb = "fails" if len(names) == 1 else "fail"
         sentence = (
-            f"{', '.join(names)} {verb} with an error of the program for an unknown id, where"
-            f" `require … else 404` would tell the caller: {first.error.message}"
+            f"{', '.join(names)} {verb} with a runtime error for an unknown id; consider `require"
+            f" … else 404`: {first.error.message}"
         )
         calls = tuple(self.lines(first.steps))
         return TracedFinding("warning", sentence, calls=calls, counted=False, way=first.steps)
@@ -78,7 +78,7 @@ class FindingFormatter:
     def _property_finding(self, demand: StateProperty, seen: CombinedResults) -> TracedFinding:
         name, place = demand.name, demand.place
         if demand.mistake:
-            sentence = f"not tried: {demand.mistake}"
+            sentence = f"not explored: {demand.mistake}"
             return TracedFinding("warning", sentence, name, place, is_malformed=True)
         broken = seen.broken.get(name)
         if broken is not None:
@@ -87,17 +87,17 @@ class FindingFormatter:
         if demand.wish:
             sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
             status = "fail" if sure and name not in seen.unmodeled else "warning"
-            return TracedFinding(status, f"nothing leads there {looked}", name, place)
+            return TracedFinding(status, f"not reached {looked}", name, place)
         for part in seen.missed:
             if demand.reads is None or demand.reads & part.written:
                 line = f"{part.place.source.path}:{part.place.line}"
-                sentence = f"no call that was tried gets through {line}, which may break it"
+                sentence = f"no explored call completes {line}, which may violate it"
                 steps = (f"Without that line it holds {looked}.",)
                 return TracedFinding("warning", sentence, name, part.place, steps, counted=False)
         if functions := seen.unmodeled.get(name):
-            sentence = f"it depends on {_python(functions)}, whose results were invented"
+            sentence = f"it depends on {_python(functions)}, whose results were stubbed"
             return TracedFinding(
-                "warning", sentence, name, place, (f"With those it holds {looked}.",)
+                "warning", sentence, name, place, (f"With the stubs it holds {looked}.",)
             )
         if seen.node_bounds is not None:
             looked += f"; on two nodes {describe_bounds(seen.node_bounds, brief=True)}"
@@ -116,27 +116,32 @@ class FindingFormatter:
         steps = broken.steps
         calls = tuple(self.lines(steps))
         if len(steps) > 1 and (names := self._forgotten(broken)):
-            calls += (f"# in one process (`soma serve`): each `run` forgets {', '.join(names)}",)
+            calls += (
+                "# run these in one process (`soma serve`): separate `run` commands do not"
+                f" preserve {', '.join(names)}",
+            )
         if demand.wish:
-            sentence = f"{count(len(steps), 'step')} lead{'s' if len(steps) == 1 else ''} there"
+            sentence = f"reached in {count(len(steps), 'step')}"
             return TracedFinding(
                 "pass", sentence, demand.name, demand.place, calls=calls, way=steps
             )
         after = f"after {count(len(steps), 'step')}" if steps else "from the start"
         sentence = f"{with_names(broken.why)} {after}"
         if any(step.stopped for step in steps):
-            sentence += ": an `each` lets others see, and change, what is half done"
+            sentence += ": `each` exposes partial results to concurrent calls"
         elif broken.needs_fault:
-            sentence += ": a restart forgets what is not [persistent]"
+            sentence += ": data that is not [persistent] is lost on restart"
         if assumed := broken.assumes:
-            sentence += f", with invented results of {_python(assumed)}"
+            sentence += f", with stubbed results of {_python(assumed)}"
         status = "warning" if broken.needs_fault or assumed else "fail"
         return TracedFinding(status, sentence, demand.name, demand.place, calls=calls, way=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:
         """Report a stuck entity. It is only a warning, because untried values may unblock it."""
         after = count(len(steps), "step")
-        sentence = f"a stays '{state}' after {after}: no call that was tried leads it on from there"
+        sentence = (
+            f"an entity remains in '{state}' after {after}: no explored call leaves this state"
+        )
         calls = tuple(self.lines(steps))
         return TracedFinding(
             "warning", sentence, calls=calls, counted=False, stuck=(machine, state)
@@ -148,11 +153,11 @@ class FindingFormatter:
         call = f"`{last.short}`" if last.handler else last.told.replace(" runs", "")
         if one.refused:
             why = one.error.message.removeprefix("require failed: ")
-            sentence = f"{call} can be refused: {why}"
+            sentence = f"{call} can be rejected: {why}"
         else:
             place = locate(one.error, self._sources)
             where = f" at {place.file}:{place.line}" if place is not None else ""
-            sentence = f"{call} can fail with an error of the program{where}: {one.error.message}"
+            sentence = f"{call} can fail with a runtime error{where}: {one.error.message}"
         calls = tuple(self.lines(one.steps))
         return TracedFinding(
             "warning", with_names(sentence), calls=calls, counted=not one.refused, way=one.steps
@@ -167,7 +172,7 @@ class FindingFormatter:
             remarks = [
                 f"as {step.user}" * bool(step.user),
                 f"on {step.node}" * bool(step.node and not step.told.startswith(step.node)),
-                *(f"for {name}, write what `uuid` has given" for name in made),
+                *(f"replace {name} with the value that `uuid` returned" for name in made),
                 _STOPPED[step.stopped],
                 *step.remarks,
             ]
@@ -186,7 +191,7 @@ class FindingFormatter:
 
 def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:
     """Describe the limits of a search. `brief` omits those that another one has already stated."""
-    states = "the one state" if bounds.states == 1 else f"all {bounds.states:,} states"
+    states = "the only state" if bounds.states == 1 else f"all {bounds.states:,} states"
     steps = "any number of steps" if bounds.exhausted else count(bounds.steps, "step")
     text = f"in {states} that {steps} reach{'es' * (bounds.exhausted or bounds.steps == 1)}"
     if not bounds.exhausted and bounds.longest > bounds.steps:
@@ -194,7 +199,7 @@ def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:
     limits = [f"{'id' if len(bounds.ids) == 1 else 'ids'} {join_names(bounds.ids, 'and')}"]
     limits += [] if brief else ["sampled values"]
     if bounds.stand_ins and not brief:
-        limits.append(f"stand-ins for {', '.join(bounds.stand_ins)}")
+        limits.append(f"stubs for {', '.join(bounds.stand_ins)}")
     return f"{text}, with {', '.join(limits if bounds.ids else limits[1:])}".removesuffix(", with ")
 
 

@@ -425,7 +425,9 @@ class ProgramExplorer:
         """Return notes about the handlers that were not explored."""
         if not self._left_out:
             return []
-        return [f"not explored, for want of values: {', '.join(self._left_out)}"]
+        return [
+            f"not explored, because no arguments could be generated: {', '.join(self._left_out)}"
+        ]
 
 
 def _undecided(demands: list[StateProperty], done: Done) -> list[StateProperty]:

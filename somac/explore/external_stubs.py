@@ -24,7 +24,7 @@ from somart.values import Value, text
 from ..frontend.builtins import BUILTINS, Effect
 from .trace_step import CLOCK, FAILURE, HTTP, PYTHON, RANDOM, Draw, Script
 
-LOST = "no answer (the explorer lets it fail)"
+LOST = "no response (injected failure)"
 PASSED = "\0passed"
 """The marker that instrumented handlers print before a block number (see `write_coverage`)."""
 COMPARED = "\0compared"
@@ -157,7 +157,7 @@ class StubEnvironment(ClockOverride):
         results = self.results.get(target) or [None]
         result = self.draw(PYTHON, target, [results[0], None, *results[1:]])
         if self.draws[-1].index == FAILURE:
-            return {"failed": f"{target} has failed (the explorer lets it fail)"}
+            return {"failed": f"{target} failed (injected failure)"}
         return handler_call.encode_outcome(target, result)
 
 

@@ -54,7 +54,7 @@ State = frozenset[int]
 BEGINNING = 1_767_225_600_000
 """The start time of every exploration: midnight UTC on 1 January 2026, in milliseconds."""
 
-ENDLESS = f"it does not end within {SECONDS:g} s"
+ENDLESS = f"timed out after {SECONDS:g} s"
 """The error message for a call that times out."""
 RUN_COST, RECALL_COST, FACT_COST = 45, 4, 1
 """The nominal microseconds of a call, of a memoized one, and of each fact in the state."""
@@ -342,10 +342,10 @@ class ModelWorld:
         try:
             result = body(*args)
             if isawaitable(result):
-                result = drive(result, "what is explored")
+                result = drive(result, "the explored program")
             if type(result) is Steps:
                 plan = self.interrupt(result) if self.interrupt else result
-                drive(within_async(plan), "what is explored")
+                drive(within_async(plan), "the explored program")
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
             if (check := self.app.loop.rules) is not None:

@@ -153,8 +153,8 @@ class StateProperties:
         for state in _statuses(rule) if asked else ():
             if state not in asked[0].decl.states:
                 return self._unknown_state_error(state) or (
-                    f"`get_status` asks the machine '{asked[0].decl.name}', which has no state"
-                    f" '{state}'; `together` speaks of several machines"
+                    f"`get_status` reads state machine '{asked[0].decl.name}', which has no state"
+                    f" '{state}'; use `together` to relate several machines"
                 )
         return ""
 
@@ -255,13 +255,13 @@ class StateProperties:
 
         def broken(_: Sequence[str]) -> str:
             twice = CURRENT.get().get(taken, f"{source} -> {target}")
-            return "" if twice is None else f"{twice.value} goes to '{target}' twice"
+            return "" if twice is None else f"{twice.value} enters '{target}' twice"
 
         mistake = self._unknown_state_error(*(state for state in (source, target) if state != "*"))
         if found is None:
-            mistake = f"'{arrow}' is no arrow: write it as \"from -> to\""
+            mistake = f"'{arrow}' is not a valid transition: expected \"from -> to\""
         elif not (mistake or machines):
-            mistake = f"no machine has the arrow {source} -> {target}"
+            mistake = f"no machine has the transition {source} -> {target}"
         return self._make_property("once", title, broken, mistake)
 
     def _reachability_test(self, state: str) -> Test:
@@ -323,12 +323,12 @@ def _test(rule: Callable[[str], Any], per_entity: bool) -> Test:
                 if isawaitable(holds):
                     holds = drive(holds, "a rule")
             except FAILURES as error:
-                return f"the rule itself fails{_entity_suffix(one)}: {as_soma_error(error)}"
+                return f"the rule raises an error{_entity_suffix(one)}: {as_soma_error(error)}"
             if holds is False:
                 return f"the rule is false{_entity_suffix(one)}"
             if holds is not True:
                 value = "()" if holds is None else text(holds)
-                return f"the rule is neither true nor false but {value}{_entity_suffix(one)}"
+                return f"the rule must return a Bool, but returns {value}{_entity_suffix(one)}"
         return ""
 
     return broken

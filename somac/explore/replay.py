@@ -33,7 +33,7 @@ def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
     place = ProgramExplorer(program, manifest)
     wanted = next((one for one in place.demands.all if one.name == demand), None)
     if wanted is None:
-        raise ValueError(f"{source} does not demand: {demand}")
+        raise ValueError(f"{source} has no such property: {demand}")
     environment = NODES if any(map(_ON_NODES.search, steps)) else FAULTS
     try:
         with place.model(environment, [wanted]) as model:

@@ -29,9 +29,7 @@ if TYPE_CHECKING:
     from somart.txn.program import ProgramSpec
 
 NODES = ("n1", "n2")
-_DELIVERIES = tuple(
-    f"{one} hears of what {other} has written" for one, other in (NODES, NODES[::-1])
-)
+_DELIVERIES = tuple(f"{one} receives the writes of {other}" for one, other in (NODES, NODES[::-1]))
 RECORDS_MAX = 1_000_000
 """Maximum log records per call. Records are numbered by timestamp, then by position in the call."""
 ID_BLOCK = 64

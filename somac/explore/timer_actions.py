@@ -321,7 +321,7 @@ class TimeActions:
                 asked = world.run(lambda: _then(ask(), answers.append))
                 why = asked.error or error_of(answers[0])
                 if not (why or any(draw.index for draw in world.luck.draws)):
-                    why = world.luck.draw(JOB, "the job", (None, "no answer"))
+                    why = world.luck.draw(JOB, "the job", (None, "no response"))
                 if why:
                     return world.run(failed(why), (), look)
                 is_heard = call.unique or find(call.handler + DONE) is not None
@@ -333,7 +333,7 @@ class TimeActions:
                 return outcome
             return world.run(failed(outcome.error), (), look)._replace(error=None)
 
-        told = f"the stored call of {call.runs}({', '.join(map(str, call.args))}) runs"
+        told = f"the job {call.runs}({', '.join(map(str, call.args))}) runs"
         return Action(TraceEvent(told), partial(self._as_job, key, attempt))
 
     def _as_job(

@@ -113,7 +113,7 @@ class NodeModel:
         for title in titles:
             steps = [step for state in reached for step in self._steps_titled(state, title)]
             if not steps and not self._may_be_skipped(title):
-                raise ValueError(f"this cannot happen here: {title}")
+                raise ValueError(f"this step is not enabled: {title}")
             reached = {step.state: step.node for step in steps[:BRANCHES_MAX]} or reached
         verdicts = (self.decided(state, node) for state, node in reached.items())
         reasons = [why for found in verdicts for one, why in found if one is demand]

@@ -117,7 +117,11 @@ class TraceEvent(Frozen):
 
 
 def current_title(title: str) -> str:
-    """Return a title that may be from version 0.1 in its current form."""
+    """Return a title that may be from a released version in its current form."""
+    title = re.sub(r"^the stored call of ", "the job ", title)
+    title = re.sub(
+        r"^(\w+) hears of what (\w+) has written", r"\1 receives the writes of \2", title
+    )
     return with_uuids(title.removesuffix(_OUTCOMES_OF_0_1))
 
 

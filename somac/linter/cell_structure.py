@@ -93,7 +93,7 @@ def empty_handler(place: LintContext) -> Iterator[Lint]:
             WARNING,
             handler.span.line,
             f"handler '{name}' is empty",
-            f"write what `on {name}` does, or remove it",
+            f"implement `on {name}`, or remove it",
         )
 
 
@@ -114,7 +114,7 @@ def private_helper(cell: n.Cell) -> Iterator[Lint]:
                 "private_helper",
                 INFO,
                 handler.span.line,
-                f"handler '{name}' is not referenced by `request`, and answers over HTTP as"
+                f"handler '{name}' is not referenced by `request`, but is exposed over HTTP as"
                 f" /{name}",
                 f"name it `_{name}` if it is a helper",
             )

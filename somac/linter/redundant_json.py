@@ -22,7 +22,7 @@ def redundant_to_json(place: LintContext) -> Iterator[Lint]:
                 "redundant_to_json",
                 WARNING,
                 node.args[-1].span.line,
-                f"redundant to_json(): slot '{slot}' keeps values of every kind as they are",
+                f"redundant to_json(): slot '{slot}' can store values of any type",
                 f"pass the value itself to {slot}.{node.name}()",
             )
 
@@ -39,6 +39,6 @@ def redundant_from_json(place: LintContext) -> Iterator[Lint]:
                 "redundant_from_json",
                 WARNING,
                 node.span.line,
-                f"redundant from_json(): {slot}.get() gives back the value that was stored",
-                f"use {slot}.get() as it is",
+                f"redundant from_json(): {slot}.get() returns the stored value",
+                f"use {slot}.get() directly",
             )

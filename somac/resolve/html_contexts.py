@@ -31,11 +31,11 @@ _CODE_SCHEME = re.compile(
     r"(?:javascript|vbscript|data(?!:image/(?:avif|gif|jpeg|png|webp)[;,])):", re.IGNORECASE
 )
 
-QUOTES = "put quotes around the value of the attribute"
+QUOTES = "quote the attribute value"
 CHOOSE = 'choose between whole tags: `if done { markup("<li class=…>") } else { … }`'
-FIELD = 'put it into the address, `hx-post="/buy?id={id}"`, or into a hidden `<input>`'
-DATA = "hand the value over in an attribute, `data-name=…`, and read that in the script"
-UNWRITTEN = "markup takes a text in quotes: only there can it tell what is written from values"
+FIELD = 'pass it in the URL, `hx-post="/buy?id={id}"`, or in a hidden `<input>`'
+DATA = "pass the value in a `data-name=…` attribute, and read that in the script"
+UNWRITTEN = "`markup` requires a string literal, to distinguish the template from its values"
 
 
 class MarkupProblem(NamedTuple):
@@ -213,27 +213,28 @@ class _HtmlTokenizer:
             self.holes += 1
             return found
         if self.state in ("value", "bare"):
-            return _misplaced(f"the value of `{self.attribute}` has no quotes", QUOTES)
+            return _misplaced(f"the value of `{self.attribute}` is not quoted", QUOTES)
         if self.state in ("comment", "declaration"):
-            return _misplaced("it stands in a comment", "take it out of the comment")
-        return _misplaced("a value cannot name a tag or an attribute", CHOOSE)
+            return _misplaced("it is inside a comment", "move it out of the comment")
+        return _misplaced("tag and attribute names must be literal", CHOOSE)
 
     def _in_content(self) -> str | MarkupProblem:
         if self.tag in PLAIN_ELEMENTS:
             return "in_attribute"
-        return _code(f"it stands in `<{self.tag}>`", DATA)
+        return _code(f"it is inside `<{self.tag}>`", DATA)
 
     def _in_value(self) -> str | MarkupProblem:
         name = self.attribute
         if CODE_ATTRIBUTES.match(name):
-            return _code(f"`{name}` holds code", DATA)
+            return _code(f"`{name}` contains code", DATA)
         if HTMX_DATA.match(name):
-            return _code(f"htmx may take `{name}` for code", FIELD)
+            return _code(f"htmx may evaluate `{name}` as code", FIELD)
         if self.tag in SETTING_ELEMENTS:
             return _code(f"`<{self.tag}>` may write it into a link", DATA)
         if name == "srcdoc":
             return _code(
-                "`srcdoc` holds a page", "answer it from a handler, and name that in `src`"
+                "`srcdoc` contains an HTML document",
+                "serve it from a handler, and put its URL in `src`",
             )
         if name == "style":
             return "in_style"
@@ -249,12 +250,14 @@ class _HtmlTokenizer:
         if _CODE_SCHEME.match(before):
             return _code(f"`{before.partition(':')[0]}:` is followed by code", DATA)
         if self.holes and re.match(r"[^/?#]*:", before):
-            return _code("another value names the scheme", "write the scheme out: `https://{host}`")
+            return _code(
+                "the URL scheme is also interpolated", "use a literal scheme: `https://{host}`"
+            )
         if before or self.holes:
             return "in_query" if "?" in before or "#" in before else "in_path"
         if self.tag in LOADING_ELEMENTS or REQUESTS.match(self.attribute):
-            start = "begin the address with text, such as `/static/`"
-            return _code(f"`<{self.tag} {self.attribute}=…>` loads what it names", start)
+            start = "start the URL with a literal prefix, such as `/static/`"
+            return _code(f"`<{self.tag} {self.attribute}=…>` loads the resource at this URL", start)
         return "in_address"
 
     def end(self) -> MarkupProblem | None:
@@ -268,13 +271,13 @@ class _HtmlTokenizer:
         }.get(self.state, "a tag")
         return MarkupProblem(
             "E243",
-            f"this markup ends inside {inside}: what follows would be read as a part of it",
-            "close it in the same text",
+            f"this markup ends inside {inside}, which would extend into the following content",
+            "close it in the same string",
         )
 
 
 def _misplaced(why: str, fix: str) -> MarkupProblem:
-    return MarkupProblem("E241", f"no value can stand here: {why}", fix)
+    return MarkupProblem("E241", f"interpolation is not allowed here: {why}", fix)
 
 
 def _code(why: str, fix: str) -> MarkupProblem:

@@ -113,7 +113,7 @@ _NUMBERS = {
 def _number(value: n.Expr | n.Forever) -> int:
     if isinstance(value, n.Forever):
         return 0
-    assert isinstance(value, n.Int | n.Duration), "`check` has refused it"
+    assert isinstance(value, n.Int | n.Duration), "`check` rejects this option"
     return value.value if isinstance(value, n.Int) else value.milliseconds
 
 

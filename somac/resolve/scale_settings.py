@@ -41,7 +41,7 @@ def reference_conflict(cell: n.Cell, slot: n.Slot) -> str | None:
     """Return why a slot cannot be a `[reference]` slot, or None if it can."""
     written = [prop.name for prop in slot.properties]
     if slot.name in shards_of(cell):
-        return "`shard` names it"
+        return "it is listed in `shard`"
     if slot.type.name != "Map":
         return "it is not a Map"
     excluded = (name for name in written if name in ("local", "ephemeral", "capacity", "evict"))

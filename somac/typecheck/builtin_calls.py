@@ -301,8 +301,8 @@ def _total(call: Call) -> Type:
     if column.kind in t.NUMBERS:
         return column if call.name == "sum_by" else t.ANY
     if column.declared and column.kind != "String":  # numeric Strings are read as numbers
-        message = f"`{call.name}` takes a field of numbers, got {column}"
-        call.context.reject(call.args[1], message, "name a field that holds numbers")
+        message = f"`{call.name}` takes a numeric field, got {column}"
+        call.context.reject(call.args[1], message, "use a numeric field")
     return t.ANY
 
 

@@ -200,7 +200,7 @@ def conversion(value: Type, wanted: Type) -> str:
     if value.kind == "Unit":
         return f"give a value of type {wanted}, or declare the type as `{wanted}?`"
     if (value.kind, wanted.kind) == ("Float", "Int"):
-        return "use `round(…)`, or `idiv(a, b)` for a whole quotient"
+        return "use `round(…)`, or `idiv(a, b)` for integer division"
     if value.kind in ("Float", "String") and wanted.kind == "Decimal":
         return "convert the value with `decimal(…)`"
     if value.kind == "String" and wanted.kind in ("Int", "Float"):

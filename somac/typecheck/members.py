@@ -115,7 +115,9 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
     if owner.kind == "Map":
         return _entry(context, target, key, owner.element)
     if owner.kind in (*t.NUMBERS, "Bool", "Variant") and owner.declared:
-        return context.reject(target, f"{owner} has no items", "use a List, a Map or a String")
+        return context.reject(
+            target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
+        )
     name = literal_string(key)
     return t.ANY if name is None or owner.dynamic else context.field(owner, name, key)
 

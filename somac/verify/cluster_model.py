@@ -36,12 +36,12 @@ from .state_space import Trace, explore, unfold
 NODES = (2, 3)
 FAULTS = ("cut", "crashes")
 WORDS = {
-    "joins": "{} joins by way of {}",
+    "joins": "{} joins via {}",
     "crashes": "{} crashes",
-    "rejoins": "{} comes back",
-    "cut": "the link {}–{} is cut",
-    "heals": "the link {}–{} heals",
-    "forgets": "those with {} forget {}",
+    "rejoins": "{} restarts",
+    "cut": "the link {}–{} fails",
+    "heals": "the link {}–{} recovers",
+    "forgets": "the partition of {} removes {}",
     "writes": "{} acknowledges a write",
     "catches": "{} catches up",
 }
@@ -260,13 +260,15 @@ class MembershipClaim(NamedTuple):
     diagram: tuple[str, ...]
 
 
-NO_DEADLOCK = "whatever is cut or crashes, the cluster can go on: no deadlocks"
-ALL_REACHED = "every node can be distributed, partitioned and recovering, the first one single, too"
-IN_ORDER = "from 'partitioned' to 'distributed' a node goes by way of 'recovering'"
-UP_TO_DATE = "a node that is 'distributed' lacks no acknowledged write of the members it counts"
-HEALS = "once cuts and crashes cease, all nodes become 'distributed' again"
-ONE_SIDE = "a partitioned node acknowledges nothing, and two sides of a cut never both do"
-AVAILABLE = "a partitioned node goes on acknowledging"
+NO_DEADLOCK = "no partition or crash deadlocks the cluster"
+ALL_REACHED = (
+    "every node can reach 'distributed', 'partitioned' and 'recovering'; the first also 'single'"
+)
+IN_ORDER = "a node passes through 'recovering' between 'partitioned' and 'distributed'"
+UP_TO_DATE = "a 'distributed' node has every write acknowledged by the members in its view"
+HEALS = "after partitions and crashes stop, all nodes return to 'distributed'"
+ONE_SIDE = "a partitioned node acknowledges no writes, and at most one side of a partition does"
+AVAILABLE = "a partitioned node continues to acknowledge writes"
 
 
 def claims(consistency: str) -> Iterator[tuple[str, str, bool]]:
@@ -379,7 +381,7 @@ def diagram(
         cells = "".join(system.phase(now, k).ljust(15) for k in range(system.nodes))
         yield f"{cells}{describe_action(action) if action else 'node 1 founds the cluster'}"
     if loop is not None:
-        yield "… and so on, for ever"
+        yield "… repeated forever"
 
 
 def describe_action(action: Action) -> str:

@@ -122,11 +122,11 @@ class _FormulaParser:
         if text == "U":
             return "until is written E[a U b] or A[a U b]"
         if before == "word" and word in ("X", "F", "G"):
-            return f"say for which paths: A{word} (all) or E{word} (some)"
+            return f"add a path quantifier: A{word} (all paths) or E{word} (some path)"
         if before == "word" and _LIKE_AN_OPERATOR.fullmatch(word):
             return f"there is no operator {word}: use {' '.join(UNARY)}, E[a U b] or A[a U b]"
         if kind != "symbol":
-            return "join two parts by `&`, `|` or `->`"
+            return "combine subformulas with `&`, `|` or `->`"
         return None
 
     def peek(self) -> str:
@@ -214,11 +214,11 @@ def _token(found: re.Match[str]) -> tuple[str, str, int]:
     offset = found.start(found.lastindex or 0)
     if other is not None:
         if other == "'":
-            raise FormulaError("a quote has no end", offset)
+            raise FormulaError("unterminated quoted name", offset)
         hint = None
         if other == "=":
             arrow = found.string.startswith("=>", offset)
-            hint = "implication is `->`" if arrow else "a state is named alone: `AG !cancelled`"
+            hint = "implication is `->`" if arrow else "use the bare state name: `AG !cancelled`"
         raise FormulaError(f"unexpected character '{other}'", offset, hint)
     if quoted is not None:
         return "quoted", quoted, offset

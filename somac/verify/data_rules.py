@@ -64,7 +64,7 @@ def _rule_error(name: str, why: str) -> Diagnostic:
 
 def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRule | Diagnostic:
     if not isinstance(written, str):
-        return _rule_error(name, "write its expression in quotes")
+        return _rule_error(name, "the expression must be a quoted string")
     source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
     parsed = parse(source)
     found = parsed.module.cells[0].sections if parsed.module is not None else ()
@@ -74,7 +74,7 @@ def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRu
         return replace(
             found[0], name=name, span=manifest_line("verify.rules", name, manifest) or found[0].span
         )
-    why = parsed.diagnostics[0].message if parsed.diagnostics else "it is no expression"
+    why = parsed.diagnostics[0].message if parsed.diagnostics else "expected an expression"
     return _rule_error(name, why)
 
 

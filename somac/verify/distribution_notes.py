@@ -25,8 +25,8 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
     if delivers("replication") and plan.tolerance > 0 and plan.consistency != "strong":
         yield (
             f"{name}: under `consistency: {plan.consistency}` a node acknowledges a write before"
-            " it has told the others: one that dies for ever before that takes it along;"
-            " `consistency: strong` would wait for a majority"
+            " replicating it, so the write is lost if the node fails permanently in between;"
+            " `consistency: strong` waits for a majority"
         )
 
 
@@ -55,10 +55,10 @@ def _schedule(cell: n.Cell, plan: ScalePlan) -> str | None:
     run = "run" if len(kinds) > 1 else "runs"
     if plan.consistency == "strong":
         return (
-            f"{who} {run} on the leader of the log, whichever node that is: what is due takes"
-            " effect once, in a partition, too"
+            f"{who} {run} on the current Raft leader: each run takes effect once, even during a"
+            " partition"
         )
     return (
-        f"{who} {run} on the lowest live id in a node's own view: in a partition on each side;"
-        " with `consistency: strong` what is due would take effect once"
+        f"{who} {run} on the live node with the lowest id, and so on both sides of a partition;"
+        " with `consistency: strong` each run takes effect once"
     )

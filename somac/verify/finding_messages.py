@@ -29,9 +29,9 @@ from .report import (
 _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
 _SHORT = 3  # A shorter machine name is not used as a noun.
 _PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
-_REASON = re.compile(r" can (fail with|be refused).*")
-_SILENT = ("told by the verdict on deadlocks", "told by its verdict")
-STUCK = "nothing gets stuck"
+_REASON = re.compile(" can (fail with|be rejected).*")
+_SILENT = ("covered by the deadlock verdict", "covered by its verdict")
+STUCK = "there are no deadlocks"
 LISTED = 4  # The number of names listed in one sentence.
 
 
@@ -132,8 +132,8 @@ def join_names(names: Iterable[str], word: str = "or") -> str:
 
 
 def _machine(block: ReportBlock, temporal: TemporalResults) -> str:
-    text = f"{block.name}: {len(block.states)} states, from '{block.initial}' on"
-    return f"{text}; judged as drawn, since {temporal.drawn}" if temporal.drawn else text
+    text = f"{block.name}: {len(block.states)} states, initial state '{block.initial}'"
+    return f"{text}; checked as declared, because {temporal.drawn}" if temporal.drawn else text
 
 
 def describe_property(demand: TemporalProperty, what: str) -> str:
@@ -143,13 +143,13 @@ def describe_property(demand: TemporalProperty, what: str) -> str:
         case "deadlock_free":
             return f"no {what} gets stuck"
         case "eventually":
-            return f"sooner or later every {what} is {goals}"
+            return f"every {what} is eventually {goals}"
         case "never":
             return f"no {what} is ever {goals}"
         case "always":
             return f"every {what} is always {goals}"
         case "after_eventually":
-            return f"after '{demand.start}', {_with_article(what)} is {goals} sooner or later"
+            return f"after '{demand.start}', {_with_article(what)} is eventually {goals}"
         case "after_never":
             return f"after '{demand.start}', {_with_article(what)} is never {goals}"
     return f"{demand.title}: {demand.formula}"
@@ -162,7 +162,7 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, told: set[st
     status = status_of(verdict)
     steps = tuple(step.told for step in verdict.steps)
     if verdict.loop is not None and steps:
-        steps = (*steps, f"and again from '{verdict.steps[verdict.loop].source}', for ever")
+        steps = (*steps, f"repeats forever from '{verdict.steps[verdict.loop].source}'")
     place = verdict.steps[-1].place if verdict.steps else None
     if place is None and verdict.demand is not None:
         place = verdict.demand.place
@@ -183,10 +183,10 @@ def _sentence(verdict: PropertyVerdict, what: str) -> str:
     if verdict.message.startswith("holds on one node"):
         return f"{verdict.message}: {' → '.join(path)}"
     if verdict.demand.kind == "deadlock_free":
-        return f"{_with_article(what)} gets stuck in '{path[-1]}': nothing leads on from there"
+        return f"{_with_article(what)} gets stuck in '{path[-1]}': no transition leaves this state"
     if verdict.loop is not None:
-        return f"{_with_article(what)} can go round for ever: {' → '.join(path)}"
-    return f"{_with_article(what)} can go {' → '.join(path)}"
+        return f"{_with_article(what)} can loop forever: {' → '.join(path)}"
+    return f"{_with_article(what)} can follow the path {' → '.join(path)}"
 
 
 # --- Rewording of check results -------------------------------------------------------------------
@@ -239,33 +239,32 @@ def _code(name: str) -> str:
 
 def _lost(what: str, abouts: Sequence[CheckSubject]) -> str:
     loser, winner, undone, kept = abouts[0].names
-    first = f"`{loser}`" if loser else f"a step to '{undone}'"
+    first = f"`{loser}`" if loser else f"a transition to '{undone}'"
     other = f"`{winner}`" if winner else f"one to '{kept}'"
     return f"{first} can succeed and then be undone by {other} on another node"
 
 
 def _unused(what: str, abouts: Sequence[CheckSubject]) -> str:
     if len(abouts) == 1:
-        return f"no handler takes {_with_article(what)} along {abouts[0].names[0]}"
-    return f"no handler takes {len(abouts)} of the arrows: {join_names(_names(abouts), 'and')}"
+        return f"no handler performs the transition {abouts[0].names[0]} for {_with_article(what)}"
+    return f"{len(abouts)} transitions are unused: {join_names(_names(abouts), 'and')}"
 
 
 SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
-    "unreachable": lambda what, found: f"nothing leads {_with_article(what)} to {_states(found)}",
+    "unreachable": lambda what, found: f"{_with_article(what)} cannot reach {_states(found)}",
     "no end": lambda what, found: (
-        f"from {_states(found)} {_with_article(what)} never comes to an end"
+        f"from {_states(found)}, {_with_article(what)} cannot reach a final state"
     ),
     "no state": lambda what, found: (
-        f"`{found[0].names[0]}` moves {_with_article(what)} to '{found[0].names[1]}',"
-        " which is no state"
-    ),
-    "no arrow": lambda what, found: (
-        f"`{found[0].names[0]}` always fails: no arrow leads {_with_article(what)} to"
+        f"`{found[0].names[0]}` transitions {_with_article(what)} to the undeclared state"
         f" '{found[0].names[1]}'"
-        " from where it is then"
+    ),
+    "no transition": lambda what, found: (
+        f"`{found[0].names[0]}` always fails: {_with_article(what)} has no transition to"
+        f" '{found[0].names[1]}' from its current state"
     ),
     "unused": _unused,
-    "never entered": lambda what, found: f"no {what} ever comes to {_states(found)}",
+    "never entered": lambda what, found: f"no {what} ever reaches {_states(found)}",
     "twice": _twice,
     "lost": _lost,
     "backwards": lambda what, found: (
@@ -273,11 +272,11 @@ SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
         f" '{found[0].names[0]}'"
     ),
     "client": lambda what, found: (
-        f"a client that asks another node can see '{found[0].names[1]}' after '{found[0].names[0]}'"
+        f"a client that switches nodes can see '{found[0].names[1]}' after '{found[0].names[0]}'"
     ),
     "missed": lambda what, found: (
-        f"one node may not see all that happens to {_with_article(what)}: properties"
-        " that refer to this can fail there"
+        f"a node may miss intermediate states of {_with_article(what)}, so properties that refer"
+        " to them can fail on that node"
     ),
 }
 
@@ -290,14 +289,17 @@ def _hints(report: VerifyReport) -> Iterator[str]:
         if check.about.kind == "endless":
             (state,) = check.about.names
             yield (
-                f'nothing ends; if that is meant, say where one may rest: `final = ["{state}"]`'
-                " under [verify] in soma.toml"
+                f'there is no final state; if this is intended, set `final = ["{state}"]` under'
+                " [verify] in soma.toml"
             )
         if check.about.kind == "remedy":
-            yield "`consistency: strong` rules this out; each write then waits for a majority"
+            yield "`consistency: strong` prevents this; each write then waits for a majority"
     if scopes := [found.scope for found in report.routings]:
         one, several, every = map(scopes.count, (ONE, SEVERAL, ALL))
-        yield f"shards per handler: {one} use one, {several} may span, {every} ask all"
+        yield (
+            f"handlers by shard use: {one} single-shard, {several} possibly cross-shard, {every}"
+            " on all shards"
+        )
 
 
 def _passed_summary(report: VerifyReport) -> Iterator[str]:
@@ -311,4 +313,4 @@ def _passed_summary(report: VerifyReport) -> Iterator[str]:
     if report.survivals and all(
         check.status == "pass" for s in report.survivals if s.of_cluster for check, _ in s.checks
     ):
-        yield "cuts and crashes heal"
+        yield "the cluster recovers from partitions and crashes"

@@ -16,9 +16,9 @@ from .state_graph import MachineGraph
 
 NEED_A_GUARD = ("sent", "approved", "deployed")  # In addition to terminal states.
 ENDLESS = (  # Cyclic machines, such as a room, a seat or a lease, are usually intended.
-    " — if an entity may rest in '{0}', say so: `final = [\"{0}\"]` under [verify] in soma.toml"
+    " — if '{0}' is a valid final state, set `final = [\"{0}\"]` under [verify] in soma.toml"
 )
-TOLD_BY_VERDICTS = CheckSubject("told by the verdict on deadlocks")
+TOLD_BY_VERDICTS = CheckSubject("covered by the deadlock verdict")
 STEPS_MAX = 50_000_000  # Limits `_unreachable_terminals`, which searches once per terminal state.
 
 
@@ -59,15 +59,15 @@ def _deadlocks(conduct: EffectiveMachine, demanded: bool) -> CheckResult:
     """
     stranded = conduct.stuck_states
     if not stranded:
-        return passed("no deadlocks", CheckSubject("nothing gets stuck"))
+        return passed("no deadlocks", CheckSubject("there are no deadlocks"))
     if demanded or conduct.drawn.final is not None:
         return failed(f"deadlock states: {format_states(stranded)}", about=TOLD_BY_VERDICTS)
-    text = f"no deadlocks — as it is drawn; {stuck_message(stranded)}"
+    text = f"no deadlocks — as declared; {stuck_message(stranded)}"
     return warned(text, TOLD_BY_VERDICTS)
 
 
 def stuck_message(states: list[str]) -> str:
-    return f"no handler leads on from {format_states(states)}"
+    return f"no handler leaves {format_states(states)}"
 
 
 def _liveness(conduct: EffectiveMachine) -> CheckResult:
@@ -86,7 +86,7 @@ def _liveness(conduct: EffectiveMachine) -> CheckResult:
         return CheckResult("warning", f"{broken}{ENDLESS.format(initial)}", tuple(trace), about)
     about = CheckSubject("no end", tuple(names), drawn.machine.span)
     if drawn.final is None and _is_live(drawn):
-        text = f"{holds} — as it is drawn; no handler leads there from {format_states(names)}"
+        text = f"{holds} — as declared; no handler reaches one from {format_states(names)}"
         return warned(text, about)
     return failed(broken, *trace, about=about)
 
@@ -130,7 +130,7 @@ def _unreachable_terminals(life: MachineGraph) -> Iterator[CheckResult]:
     terminals = [name for name in life.terminal if name not in free]
     if len(terminals) * (len(life.names) + len(life.edges)) > STEPS_MAX:
         yield advisory(
-            f"{len(terminals)} terminal states: which states can reach which is not examined"
+            f"{len(terminals)} terminal states: too many to check the reachability of each"
         )
         return
     sinks = set(life.sinks)

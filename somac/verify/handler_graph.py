@@ -84,11 +84,15 @@ def effective_machine(driver: MachineOwner, life: MachineGraph) -> EffectiveMach
     moves = [move for _, found in driver.reachable_transitions_of(life.name) for move in found]
     if not moves:
         idle = driver.transitions_of(life.name)  # Those of private handlers that are never called.
-        reason = "no handler that ever runs moves it" if idle else "no handler moves it"
+        reason = (
+            "no reachable handler performs its transitions"
+            if idle
+            else "no handler performs its transitions"
+        )
         return EffectiveMachine(life, life, life.graph, reason, moved=False)
     computed = next((move for move in moves if move.target is None), None)
     if computed is not None:
-        reason = f"`{computed.body.name}` computes a target"
+        reason = f"`{computed.body.name}` computes its target state"
         return EffectiveMachine(life, life, life.graph, reason)
     moves = _feasible_transitions(moves, life)
     judged = MachineGraph(

@@ -57,7 +57,7 @@ class JobProgress:
         stays: set[int] = set()
         for state in waiting:
             if state == graph.initial:
-                self._add_diagnostic(state, self.life.machine, "no stored call begins there")
+                self._add_diagnostic(state, self.life.machine, "no job is enqueued in this state")
                 successors[state] = []
                 stays.add(state)
                 continue
@@ -160,17 +160,23 @@ class JobProgress:
             return (
                 ""
                 if self._always_advances(callee, state)
-                else f"`{callee.name}` may leave it there"
+                else f"`{callee.name}` may not change the state"
             )
         if call.done is None or not self._always_advances(call.done, state):
             who = f"`{callee.name}_done`"
-            return f"no {who} leads on" if call.done is None else f"{who} may leave it there"
+            return (
+                f"there is no {who} to change the state"
+                if call.done is None
+                else f"{who} may not change the state"
+            )
         if policy_of(call.node).get("tries") == 0:
             return ""
         who = f"`{callee.name}_failed`"
         if call.failed is None:
-            return f"`{callee.name}` may fail for good, and there is no {who}"
-        return "" if self._always_advances(call.failed, state) else f"{who} may leave it there"
+            return f"`{callee.name}` may fail permanently, and there is no {who}"
+        return (
+            "" if self._always_advances(call.failed, state) else f"{who} may not change the state"
+        )
 
     def _always_advances(self, body: Body, state: int) -> bool:
         """Return whether `body` always moves an instance out of `state`."""
@@ -230,11 +236,11 @@ class JobProgress:
             for call in self.calls.values()
             if call.caller.root is body.root
         ]
-        return next(filter(None, lacking), f"`{body.name}` stores no call that leads on")
+        return next(filter(None, lacking), f"`{body.name}` enqueues no job that changes the state")
 
     def _add_diagnostic(self, state: int, where: TransitionCall | n.Node, reason: str) -> None:
         span = where.call if isinstance(where, TransitionCall) else where.span
-        text = f"an instance may stay in '{self.life.names[state]}' for good: {reason}"
+        text = f"an instance may remain in '{self.life.names[state]}' forever: {reason}"
         found = Diagnostic("N285", Severity.NOTE, text, span, counted=False)
         if found not in self.remarks:
             self.remarks.append(found)

@@ -157,7 +157,7 @@ class VerifyConfig:
             yield Diagnostic(
                 "W282",
                 Severity.WARNING,
-                f"soma.toml: state '{name}' is unknown to state machine '{machine}'",
+                f"soma.toml: state '{name}' is not declared in state machine '{machine}'",
                 place,
                 hint=_suggestion(name, states),
                 fix=fix,
@@ -186,7 +186,7 @@ class VerifyConfig:
         near = nearest(key, {*known, *VERIFY_KEYS, *DATA_KEYS, REQUIRE_PROOF})
         message = f"soma.toml: unknown key `{key}` in [{section}]"
         if table:
-            message = f"soma.toml: [{section}.{key}] names no state machine of the program"
+            message = f"soma.toml: [{section}.{key}] refers to an unknown state machine"
         place = self._places.key(section, key)
         hint = f"did you mean '{near}'?" if near else None
         self.diagnostics.append(Diagnostic("E281", Severity.ERROR, message, place, hint=hint))
@@ -269,7 +269,9 @@ class VerifyConfig:
                     found = _ARROW.fullmatch(text)
                     if found is None:
                         place = self._places.text(self._places.key(section.path, "fair"), text)
-                        message = f'soma.toml: `fair` needs arrows like "a -> b", not "{text}"'
+                        message = (
+                            f'soma.toml: `fair` expects transitions such as "a -> b", got "{text}"'
+                        )
                         self.diagnostics.append(Diagnostic("E280", Severity.ERROR, message, place))
                         continue
                     for name in found.groups():

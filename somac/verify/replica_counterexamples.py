@@ -99,7 +99,9 @@ def events(story: ReplicaCounterexample) -> list[ReplicaEvent]:
     Raises ValueError for a trace of the replicated log, which replicas without a cluster lack.
     """
     if not isinstance(story.system, MergeSystem):
-        raise ValueError("it is about the log of a cluster, which programs on their own lack")
+        raise ValueError(
+            "it depends on the cluster's Raft log, which standalone programs do not have"
+        )
     found = []
     for (_, before), (action, after) in pairwise(story.trace):
         kind, at, *_ = action

@@ -33,7 +33,7 @@ from .state_graph import MachineGraph
 from .state_space import Trace, choices_of, walk
 from .temporal import constraints
 
-CONVERGE = "once calls and cuts cease, all replicas come to show the same"
+CONVERGE = "all replicas converge after calls and partitions stop"
 LINES_MAX = 20  # Maximum lines per diagram, since fair cycles are long.
 
 
@@ -78,7 +78,9 @@ def check_liveness(
         if converge:
             yield LivenessResult(CONVERGE)
         for text in texts if converge else [CONVERGE, *texts]:
-            yield LivenessResult(text, "two replicas of this lifecycle have too many states")
+            yield LivenessResult(
+                text, "the two-replica model of this state machine has too many states"
+            )
         return
     window, differing, *refuted = answer
     model = model_of(life.graph, consistency, window)
@@ -182,5 +184,7 @@ def _diagram(model: Endless, trace: Trace[Any], loop: int | None) -> Iterator[st
             yield f"… {len(rows) - number} more"
             break
         cells = "".join(cell.ljust(width) for cell in row)
-        what = describe_action(action, model.graph.names, REPLICAS) if action else "all agree"
+        what = (
+            describe_action(action, model.graph.names, REPLICAS) if action else "replicas converge"
+        )
         yield f"{cells}{what}{'; what follows happens again and again' if number == loop else ''}"

@@ -443,7 +443,7 @@ def product_of(
     def constraints(action: Action) -> Iterator[Hashable]:
         kind, at, *arrow = action
         if kind in ("acknowledges", "proposes"):
-            yield "somebody calls"
+            yield "client calls"
         elif kind != "cut":
             yield action
         if kind in ("acknowledges", "takes"):  # Fairness is per replica, or shared by the log.

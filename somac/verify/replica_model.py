@@ -156,13 +156,13 @@ def transitions_taken(actions: Iterable[Action | None]) -> list[tuple[int, int]]
 
 WORDS = {
     "acknowledges": "{} acknowledges {}",
-    "hears": "{} hears of {}",
+    "hears": "{} receives {}",
     "crashes": "{} crashes",
     "rejoins": "{} rejoins",
     "reads": "a client reads {1} at {0}",
     "proposes": "{} proposes {}",
-    "takes": "the log takes {1} from {0}",
-    "refuses": "the log refuses {1} from {0}",
+    "takes": "the log accepts {1} from {0}",
+    "refuses": "the log rejects {1} from {0}",
     "applies": "{} applies {}",
 }
 

@@ -113,9 +113,9 @@ class _ReplicationChecker:
 
     def check_replicated(self) -> ReplicationReport:
         level = self.plan.consistency
-        title = f"lifecycle '{self.life.name}' on replicas (consistency: {level})"
+        title = f"state machine '{self.life.name}' on replicas (consistency: {level})"
         if len(self.life.names) > LARGEST:
-            text = f"not examined: more than {LARGEST} states"
+            text = f"not checked: more than {LARGEST} states"
             return ReplicationReport(self.life.name, title, ((warned(text), ()),))
         found = [self.walk(run) for run in RUNS if run.replicas <= self.plan.replicas]
         title += f": {sum(e.states for e in found):,} states of the protocol model"
@@ -211,7 +211,7 @@ class _ReplicationChecker:
         for edge in (edge for edge in edges if edge in twice):
             source, target = (self.life.names[state] for state in edge)
             (step,) = StepResolver(self.driver, self.life).of([(source, target)])
-            new = [name for name in step.takers or ("what follows from it",) if name not in told]
+            new = [name for name in step.takers or ("its side effects",) if name not in told]
             if new:
                 who = " and ".join(f"`{name}`" if name in step.takers else name for name in new)
                 text = f"{source} → {target} can succeed on two replicas for one entity: {who}"
@@ -231,18 +231,20 @@ class _ReplicationChecker:
             who = [(step.takers or ("",))[0] for step in (loser, winner)]
             yield self.told(worst, warned(text, CheckSubject("lost", (*who, b, d), loser.place)))
         else:
-            yield self.claim("no acknowledged transition is lost", CheckSubject("no step is lost"))
+            yield self.claim(
+                "no acknowledged transition is lost", CheckSubject("no transition is lost")
+            )
         backwards = [finding for finding in self.ways if finding[0] == "backwards"]
         if backwards:
             before, after = (names[cast(int, state)] for state in backwards[0][1:])
-            text = f"a replica can show '{after}' after '{before}', which the lifecycle forbids"
+            text = f"a replica can show '{after}' after '{before}', which the state machine forbids"
             yield self.told(backwards[0], warned(text, CheckSubject("backwards", (before, after))))
         else:
-            yield self.claim("no replica shows a history that the lifecycle forbids")
+            yield self.claim("no replica shows a history that the state machine forbids")
         if ("diverged",) in self.ways:
-            yield self.told(("diverged",), warned("replicas that know the same differ"))
+            yield self.told(("diverged",), warned("replicas with the same writes diverge"))
         else:
-            yield self.claim("replicas that know the same show the same")
+            yield self.claim("replicas with the same writes have the same state")
         if self.plan.consistency == "causal":
             yield self.order()
         yield self.clients()
@@ -250,12 +252,12 @@ class _ReplicationChecker:
             seen = ("client", "watch", number)
             if ("watch", number) in self.ways:
                 broken = failed(
-                    f"{text} does not survive", about=CheckSubject("told by its verdict")
+                    f"{text} does not survive", about=CheckSubject("covered by its verdict")
                 )
                 yield self.told(("watch", number), broken, text)
             elif seen in self.ways:
                 about = CheckSubject("unseen", (text,))
-                text = f"{text} does not survive for a client that switches replicas"
+                text = f"{text} does not hold for a client that switches replicas"
                 yield self.told(seen, warned(text, about))
             else:
                 yield self.claim(f"{text} holds on every replica and for every client")
@@ -265,13 +267,11 @@ class _ReplicationChecker:
         level = self.plan.consistency
         for prospect in check_liveness(self.life, self.demands, level, self.memory):
             text = prospect.property
-            about = "as one replica shows it" if text != CONVERGE else "for the merge rule"
+            about = "as observed on one replica" if text != CONVERGE else "for the merge rule"
             if prospect.reason:
-                yield warned(f"{text} is not examined on replicas: {prospect.reason}"), ()
+                yield warned(f"{text} is not checked on replicas: {prospect.reason}"), ()
             elif prospect.diagram:
-                found = warned(
-                    f"{text}: that does not hold {about}", CheckSubject("missed", (text,))
-                )
+                found = warned(f"{text}: violated {about}", CheckSubject("missed", (text,)))
                 yield found, (
                     *prospect.diagram,
                     *self.called(prospect.taken),
@@ -285,9 +285,9 @@ class _ReplicationChecker:
         """Check that no transition is delivered before its causal dependencies."""
         for finding in self.ways:
             if finding[0] == "early":
-                text = "a replica can hear of a transition before what it rests on"
+                text = "a replica can receive a transition before its causal dependencies"
                 return warned(text), self.diagram(*self.trace(finding))
-        return self.claim("no replica hears of a transition before those that it rests on")
+        return self.claim("no replica receives a transition before its causal dependencies")
 
     def clients(self) -> tuple[CheckResult, tuple[str, ...]]:
         """Check that a client sees a valid history, whichever replicas it reads from."""
@@ -296,8 +296,8 @@ class _ReplicationChecker:
                 before, after = (self.life.names[cast(int, state)] for state in finding[2:])
                 text = f"a client that switches replicas can see '{after}' after '{before}'"
                 about = CheckSubject("client", (before, after))
-                return self.told(finding, warned(f"{text}, which the lifecycle forbids", about))
-        return self.claim("no client sees a history that the lifecycle forbids, wherever it reads")
+                return self.told(finding, warned(f"{text}, which the state machine forbids", about))
+        return self.claim("no client sees a history that the state machine forbids, on any replica")
 
     def told(
         self, finding: Finding, check: CheckResult, refutes: str = ""
@@ -338,9 +338,9 @@ class _ReplicationChecker:
     def remedy(self) -> str:
         graph, names = self.life.graph, self.life.names
         forks = [names[s] for s, targets in enumerate(graph.successors) if len(targets) > 1]
-        text = "what helps: `consistency: strong`; or a property that allows both outcomes"
+        text = "to fix this, use `consistency: strong`; or a property that allows both outcomes"
         if forks:
-            text += f"; or a lifecycle that leaves replicas no choice in {', '.join(forks)}"
+            text += f"; or a state machine with only one transition from {', '.join(forks)}"
         return text
 
 
@@ -369,7 +369,11 @@ def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]
     yield "".join(head.ljust(width) for head in heads).rstrip()
     for (action, _), row in zip(trace, rows, strict=True):
         cells = "".join(cell.ljust(width) for cell in row)
-        told = system.told(action) if action else "all agree; then the network delays everything"
+        told = (
+            system.told(action)
+            if action
+            else "replicas agree; then the network delays all messages"
+        )
         yield f"{cells}{told}"
 
 

@@ -37,7 +37,7 @@ class ReachabilityResult(NamedTuple, Generic[S]):
 
 
 def stopped_after(states: int) -> str:
-    return f"stopped after {states:,} states: what lies beyond is not examined"
+    return f"stopped after {states:,} states: the remaining states were not checked"
 
 
 class SearchSummary(NamedTuple):

@@ -124,7 +124,7 @@ class TemporalChecker:
         begins = self.reached(start)
         if not begins:
             if start in self.graph.index:
-                self.doubt(demand, f"state '{start}' is unreachable: '{text}' says nothing")
+                self.doubt(demand, f"state '{start}' is unreachable: '{text}' holds vacuously")
             return PropertyVerdict(text, True, f"state '{start}' is unreachable (vacuously true)")
         for state in begins:
             ending = self._reaching(state, demand) if never else self._avoiding(state, demand)
@@ -160,7 +160,7 @@ class TemporalChecker:
         if self.checker.holds(formula):
             empty = vacuous(self.checker, formula)
             if empty is not None:
-                self.doubt(demand, f"'{demand.title}' holds vacuously: nothing reaches '{empty}'")
+                self.doubt(demand, f"'{demand.title}' holds vacuously: '{empty}' is unreachable")
             if not some_path:
                 return PropertyVerdict(
                     text, True, "holds on all paths" if _about_paths(formula) else "holds"
@@ -169,12 +169,12 @@ class TemporalChecker:
             return PropertyVerdict(
                 text,
                 True,
-                "some path shows it",
+                "holds on some path",
                 witness=tuple(format_trace(trace, self.graph.names)),
                 steps=self.steps(trace),
             )
         if some_path:
-            return PropertyVerdict(text, False, "no path shows it")
+            return PropertyVerdict(text, False, "holds on no path")
         return self.refuted(text, "violated", self.explainer.counter_example(formula))
 
     # --- Shared helpers ---------------------------------------------------------------------------

@@ -68,7 +68,7 @@ class TerminationChecker:
                 yield (advisory if problem.endswith(FOR) else warned)(problem)
         elif handlers:
             text = f"termination: all {len(handlers)} handlers structurally terminate"
-            yield passed(text, CheckSubject("every handler ends"))
+            yield passed(text, CheckSubject("all handlers terminate"))
 
     def _inconclusive_callees(self, cell: n.Cell) -> Iterator[str]:
         """Report the cell's bodies that call a possibly non-terminating body of another cell."""

@@ -107,7 +107,7 @@ def shard_lines(report: VerifyReport) -> list[str]:
 def note_lines(report: VerifyReport) -> list[str]:
     """Return stderr notes about the cells, and about machines checked only as declared."""
     drawn = [
-        f"state machine '{found.machine}' is judged as it is drawn: {found.drawn}"
+        f"state machine '{found.machine}' is checked as declared: {found.drawn}"
         for found in report.temporal
         if found.drawn
     ]
@@ -122,13 +122,13 @@ def summary_lines(report: VerifyReport) -> list[str]:
     statuses = [status_of(verdict) for verdict in report.verdicts]
     failed, doubtful = statuses.count("fail"), statuses.count("warning")
     if report.temporal:
-        doubts = f", {doubtful} in doubt" if doubtful else ""
+        doubts = f", {doubtful} inconclusive" if doubtful else ""
         lines.append(f"Temporal: {statuses.count('pass')} passed, {failed} failed{doubts}")
     broken = [found.status for found in report.findings].count("fail")
     if report.findings:
         kept = [found.status for found in report.findings].count("pass")
         unsure = [found.status for found in report.findings if found.demand].count("warning")
-        doubts = f", {unsure} in doubt" if unsure else ""
+        doubts = f", {unsure} inconclusive" if unsure else ""
         lines.append(f"Rules: {kept} passed, {broken} failed{doubts}")
     if report.cells > 1:
         lines.append(f"note: {PER_CELL}")
@@ -137,5 +137,5 @@ def summary_lines(report: VerifyReport) -> list[str]:
     # Otherwise the previous line already gives the total.
     if everything > failed or (failed and report.cells > 1):
         several = "s" if everything > 1 else ""
-        lines.append(f"{everything} failure{several} in all, properties included")
+        lines.append(f"{everything} failure{several} in total, including properties")
     return lines

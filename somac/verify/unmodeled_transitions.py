@@ -20,7 +20,7 @@ from .model_checker import CtlChecker
 from .properties import TemporalProperty
 
 WITNESSED = ("EF", "EG", "EX", "EU")  # One path proves these, so nothing can interfere.
-RESTART = "holds until the process ends: a restart forgets all states"
+RESTART = "holds until the process exits: all states are lost on restart"
 
 
 class Interference(Frozen):
@@ -37,7 +37,7 @@ class Interference(Frozen):
         if demand.kind in ("never", "always") or demand.to_formula.op in WITNESSED:
             return ""  # Neither a restart nor a guard makes new states reachable.
         if self.guards:
-            return f"not proved: the guard of {self.guards[0]} may move an instance itself"
+            return f"not proved: the guard of {self.guards[0]} may itself perform a transition"
         if self.erased and not (
             demand.kind == "after_never" and _survives_a_restart(demand, checker)
         ):
@@ -51,9 +51,9 @@ class Interference(Frozen):
         return Diagnostic(
             "W283",
             Severity.WARNING,
-            f"the states of '{self.machine.name}' are gone at a restart: no slot is [persistent]",
+            f"the states of '{self.machine.name}' are lost on restart: no slot is [persistent]",
             self.machine.span,
-            hint="one [persistent] slot anywhere in the program keeps them",
+            hint="mark any slot as [persistent] to make the states persistent",
         )
 
 

@@ -105,11 +105,11 @@ def test_handlers_and_local_slots_do_not_matter(old: ProgramSpec, tmp_path: Path
 BREAKS = [
     (
         ("accounts: Map<String, Int>", "accounts: Map<String, String>"),
-        "slot 'accounts' of 'Bank': Map<String, Int> is Map<String, String> now",
+        "slot 'accounts' of 'Bank' changes from Map<String, Int> to Map<String, String>",
     ),
     (
         ("accounts: Map<String, Int>", "accounts: List<Int>"),
-        "slot 'accounts' of 'Bank': Map<String, Int> is List<Int> now",
+        "slot 'accounts' of 'Bank' changes from Map<String, Int> to List<Int>",
     ),
     (
         ("notes: Map<String, Level> [persistent]", ""),
@@ -133,15 +133,15 @@ BREAKS = [
     ),
     (
         ("consistency: eventual", "consistency: strong"),
-        "consistency of 'Jobs': eventual is strong now",
+        "consistency of 'Jobs' changes from eventual to strong",
     ),
     (
         ("shard: jobs", "shard: notes"),
-        "shard of 'Jobs': jobs is notes now: keys would lie on the wrong nodes",
+        "shard of 'Jobs' changes from jobs to notes: keys would be stored on the wrong nodes",
     ),
     (
         ("scale { replicas: 3, consistency: strong }", ""),
-        "'Bank' is no longer scaled: each node would go its own way",
+        "'Bank' is no longer scaled: the nodes' data would diverge",
     ),
     (
         ("High(Int)", "Top(Int)"),
@@ -166,7 +166,7 @@ def test_what_breaks_data_comes_first_and_has_a_hint(
 
 STOPS = [
     (("replicas: 3, consistency: strong", "replicas: 5, consistency: strong"), "of 'Bank': 3 is 5"),
-    (("tolerance: 1", "tolerance: 2"), "tolerance of 'Jobs': 1 is 2 now"),
+    (("tolerance: 1", "tolerance: 2"), "tolerance of 'Jobs' changes from 1 to 2"),
     (("consistency: eventual", "consistency: causal"), "eventual is causal now"),
     (
         ("Map<String, Int> [persistent]", "Map<String, Int> [persistent, ttl(1h)]"),
@@ -192,7 +192,7 @@ def test_a_state_without_a_way_out(old: ProgramSpec, tmp_path: Path) -> None:
         (
             "stop",
             "machine 'life' of 'Jobs': failed -> queued is gone",
-            "instances in 'failed' would stay there for ever",
+            "instances in 'failed' could never leave that state",
         )
     ]
 
@@ -201,7 +201,7 @@ def test_the_first_strong_cell_needs_a_new_cluster(tmp_path: Path) -> None:
     eventual = OLD[: OLD.index("cell Bank")]
     before, after = compiled(tmp_path, eventual), compiled(tmp_path, OLD)
     assert compare(before, after)[0].text == (
-        "'Bank' is the first strong cell: a cluster that runs has no log for it"
+        "'Bank' is the first strong cell: the running cluster has no Raft log for it"
     )
     assert "consensus is missing there" in (difference(digests_of(after), digests_of(before)) or "")
 

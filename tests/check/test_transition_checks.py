@@ -46,7 +46,7 @@ def test_the_first_of_two_machines_moves():
     """The error message matches the run-time behavior."""
     text = f'cell Shop {{ {TWO} on f(id: String) {{ transition(id, "cancelled") }} }}'
     (found,) = [d for d in findings(text) if d.code == "E231"]
-    assert "always moves 'payment'" in found.message
+    assert "always applies to 'payment'" in found.message
     with app_of(text) as app:
         assert app.call("Shop", "f", ["x"])["from"] == "open"
 

@@ -67,5 +67,5 @@ def test_consensus_persists_replicated_states(scale, forgotten):
 def test_scripts_are_untouched(sections, told):
     found = [d for d in findings(f"cell A {{ {MACHINE} {sections} }}") if d.code == "A312"]
     assert [d.message for d in found] == [
-        "the states of 'm' are gone at a restart: no slot is [persistent]"
+        "the states of 'm' are lost on restart: no slot is [persistent]"
     ] * told

@@ -160,7 +160,7 @@ def test_the_command_always_succeeds_on_a_program(
     assert capsys.readouterr().out == (
         "warning: handler 'f' is empty [empty_handler]\n"
         f"  --> {path}:2\n"
-        "  = hint: write what `on f` does, or remove it\n"
+        "  = hint: implement `on f`, or remove it\n"
         "1 lint(s).\n"
     )
     path.write_text("cell A { on f() { 1 } }", "utf-8")

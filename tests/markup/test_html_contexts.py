@@ -85,7 +85,7 @@ def test_parsing_recovers_after_a_rejected_interpolation() -> None:
 def test_a_computed_string_is_not_markup() -> None:
     program = "cell A { on show(v: String) { markup(v) } }"
     assert codes(program) == ["E240"]
-    with pytest.raises(SomaError, match="takes a text in quotes"):
+    with pytest.raises(SomaError, match="requires a string literal"):
         app_of(program).call("A", "show", ["x"])
 
 

@@ -72,7 +72,7 @@ def test_a_line_is_explained() -> None:
     assert text.splitlines()[:3] == [
         "app.cell:4  f  orders.values",
         "    reads the rows with open == true",
-        "    by an index of open",
+        "    using an index on open",
     ]
     assert plans_text(program("on f() { orders.get(1) }"), 4) == ""
 
@@ -87,10 +87,10 @@ def test_a_declared_index_serves_what_would_have_one_of_its_own() -> None:
     assert [plan.index for plan in plans(loaded.program)] == [("customer",)]
     assert plans_text(loaded.program, 2).splitlines()[:5] == [
         "app.cell:2  Shop  orders",
-        "    keeps an index of customer, used by f",
+        "    has an index on customer, used by f",
         "",
         "app.cell:2  Shop  orders",
-        "    keeps an index of due, used by no handler yet",
+        "    has an index on due, used by no handler yet",
     ]
     assert not check(loaded.program, Manifest())
     (slot,) = (slot for _, slot in loaded.program.slots["orders"])
@@ -100,7 +100,9 @@ def test_a_declared_index_serves_what_would_have_one_of_its_own() -> None:
 def test_a_comparison_that_comes_too_late_is_named() -> None:
     late = program("on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }")
     found = [d.message for d in check(late, Manifest()) if d.code == "A360"]
-    assert found == ["this reads every row, as `o.customer == c` does not come first"]
+    assert found == [
+        "this query scans every row, because `o.customer == c` is not the first condition"
+    ]
     first = program("on f(c: String) { orders.values |> filter(o => o.customer == c && fits(o)) }")
     assert not [d for d in check(first, Manifest()) if d.code == "A360"]
 
@@ -133,14 +135,14 @@ def test_a_plan_says_what_the_owners_of_a_sharded_slot_answer() -> None:
     merged = "on every node; this node merges their results"
     states = "the indexes of a sharded slot do not cover get_status: this node tests each row"
     query = "orders.values |> find(o => o.a == 1)"
-    assert lines_of(query) == f"reads the rows with a == 1 by an index of a {merged}"
-    assert lines_of(query, "consistency: strong").endswith("that fits by an index of a")
-    assert lines_of(query, properties=", local").endswith("that fits by an index of a")
+    assert lines_of(query) == f"reads the rows with a == 1 using an index on a {merged}"
+    assert lines_of(query, "consistency: strong").endswith("that fits using an index on a")
+    assert lines_of(query, properties=", local").endswith("that fits using an index on a")
     assert lines_of("orders.keys |> take(3)") == f"reads the first 3 entries {merged}"
     query = 'orders.values |> count(o => get_status(o.id) == "done")'
     assert lines_of(query) == f"reads all of orders from every node {states}"
     query = 'orders.values |> count(o => get_status(o.id) == "done" && o.a == 1)'
-    assert lines_of(query).endswith(f"by an index of a {merged} {states}")
+    assert lines_of(query).endswith(f"using an index on a {merged} {states}")
     assert lines_of('orders.values |> agg("a", "a:count")') == "reads all of orders from every node"
 
 

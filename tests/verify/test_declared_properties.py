@@ -125,19 +125,19 @@ def test_formulas_hold_or_fail_with_a_trace() -> None:
     found = report_on(JOB, toml).verdicts[1:]
     assert [(v.property, v.passed, v.message) for v in found] == [
         ("ends: AG(running -> AF(done | failed))", True, "holds on all paths"),
-        ("retries: EF(failed)", True, "some path shows it"),
+        ("retries: EF(failed)", True, "holds on some path"),
         ("certain: AG(AF(done))", False, "violated"),
-        ("never_again: EX(EX(EX(EX(done))))", False, "no path shows it"),
+        ("never_again: EX(EX(EX(EX(done))))", False, "holds on no path"),
     ]
     assert found[1].witness == ("queued", "running", "failed")
     assert found[2].counter_example[-1] == "... cycle back to 'queued'"
-    assert found[3] == PropertyVerdict(found[3].property, False, "no path shows it")
+    assert found[3] == PropertyVerdict(found[3].property, False, "holds on no path")
 
 
 def test_witnesses_are_printed() -> None:
     text = text_report(report_on(JOB, '[verify]\nctl = { can = "EF done" }'))
     assert text.endswith(
-        "  ✓ can: EF(done) — some path shows it\n    witness: queued → running → done\n"
+        "  ✓ can: EF(done) — holds on some path\n    witness: queued → running → done\n"
     )
 
 
@@ -155,7 +155,7 @@ def test_a_section_for_one_machine() -> None:
 
 def test_a_list_for_all_machines_warns_where_it_cannot_hold() -> None:
     report = report_on(TWO, '[verify]\neventually = ["d"]')
-    assert messages(report) == ["soma.toml: state 'd' is unknown to state machine 'm'"]
+    assert messages(report) == ["soma.toml: state 'd' is not declared in state machine 'm'"]
     assert report.diagnostics[0].fix == "move the property to [verify.n]"
     assert not messages(report_on(TWO, '[verify]\nnever = ["d"]\n[verify.after.c]\nnever = ["a"]'))
 
@@ -180,12 +180,12 @@ def messages(report: VerifyReport) -> list[str]:
 @pytest.mark.parametrize(
     ("toml", "message", "line", "column"),
     [
-        ('[verify]\nnever = ["dune"]', "state 'dune' is unknown to state machine 'm'", 4, 11),
-        ('[verify.after.dune]\nnever = ["done"]', "state 'dune' is unknown to state machine 'm'", 3, 15),  # noqa: E501
+        ('[verify]\nnever = ["dune"]', "state 'dune' is not declared in state machine 'm'", 4, 11),
+        ('[verify.after.dune]\nnever = ["done"]', "state 'dune' is not declared in state machine 'm'", 3, 15),  # noqa: E501
         ('[verify]\nfinal = ["done", "dune"]', "`final` in [verify] names the unknown state 'dune'", 4, 19),  # noqa: E501
         ('[verify]\nfair = ["a -> done"]', "`fair` in [verify] names the unknown state 'a'", 4, 10),
-        ('[verify]\nctl = { x = "AG(dune -> done)" }', "state 'dune' is unknown to state machine 'm'", 4, 17),  # noqa: E501
-        ('[verify]\nctl = { x = "AG(failed & done -> queued)" }', "'x' holds vacuously: nothing reaches 'failed & done' (state machine 'm')", 4, 9),  # noqa: E501
+        ('[verify]\nctl = { x = "AG(dune -> done)" }', "state 'dune' is not declared in state machine 'm'", 4, 17),  # noqa: E501
+        ('[verify]\nctl = { x = "AG(failed & done -> queued)" }', "'x' holds vacuously: 'failed & done' is unreachable (state machine 'm')", 4, 9),  # noqa: E501
     ],
 )  # fmt: skip
 def test_doubtful_properties_are_warnings_with_a_location(
@@ -206,7 +206,7 @@ def test_doubtful_properties_are_warnings_with_a_location(
         ('[verify]\nctl = { x = "AG(done" }', "formula `x`: expected ')', found the end of the formula", 4, 21),  # noqa: E501
         ('[verify.ctl]\nx = "AG done $"', "formula `x`: unexpected character '$'", 4, 14),
         ('[verify]\neventualy = ["done"]', "unknown key `eventualy` in [verify]", 4, 1),
-        ('[verify.job]\nnever = ["done"]', "[verify.job] names no state machine of the program", 3, 9),  # noqa: E501
+        ('[verify.job]\nnever = ["done"]', "[verify.job] refers to an unknown state machine", 3, 9),
         ('[verify.m]\nnevr = ["done"]', "unknown key `nevr` in [verify.m]", 4, 1),
         ('[verify.after.done]\nalways = ["x"]', "unknown key `always` in [verify.after.done]", 4, 1),  # noqa: E501
         ('[verify]\nfair = ["done"]', '`fair` needs arrows like "a -> b", not "done"', 4, 10),
@@ -226,6 +226,6 @@ def test_an_unreachable_beginning_is_vacuous() -> None:
     report = report_on(machine("initial: a a -> b c -> d"), '[verify.after.c]\nnever = ["d"]')
     assert report.verdicts[1].message == "state 'c' is unreachable (vacuously true)"
     assert messages(report) == [
-        "soma.toml: state 'c' is unreachable: 'after('c', state != 'd')' says nothing"
+        "soma.toml: state 'c' is unreachable: 'after('c', state != 'd')' holds vacuously"
         " (state machine 'm')"
     ]

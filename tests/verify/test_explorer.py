@@ -77,6 +77,6 @@ def test_a_search_that_meets_its_limit_reports_it() -> None:
     found = explore([1], steps_of_numbers, limit=50)
     assert not found.complete
     assert found.limit_message == (
-        f"stopped after {found.states} states: what lies beyond is not examined"
+        f"stopped after {found.states} states: the remaining states were not checked"
     )
     assert not explore([1], lambda n: []).limit_message

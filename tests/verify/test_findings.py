@@ -16,7 +16,7 @@ from somac.verify.text_report import summary_lines, text_report
 PLACE = Span(Source("shop/app.cell", "cell A {\n  rule x\n}"), 11, 15)
 KEPT = Finding("pass", "holds in all 12 states that two calls reach", "no order ships unpaid")
 BROKEN = Finding("fail", "`refund` breaks it", "refunds fit", PLACE, calls=('refund("a", 1)',))
-DOUBT = Finding("warning", "`reserve` can be refused", counted=False)
+DOUBT = Finding("warning", "`reserve` can be rejected", counted=False)
 
 
 def with_findings(*findings: Finding) -> VerifyReport:

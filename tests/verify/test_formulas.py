@@ -41,7 +41,7 @@ def test_what_a_text_means(text: str, shown: str) -> None:
         ("a $ b", 2, "unexpected character '$'"),
         ("E[a V b]", 4, "expected 'U', found 'V'"),
         ("AG & a", 3, "expected a state or an operator, found '&'"),
-        ("'a", 0, "a quote has no end"),
+        ("'a", 0, "unterminated quoted name"),
     ],
 )
 def test_errors_have_a_location(text: str, offset: int, message: str) -> None:

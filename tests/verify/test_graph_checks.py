@@ -205,7 +205,7 @@ def test_a_possible_transition_invalidates_the_known_state(between: str) -> None
 def test_states_that_the_handlers_never_enter() -> None:
     body = 'on f(id: String) { transition(id, "c") }'
     found = about(report_on(machine("a -> b -> c", body)), "never bring")
-    assert found == ["W refinement: the handlers never bring an instance into states [c]"]
+    assert found == ["W refinement: no handler ever enters the states [c]"]
 
 
 def test_two_machines_of_a_cell_share_its_targets() -> None:
@@ -396,9 +396,9 @@ def test_doubtful_calls_have_a_location() -> None:
     report = report_on(machine("initial: a a -> b", body))
     found = [(d.span.line if d.span else 0, d.message) for d in report.diagnostics]
     assert found == [
-        (3, "`f`: the target is computed: whether an arrow leads there is seen at run time"),
-        (4, "`g`: 'z' is no state of 'm'"),
-        (5, "`h`: no arrow leads to 'a'"),
+        (3, "`f`: the target state is computed, so the transition is checked at run time"),
+        (4, "`g`: 'z' is not a state of 'm'"),
+        (5, "`h`: no transition leads to 'a'"),
     ]
     assert not any(d.counted for d in report.diagnostics)
 

@@ -84,13 +84,13 @@ def test_a_job_is_a_step_that_will_be_taken(handlers: tuple[str, ...]) -> None:
     [
         (
             (PAY, 'on rush(id: String) { transition(id, "paying") }', DONE, FAILED),
-            "`rush` stores no call that leads on",
+            "`rush` enqueues no job that changes the state",
         ),
-        ((PAY, DONE), "`charge` may fail for good, and there is no `charge_failed`"),
+        ((PAY, DONE), "`charge` may fail permanently, and there is no `charge_failed`"),
         ((PAY, FAILED), "no `charge_done` leads on"),
         (
             (PAY, DONE, "on charge_failed(id: String, error: Map) { paid.set(id, 0) }"),
-            "`charge_failed` may leave it there",
+            "`charge_failed` may not change the state",
         ),
         (
             (
@@ -99,7 +99,7 @@ def test_a_job_is_a_step_that_will_be_taken(handlers: tuple[str, ...]) -> None:
                 ' if answer.fine { transition(id, "paid") } }',
                 FAILED,
             ),
-            "`charge_done` may leave it there",
+            "`charge_done` may not change the state",
         ),
         (
             (
@@ -107,7 +107,7 @@ def test_a_job_is_a_step_that_will_be_taken(handlers: tuple[str, ...]) -> None:
                 DONE,
                 FAILED,
             ),
-            "`pay` stores no call that leads on",
+            "`pay` enqueues no job that changes the state",
         ),
     ],
 )

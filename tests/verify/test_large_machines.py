@@ -49,7 +49,7 @@ def test_many_wildcards_and_many_ends() -> None:
 
 def test_terminal_states_beyond_measure_are_said_to_be_unexamined() -> None:
     program = chain(1, *(("s0", f"t{i}") for i in range(6000)))
-    assert any("is not examined" in c.message for c in judged(program).checks)
+    assert any("too many to check" in c.message for c in judged(program).checks)
 
 
 def verified(folder: Path, name: str = "app.cell") -> subprocess.CompletedProcess[str]:
@@ -86,7 +86,7 @@ def test_a_hundred_thousand_states_from_the_command_line(tmp_path: Path) -> None
     )
     assert "Temporal: 4 passed, 1 failed" in done.stderr
     unexamined = [line for line in done.stderr.splitlines() if "not examined" in line]
-    assert unexamined == [f"  ⚠ not examined: more than {LARGEST} states"]
+    assert unexamined == [f"  ⚠ not checked: more than {LARGEST} states"]
 
 
 @pytest.mark.soak

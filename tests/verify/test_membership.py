@@ -61,7 +61,7 @@ def test_a_cluster_of_two_lives_through_all_of_its_states() -> None:
     assert shown == {"(outside)", "(down)", "distributed", "partitioned", "recovering"}
     actions = {action for leaving in unfolded.steps for action, _ in leaving}
     assert {describe_action(action).split(" ", 1)[1] for action in actions} == {
-        "joins by way of 1", "crashes", "comes back", "link 1–2 is cut", "link 1–2 heals",
+        "joins via 1", "crashes", "restarts", "link 1–2 fails", "link 1–2 recovers",
         "catches up",
     }  # fmt: skip
 

@@ -108,7 +108,7 @@ def test_a_broken_rule_of_the_runtime_shows_at_once(tmp_path: Path) -> None:
         )
         return done.stderr
 
-    claim = "a node that is 'distributed' lacks no acknowledged write"
+    claim = "a 'distributed' node has every write"
     assert f"✓ {claim}" in verified()
     rules = tmp_path / "copy" / "somart" / "protocols" / "cluster_phase.py"
     text = rules.read_text("utf-8")

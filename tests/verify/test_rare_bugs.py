@@ -61,7 +61,7 @@ def test_a_rule_that_is_not_text_is_an_error(tmp_path: Path) -> None:
     program = load_text("cell Empty { }").program
     assert program is not None
     [wrong] = explore(program, load_manifest(tmp_path / "app.cell")[0]).diagnostics
-    assert wrong.message == "soma.toml: the rule `few`: write its expression in quotes"
+    assert wrong.message == "soma.toml: the rule `few`: the expression must be a quoted string"
 
 
 def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
@@ -89,7 +89,10 @@ def test_calls_say_when_they_need_one_process(tmp_path: Path) -> None:
         on hold(id: String) { held.set(id, true) }
     }"""
     [found] = of_text(tmp_path, text % "ephemeral")
-    assert found.calls[-1] == "# in one process (`soma serve`): each `run` forgets held"
+    assert (
+        found.calls[-1]
+        == "# run these in one process (`soma serve`): separate `run` commands do not preserve held"
+    )
     [found] = of_text(tmp_path, text % "persistent")
     assert len(found.calls) == 2
 

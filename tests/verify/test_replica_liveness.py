@@ -47,15 +47,15 @@ def test_a_replica_can_skip_a_state_under_eventual(level: str) -> None:
     toml = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\n'
     shown = lines_of("a -> b b -> c", level, toml)
     holds = "✓ eventually(state in [b]) holds on every replica, if the network is fair"
-    fails = "⚠ eventually(state in [b]): that does not hold as one replica shows it"
+    fails = "⚠ eventually(state in [b]): violated as observed on one replica"
     assert (holds in shown, fails in shown) == (level != "eventual", level == "eventual")
     assert "✓ after('b', state in [c]) holds on every replica, if the network is fair" in shown
-    assert "✓ once calls and cuts cease, all replicas come to show the same" in shown
+    assert "✓ all replicas converge after calls and partitions stop" in shown
 
 
 def test_a_skipped_state_is_drawn() -> None:
     shown = lines_of("a -> b b -> c", "eventual", '[verify]\neventually = ["b"]\n')
-    at = shown.index("⚠ eventually(state in [b]): that does not hold as one replica shows it")
+    at = shown.index("⚠ eventually(state in [b]): violated as observed on one replica")
     story = [line.split() for line in shown[at + 2 : at + 6]]
     assert [row[:2] for row in story] == [["a", "a"], ["a", "b"], ["a", "c"], ["c", "c"]]
     assert shown[at + 5].endswith("1 hears of b → c")
@@ -96,11 +96,11 @@ def test_an_entity_may_rest_where_it_may_on_one_node() -> None:
 def test_what_cannot_be_examined_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     toml = '[verify]\nctl = { next = "AG(a -> AX b)", all = "AG(a | b)" }\n'
     shown = "\n".join(lines_of("a -> b", "eventual", toml))
-    assert "⚠ next: AG(a -> AX(b)) is not examined on replicas: EX and AX count steps" in shown
+    assert "⚠ next: AG(a -> AX(b)) is not checked on replicas: EX and AX count steps" in shown
     assert "✓ all: AG(a | b) holds on every replica" in shown
     monkeypatch.setattr(replica_liveness_model, "WINDOWS", ((1, 3),))
     shown = "\n".join(lines_of("a -> b", "eventual", toml))
-    assert "⚠ all: AG(a | b) is not examined on replicas: two replicas of this" in shown
+    assert "⚠ all: AG(a | b) is not checked on replicas: the two-replica model" in shown
 
 
 @pytest.mark.parametrize("causal", [False, True])

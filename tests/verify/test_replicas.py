@@ -82,14 +82,14 @@ def test_under_eventual_an_executed_trade_is_cancelled() -> None:
     shown = "\n".join(replica_lines(report))
     story = """
       replica 1    replica 2
-      confirmed    confirmed    all agree; then the network delays everything
+      confirmed    confirmed    replicas agree; then the network delays all messages
       executed     confirmed    1 acknowledges confirmed → executed
       executed     cancelled    2 acknowledges confirmed → cancelled
       cancelled    cancelled    1 hears of confirmed → cancelled"""
     loss = "confirmed → executed to a concurrent confirmed → cancelled"
     assert f"  ⚠ acknowledged transitions can be lost: {loss}{story}" in shown
     assert f"  ✗ after('executed', state != 'cancelled') does not survive{story}" in shown
-    assert "what helps: `consistency: strong`" in shown
+    assert "to fix this, use `consistency: strong`" in shown
     assert report.has_warnings
 
 
@@ -107,9 +107,9 @@ def test_under_strong_the_state_machine_survives() -> None:
     held = "holds on every replica and for every client"
     assert said == [
         "no acknowledged transition is lost",
-        "no replica shows a history that the lifecycle forbids",
-        "replicas that know the same show the same",
-        "no client sees a history that the lifecycle forbids, wherever it reads",
+        "no replica shows a history that the state machine forbids",
+        "replicas with the same writes have the same state",
+        "no client sees a history that the state machine forbids, on any replica",
         f"never(state == 'lost') {held}",
         f"after('executed', state != 'cancelled') {held}",
         CONVERGE,
@@ -259,14 +259,14 @@ def test_a_search_that_stops_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> 
     machine, _ = trade("strong", delivered=True).survivals
     stopped, *others = [check for check, _ in machine.checks]
     assert stopped.status == "warning"
-    assert "what lies beyond is not examined" in stopped.message
+    assert "the remaining states were not checked" in stopped.message
     assert [check.message for check in others] == [CONVERGE]  # proved by a separate search
 
 
 def test_a_huge_machine_is_not_examined() -> None:
     arrows = " ".join(f"s{i} -> s{i + 1}" for i in range(replica_safety.LARGEST))
     report = report_on(f"cell A {{ state m {{ {arrows} }} scale {{ replicas: 2 }} }}")
-    assert "not examined: more than 250 states" in replica_lines(report)[1]
+    assert "not checked: more than 250 states" in replica_lines(report)[1]
 
 
 @pytest.mark.parametrize(("level", "sees_the_past"), [("eventual", True), ("causal", False)])
@@ -282,7 +282,7 @@ def test_a_client_that_switches_replicas(level: str, sees_the_past: bool) -> Non
 def test_what_a_client_sees_is_reported_as_a_counterexample() -> None:
     shown = "\n".join(replica_lines(trade("eventual")))
     head = "a client that switches replicas can see 'pending' after 'confirmed'"
-    assert f"  ⚠ {head}, which the lifecycle forbids" in shown
+    assert f"  ⚠ {head}, which the state machine forbids" in shown
     story = shown[shown.index(head) :].splitlines()[1:7]
     assert "a client reads confirmed at 1" in story[3]
     assert "a client reads pending at 2" in story[4]
@@ -334,6 +334,6 @@ def test_a_property_that_only_a_switching_client_sees_broken(level: str, survive
     shown = replica_lines(report)
     claim = "after('b', state != 'a')"
     assert (f"  ✓ {claim} holds on every replica and for every client" in shown) is survives
-    stale = f"  ⚠ {claim} does not survive for a client that switches replicas"
+    stale = f"  ⚠ {claim} does not hold for a client that switches replicas"
     assert (stale in shown) is not survives
     assert report.passed

@@ -30,7 +30,7 @@ def test_a_bug_of_data_is_found_with_the_calls(name: str) -> None:
     found = explored(CASES / name / "bug.cell", SearchBudget(seconds=4, aside=0)).findings
     broken = [finding for finding in found if finding.status == "fail"]
     assert broken
-    assert all(finding.calls or "nothing leads there" in finding.sentence for finding in broken)
+    assert all(finding.calls or "not reached" in finding.sentence for finding in broken)
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -74,7 +74,7 @@ def test_it_reports_how_far_it_has_looked(tmp_path: Path) -> None:
 
 def test_a_rule_that_cannot_be_evaluated_does_not_hold(tmp_path: Path) -> None:
     [line] = told(tmp_path, SWITCH % ("sums", "lit.get(_id) + 1 > 0"))
-    assert line.startswith("fail sums: the rule itself fails for a: ")
+    assert line.startswith("fail sums: the rule raises an error for a: ")
 
 
 def test_an_invariant_is_tried_before_it_is_met(tmp_path: Path) -> None:
@@ -85,7 +85,7 @@ def test_an_invariant_is_tried_before_it_is_met(tmp_path: Path) -> None:
             stock.set(sku, stock.get(sku) - 1) }
     }"""
     [line] = told(tmp_path, text)
-    assert line.startswith('warning : `take("a")` can be refused: memory invariant violated')
+    assert line.startswith('warning : `take("a")` can be rejected: memory invariant violated')
 
 
 def test_a_division_by_zero_is_met_before_a_client_does(tmp_path: Path) -> None:
@@ -156,7 +156,7 @@ def test_a_call_that_does_not_end_is_ended(tmp_path: Path) -> None:
     }"""
     [line] = told(tmp_path, text)
     assert '`go("a", 0)` can fail' in line
-    assert line.endswith("it does not end within 1 s")
+    assert line.endswith("timed out after 1 s")
 
 
 def test_the_signed_in_user_is_reported(tmp_path: Path) -> None:

@@ -76,7 +76,7 @@ VIOLATIONS = {
     "a client sends a UUID back": (
         f"""{AT_MOST_ONE}  on open() {{ n.set(uuid(), 1) }}
         on use(id: String) {{ if n.has(id) {{ {ADD} }} }}""",
-        "use new-1  # for new-1, write what `uuid` has given",
+        "use new-1  # replace new-1 with the value that `uuid` returned",
     ),
     "a stored string changes": (
         f"""{AT_MOST_ONE}
@@ -221,11 +221,11 @@ PYTHON = f'{AT_MOST_ONE}  on _quote(id: String) -> Int [python("absent:quote")]\
 @pytest.mark.parametrize(
     ("statements", "status", "reason"),
     [
-        ("n.set(id, try { _quote(id) }.value ?? 0)", "warning", "with invented results of"),
+        ("n.set(id, try { _quote(id) }.value ?? 0)", "warning", "with stubbed results of"),
         ("n.set(id, min(_quote(id), 1))", "warning", "it depends on the Python function"),
         ("if try { _quote(id) }.error != () { n.set(id, 2) }", "fail", "after one step"),
         (f"_quote(id)\n{ADD}", "fail", "after two steps"),
-        ("_quote(id)\nn.set(id, 1)", "pass", "stand-ins for Python results"),
+        ("_quote(id)\nn.set(id, 1)", "pass", "stubs for Python results"),
     ],
 )
 def test_only_results_that_matter_make_python_inconclusive(statements, status, reason, search):

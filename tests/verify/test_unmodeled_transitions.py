@@ -29,11 +29,11 @@ def statuses(program: str, toml: str) -> dict[str, str]:
 
 def test_a_property_of_volatile_state_holds_until_a_restart() -> None:
     report = report_on(COUPON, ONCE)
-    assert "  ⚠ after('used', state != 'used') — holds until the process ends" in text_report(
+    assert "  ⚠ after('used', state != 'used') — holds until the process exits" in text_report(
         report
     )
     assert [d.message for d in report.diagnostics] == [
-        "the states of 'm' are gone at a restart: no slot is [persistent]"
+        "the states of 'm' are lost on restart: no slot is [persistent]"
     ]
     assert summary_lines(report)[-1] == "Temporal: 1 passed, 0 failed, 1 in doubt"
     assert (report.passed, report.has_warnings) == (True, True)
@@ -128,7 +128,7 @@ def test_what_fits_another_machine_is_not_about_an_interior() -> None:
 def test_properties_without_any_machine_are_reported() -> None:
     report = report_on("cell A { on f() { 1 } }", '[verify]\nnever = ["lost", "gone"]')
     (about_nobody,) = report.diagnostics
-    assert "no state machine is there for the 2 properties" in about_nobody.message
+    assert "has no state machine for the 2 properties" in about_nobody.message
     assert (report.passed, report.has_warnings, report.is_empty) == (True, True, True)
 
 
@@ -138,17 +138,20 @@ def test_properties_without_any_machine_are_reported() -> None:
 def test_the_declared_graph_is_checked_where_steps_are_unknown() -> None:
     none = report_on(machine("initial: a a -> b -> c"))
     assert note_lines(none) == [
-        "note: state machine 'm' is judged as it is drawn: no handler moves it"
+        "note: state machine 'm' is checked as declared: no handler performs its transitions"
     ]
     computed = report_on(
         machine("initial: a a -> b -> c", "on go(id: String, to: String) { transition(id, to) }"),
         '[verify]\nnever = ["c"]',
     )
     assert note_lines(computed) == [
-        "note: state machine 'm' is judged as it is drawn: `go` computes a target"
+        "note: state machine 'm' is checked as declared: `go` computes its target state"
     ]
     assert computed.verdicts[1].counter_example == ("a", "b", "c")
-    assert json.loads(json_report(computed))["temporal"][0]["drawn"] == "`go` computes a target"
+    assert (
+        json.loads(json_report(computed))["temporal"][0]["drawn"]
+        == "`go` computes its target state"
+    )
 
 
 def test_a_transition_that_nobody_takes_is_not_fair() -> None:
@@ -184,7 +187,7 @@ def test_the_last_line_has_the_sum_of_all_failures() -> None:
     both = machine("initial: a a -> b z -> y") + "cell B { }"
     assert summary_lines(report_on(both, '[verify]\nnever = ["b"]'))[-2:] == [
         "note: verification is per-cell. Cross-cell signal composition is not yet verified.",
-        "2 failures in all, properties included",
+        "2 failures in total, including properties",
     ]
 
 

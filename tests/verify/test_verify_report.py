@@ -147,7 +147,9 @@ def test_json_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
     data = json.loads(json_report(report_on(FORKED, FORKED_TOML)))
     (replicas,), (cluster,) = data["replicas"], data["cluster"]
     assert (replicas["name"], cluster["name"]) == ("trade", "Trades/scale")
-    assert replicas["title"].startswith("lifecycle 'trade' on replicas (consistency: eventual): ")
+    assert replicas["title"].startswith(
+        "state machine 'trade' on replicas (consistency: eventual): "
+    )
     (lost,) = [c for c in replicas["checks"] if "can be lost" in c["message"]]
     assert lost["status"] == "warning"
     assert lost["diagram"][0].split() == ["replica", "1", "replica", "2"]

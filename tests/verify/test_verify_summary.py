@@ -77,7 +77,7 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
     findings = replace(kept, verdict="tested"), replace(broken, verdict="violated")
     report = replace(report_on(machine("a -> b")), findings=findings)
     assert laid_out(summary_from_report(summarize_report(report))) == [
-        "m: 2 states, from 'a' on; judged as drawn, since no handler moves it",
+        "m: 2 states, initial state 'a'; checked as declared, because no handler performs its transitions",
         "",
         "Properties",
         "  ✗ refunds fit (violated, see 1)",
@@ -87,10 +87,10 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
         "  1 ✗ `refund` breaks it",
         "      app.cell:2  rule x",
         '      refund("a", 1)',
-        "  2 ⚠ no handler takes an entity along a → b",
+        "  2 ⚠ no handler performs the transition a → b for an entity",
         "      app.cell:2  a -> b",
         "",
-        "All else is well: nothing gets stuck.",
+        "All else is well: there are no deadlocks.",
         "✗ 1 tested, 1 violated; 1 warning, 1 failure (more: --explain 1, --full)",
     ]
 
@@ -152,4 +152,4 @@ def test_stuck_entities_are_explained() -> None:
             )
         )
     )
-    assert "an entity can get stuck: no handler leads on from [paid]" in shown
+    assert "an entity can get stuck: no handler leaves [paid]" in shown

@@ -31,7 +31,7 @@ def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
                     f"`{text}` is `()` if the key is missing: the invariant then fails with an"
                     f" error, and {outcome}",
                     value,
-                    f"say what holds for a missing key: `{text} == () || …` or `({text} ?? …)`",
+                    f"handle the missing key: `{text} == () || …` or `({text} ?? …)`",
                 )
 
 

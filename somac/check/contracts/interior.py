@@ -42,7 +42,7 @@ def _unhandled_signals(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
                     f"signal '{signal.name}' emitted by '{cell.name}' has no handler"
                     " (signal will be lost)",
                     signal,
-                    f"add `on {signal.name}(…)` to a cell beside '{cell.name}'",
+                    f"add `on {signal.name}(…)` to a sibling cell of '{cell.name}'",
                 )
 
 
@@ -56,7 +56,8 @@ def _unmatched(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
                     " but no sibling emits it"
                 )
                 fix = (
-                    f"declare `signal {waiting.name}(…)` in the face of a cell beside '{cell.name}'"
+                    f"declare `signal {waiting.name}(…)` in the face of a sibling cell of"
+                    f" '{cell.name}'"
                 )
                 yield error("E130", "other", message, waiting, fix)
         for handler in handlers_of(cell).values():
@@ -66,7 +67,8 @@ def _unmatched(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
                     " but no sibling emits it"
                 )
                 fix = (
-                    f"declare `signal {handler.name}(…)` in the face of a cell beside '{cell.name}'"
+                    f"declare `signal {handler.name}(…)` in the face of a sibling cell of"
+                    f" '{cell.name}'"
                 )
                 yield error("E131", "other", message, handler, fix)
 

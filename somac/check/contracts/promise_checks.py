@@ -97,14 +97,14 @@ def _unknown(name: str, what: str, known: Iterable[str], node: n.Node) -> Diagno
     """Return an error for a misspelled promise, or advice for a name that may be documentation."""
     near = misspelt(name, known)
     if near is not None:
-        message = f"{what} is not tested (did you mean '{near}'?)"
+        message = f"{what} is not checked (did you mean '{near}'?)"
         return error("E142", "promise_violation", message, node, f"write `{near}`")
-    message = f"{what} is not a structural promise: it is not tested"
+    message = f"{what} is not a structural promise, so it is not checked"
     return advice("A142", message, node, f"write one of {', '.join(sorted(known))}")
 
 
 def _untested(what: str, node: n.Node, word: str) -> Diagnostic:
-    message = f"{what} is an expression: it is not tested"
+    message = f"{what} is an expression, so it is not checked"
     return advice("A142", message, node, f"write a `{word}` for each name")
 
 
@@ -116,7 +116,7 @@ def check_checkers(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `cell checker` requirements that have no effect: unknown names and expressions."""
     for checker in context.checkers:
         for demand in _requirements(checker):
-            what = f"what checker '{checker.name}' requires"
+            what = f"the requirement of checker '{checker.name}'"
             constraint = demand.constraint
             named = _negated(constraint) or constraint
             if not isinstance(named, n.Name):
@@ -166,5 +166,5 @@ def _failed(cell: n.Cell, checker: n.Cell, rule: n.Require, text: str | None) ->
     reason = f" ({text})" if text is not None else ""
     what = f"checker '{checker.name}' failed: cell '{cell.name}' failed check '{rule.otherwise}'"
     named = rule.constraint.name if isinstance(rule.constraint, n.Name) else None
-    remedy = REMEDIES.get(named or "", f"make the check '{rule.otherwise}' hold")
+    remedy = REMEDIES.get(named or "", f"satisfy the check '{rule.otherwise}'")
     return error("E150", "other", what + reason, cell, f"in cell '{cell.name}' {remedy}")

@@ -24,10 +24,10 @@ def check_job_timeouts(context: CheckContext) -> Iterator[Diagnostic]:
         if allowed is not None and allowed < longest:
             yield warning(
                 "W256",
-                f"the timeout of this job, {_duration(allowed)}, cuts short the timeout of {what},"
-                f" {_duration(longest)}",
+                f"the job timeout ({_duration(allowed)}) is shorter than the timeout of {what}"
+                f" ({_duration(longest)})",
                 call.node,
-                f"give the job the option `timeout {_duration(longest)}`, or shorten the other",
+                f"add the job option `timeout {_duration(longest)}`, or reduce the inner timeout",
             )
 
 

@@ -34,9 +34,9 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
         if body.kind == "invariant" and _never_false(body.root):
             yield advice(
                 "A307",
-                f"invariant of cell '{body.cell.name}' guards nothing: it is never false",
+                f"invariant of cell '{body.cell.name}' has no effect: it is never false",
                 body.root,
-                "compare: `slot.len <= 100`",
+                "use a comparison, such as `slot.len <= 100`",
             )
         if not body.native:
             yield from _late_conditions(context, body)
@@ -53,11 +53,11 @@ def _handlers(cell: n.Cell) -> Iterator[Diagnostic]:
         if len(handler.params) >= info.min_args:
             yield advice(
                 "A304",
-                f"handler '{handler.name}' of cell '{cell.name}' has the name of a builtin:"
-                " calls in Soma code reach the builtin",
+                f"handler '{handler.name}' of cell '{cell.name}' is shadowed by a builtin: calls"
+                " in Soma code resolve to the builtin",
                 handler,
-                f"rename `on {handler.name}`, or reach it by"
-                f' delegate("{cell.name}", "{handler.name}", …)',
+                f'rename `on {handler.name}`, or call it with delegate("{cell.name}",'
+                f' "{handler.name}", …)',
             )
 
 
@@ -71,10 +71,10 @@ def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator
             families.add(name)
             yield advice(
                 "A305",
-                f"'{name}' belongs to the family of {info.family}, which are not part of Soma:"
-                " a call is a run-time error",
+                f"'{name}' belongs to the family of {info.family}, which are not part of"
+                " Soma: calling it fails at run time",
                 node,
-                f"do without `{name}`, or catch the error: `try {{ {name}(…) }}`",
+                f"remove `{name}`, or catch the error: `try {{ {name}(…) }}`",
             )
 
 
@@ -98,7 +98,7 @@ def _divisions(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Dia
                 f"'{_format_assignment(node)}' truncates when both sides are Int,"
                 " unlike '/' elsewhere",
                 node,
-                f"write `{node.name} = idiv({node.name}, …)` when whole numbers are meant",
+                f"write `{node.name} = idiv({node.name}, …)` for integer division",
             )
 
 
@@ -107,9 +107,9 @@ def _late_conditions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         text = expr_text(condition)
         yield advice(
             "A360",
-            f"this reads every row, as `{text}` does not come first",
+            f"this query scans every row, because `{text}` is not the first condition",
             node,
-            f"begin the lambda with `{text} && …`, and an index finds the rows",
+            f"start the lambda with `{text} && …` so that it can use an index",
         )
 
 
@@ -131,9 +131,9 @@ def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
         ):
             yield advice(
                 "A310",
-                f"'{node.name} = {node.name} |> with(…)' stores its first pair only",
+                f"'{node.name} = {node.name} |> with(…)' sets only the first key",
                 node,
-                f"write `{node.name} = with({node.name}, …)`, which stores them all",
+                f"write `{node.name} = with({node.name}, …)` to set all keys",
             )
 
 

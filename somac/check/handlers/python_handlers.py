@@ -25,7 +25,7 @@ def check_python(context: CheckContext) -> Iterator[Diagnostic]:
             yield error(
                 "E300",
                 "other",
-                f"'{call.target}' names no function of Python",
+                f"'{call.target}' is not a valid Python function reference",
                 call,
                 f'write `python("module:{handler.name}")`',
             )
@@ -41,16 +41,15 @@ def _missing(call: n.PythonCall, folder: Path, context: CheckContext) -> Diagnos
     if context.manifest.python.requires:
         return advice(
             "A350",
-            f"the module '{call.module}' is not installed here, so nothing is known of"
-            f" '{call.function}'",
+            f"module '{call.module}' is not installed, so '{call.function}' cannot be checked",
             call,
-            "install what `[python] requires` names in soma.toml, beside soma",
+            "install the packages from `[python] requires` in the same environment as soma",
         )
     near = nearest(call.module, [path.stem for path in folder.glob("*.py")])
     return error(
         "E301",
         "other",
-        f"there is no module '{call.module}': neither beside the source nor installed",
+        f"cannot find module '{call.module}' in the source directory or the installed packages",
         call,
         f'write `python("{near}:{call.function}")`' if near else f"add `{call.module}.py`",
     )
@@ -61,8 +60,10 @@ def _in_file(handler: n.Handler, call: n.PythonCall, file: Path) -> Iterator[Dia
         tree = ast.parse(file.read_bytes(), str(file))
     except (SyntaxError, ValueError, OSError) as wrong:
         line = f", line {wrong.lineno}" if isinstance(wrong, SyntaxError) else ""
-        fix = f"repair {file.name}"
-        yield error("E301", "other", f"{file.name}{line} is no Python: {_reason(wrong)}", call, fix)
+        fix = f"fix the syntax error in {file.name}"
+        yield error(
+            "E301", "other", f"{file.name}{line} is not valid Python: {_reason(wrong)}", call, fix
+        )
         return
     names = _names(tree)
     if names is None or "." in call.function:
@@ -82,8 +83,8 @@ def _in_file(handler: n.Handler, call: n.PythonCall, file: Path) -> Iterator[Dia
         yield error(
             "E303",
             "other",
-            f"'{call.function}' ({file.name}, line {function.lineno}) does not take what"
-            f" `on {handler.name}({params_text(handler.params)})` gives it",
+            f"the signature of '{call.function}' ({file.name}, line {function.lineno}) does not"
+            f" match `on {handler.name}({params_text(handler.params)})`",
             call,
             _definition(handler, call),
         )

@@ -21,9 +21,10 @@ def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
                 yield error(
                     "E188",
                     "other",
-                    f"a refusal has a status from {FIRST} to {LAST}, not {node.status}",
+                    f"the status of `require` must be between {FIRST} and {LAST}, got"
+                    f" {node.status}",
                     node,
-                    "write 400 for input that is wrong, 403, 404 or 409 (it is no longer possible)",
+                    "use an error status, such as 400 (invalid input), 403, 404 or 409 (conflict)",
                 )
 
 
@@ -44,7 +45,7 @@ def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
     whole, only = text[span.start : span.end], f"(!{text[span.start:end]}){text[end:span.end]}"
     yield advice(
         "A348",
-        f"behind `require`, `!` denies all that follows: this is `!({whole})`",
+        f"in `require`, `!` negates the whole condition: this is parsed as `!({whole})`",
         denial,
-        f"write `require {only}`, or `require !({whole})` if that is meant",
+        f"write `require {only}`, or `require !({whole})` to keep this behavior",
     )

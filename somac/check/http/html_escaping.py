@@ -51,7 +51,7 @@ def _is_builtin(
 
 def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagnostic]:
     if not isinstance(text, n.Str):
-        fix = 'write `markup("…")`; what is markup already goes in as `{html(text)}`'
+        fix = 'use `markup("…")`, and insert trusted HTML with `{html(text)}`'
         yield Diagnostic("E240", Severity.ERROR, UNWRITTEN, text.span, fix=fix)
         return
     for problem in read_template(context.resolution.scopes(body).parts(text)).problems:
@@ -64,9 +64,10 @@ def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic
         if origins.of(page) == MIXED:
             yield advice(
                 "A320",
-                "what was sent or stored goes into this page as markup: a `<script>` would run",
+                "request or stored data is inserted into this page unescaped, which allows script"
+                " injection",
                 origins.hole(page) or page,
-                'write `markup("…")`, which puts values in as text',
+                'use `markup("…")`, which escapes interpolated values',
             )
 
 

@@ -35,9 +35,10 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
                 continue
             yield advice(
                 "A314",
-                f"everybody may call handler '{handler.name}' of cell '{cell.name}', and it writes",
+                f"handler '{handler.name}' of cell '{cell.name}' writes data but requires no"
+                " authentication",
                 handler,
-                "say who may: `[user]`, `[role(…)]`, `[signed(…)]`, or `[public]` if that is meant",
+                "add `[user]`, `[role(…)]` or `[signed(…)]`, or `[public]` if this is intended",
             )
 
 

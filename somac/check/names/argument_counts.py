@@ -17,14 +17,14 @@ METHODS: dict[str, int] = {
 }
 """All methods of ordinary values, with the number of arguments that each takes."""
 
-DEFAULT = "a value in place of a missing one is written `… ?? value`"
+DEFAULT = "use `… ?? value` for a default"
 
 INSTEAD: dict[str, str] = {
-    "round": "round at a digit with `round(x * 100) / 100`",
-    "concat": 'put more than two together with `+`, or in one string: "{a}{b}{c}"',
-    **dict.fromkeys(("min", "max"), "put one call into the other for more than two values"),
-    "range": "leave out what is between with `filter`",
-    "format_date": "the date is always written YYYY-MM-DD",
+    "round": "round to decimal places with `decimal(x, 2)`",
+    "concat": 'join more than two values with `+` or interpolation: "{a}{b}{c}"',
+    **dict.fromkeys(("min", "max"), "nest the calls for more than two values"),
+    "range": "use `filter` to skip values",
+    "format_date": "the format is always YYYY-MM-DD",
     "get": DEFAULT,
     "nth": DEFAULT,
 }
@@ -49,8 +49,8 @@ def builtin_arity_error(builtin: Builtin, got: int, node: Node) -> Diagnostic | 
     if name == "map":
         what = f"map() requires an even number of arguments (key-value pairs), got {got}"
     else:
-        what = f"{name}() takes keys with their values: the last key has none"
-    return _error(what, node, f"give the last key of `{name}(…)` a value, or leave it out")
+        what = f"{name}() takes key-value pairs, but the last key has no value"
+    return _error(what, node, f"add a value for the last key of `{name}(…)`, or remove the key")
 
 
 def too_few_arguments(builtin: Builtin, got: int, node: Node) -> Diagnostic:
@@ -64,7 +64,7 @@ def too_few_arguments(builtin: Builtin, got: int, node: Node) -> Diagnostic:
         if builtin.max_args == least
         else f"takes at least {_arguments(least)}"
     )
-    return _error(f"{name}() {takes}, got {got}", node, f"give `{name}(…)` its arguments")
+    return _error(f"{name}() {takes}, got {got}", node, f"add the missing arguments to `{name}(…)`")
 
 
 def operation_arity_error(
@@ -83,14 +83,18 @@ def method_arity_error(name: str, got: int, node: Node) -> Diagnostic | None:
     if got > takes:
         return too_many_arguments(f".{name}", name, f"{describe_arity(takes)}, got {got}", node)
     return _error(
-        f".{name}() {describe_arity(takes)}, got {got}", node, f"give `.{name}(…)` its argument"
+        f".{name}() {describe_arity(takes)}, got {got}",
+        node,
+        f"add the missing argument to `.{name}(…)`",
     )
 
 
 def too_many_arguments(shown: str, name: str, takes: str, node: Node) -> Diagnostic:
     """Return a too-many-arguments error. `shown` is the callee as written, `name` its real name."""
     more = f"; {INSTEAD[name]}" if name in INSTEAD else ""
-    return _error(f"{shown}() {takes}", node, f"leave out the rest, which is ignored{more}")
+    return _error(
+        f"{shown}() {takes}", node, f"remove the extra arguments, which are ignored{more}"
+    )
 
 
 def _arguments(count: int) -> str:

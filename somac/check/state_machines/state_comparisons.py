@@ -64,6 +64,6 @@ def _has_interpolations(text: n.Str) -> bool:
 
 def _unknown_state(text: str, node: n.Node, known: set[str], owner: n.Cell) -> Diagnostic:
     near = nearest(text, known)
-    message = f"no entity of cell '{owner.name}' is ever in a state '{text}'"
+    message = f"cell '{owner.name}' has no state '{text}'"
     fix = f'write "{near}"' if near else f"compare with one of {', '.join(sorted(known))}"
     return advice("A344", message, node, fix, f"did you mean '{near}'?" if near else None)

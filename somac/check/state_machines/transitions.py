@@ -92,7 +92,7 @@ def _unknown(
     known = {s for machine in machines for s in states(machine)}
     near = nearest(state, known)
     message = f"no state machine of cell '{owner.name}' has a state '{state}': "
-    message += "this transition is always refused"
+    message += "this transition always fails"
     fix = f'write "{near}"' if near else f"add `… -> {state}` to a state machine"
     hint = f"did you mean '{near}'?" if near else _format_states(sorted(known))
     typed = any(machine.type is not None for machine in machines)  # already reported as E183
@@ -118,8 +118,8 @@ def _ambiguous_state(owner: n.Cell, having: Machines, state: str, node: n.Node) 
     return error(
         "E231",
         "other",
-        f"state '{state}' belongs to {listed} of cell '{owner.name}':"
-        f" this transition always moves '{first}'",
+        f"state '{state}' belongs to {listed} of cell '{owner.name}': this transition always"
+        f" applies to '{first}'",
         node,
         f"rename the state in one of them, for example to `{others[0]}_{state}`",
     )

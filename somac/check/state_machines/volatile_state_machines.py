@@ -54,9 +54,9 @@ def check_durability(context: CheckContext) -> Iterator[Diagnostic]:
         names = " and ".join(f"'{machine.name}'" for machine in forgotten)
         yield advice(
             "A312",
-            f"the states of {names} are gone at a restart: no slot is [persistent]",
+            f"the states of {names} are lost on restart: no slot is [persistent]",
             forgotten[0],
-            "write `[persistent]` on a slot: then all states are stored, too",
+            "mark a slot as `[persistent]`, which also makes all states persistent",
         )
 
 

@@ -32,10 +32,10 @@ def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
             return _wrong(prop, owner, f"one of {', '.join(EVICTION)}", f"evict({near})")
     has_fields = prop.args and all(isinstance(arg, n.Str) for arg in prop.args)
     if name in (INDEXED, UNIQUE) and not has_fields:
-        wrong = _wrong(prop, owner, "names of fields", f"{name}(customer)")
+        wrong = _wrong(prop, owner, "field names", f"{name}(customer)")
         return replace(wrong, severity=Severity.WARNING)  # earlier versions ignored it
     if isinstance(value, n.Bool) and not value.value:
-        return _wrong(prop, owner, "no `false`: it would count as written", "")
+        return _wrong(prop, owner, "no `false` argument: the property would still be enabled", "")
     return None
 
 
@@ -46,5 +46,5 @@ def _wrong(prop: n.Property, owner: str, wanted: str, example: str) -> Diagnosti
         f"property '{prop.name}' on '{owner}' takes {wanted}",
         prop.span,
         "invalid_properties",
-        fix=f"write `{example}`" if example else f"leave out `{prop.name}`",
+        fix=f"write `{example}`" if example else f"remove `{prop.name}`",
     )
