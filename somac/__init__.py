@@ -4,6 +4,6 @@ from somart.compat import AliasImporter
 
 from .compat import MOVED_MODULES
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 AliasImporter(__name__, MOVED_MODULES).install()

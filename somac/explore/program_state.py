@@ -35,6 +35,7 @@ from somart.backends.exploration import (
 )
 from somart.errors import FINAL, INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
+from somart.executor.enforced_rules import checked
 from somart.storage.rows import Key, TableEntry, is_reserved_key
 from somart.txn.transaction import CURRENT, Transaction, drive
 from somart.values import Variant
@@ -348,8 +349,7 @@ class ModelWorld:
                 drive(within_async(plan), "the explored program")
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
-            if (check := self.app.loop.rules) is not None:
-                drive(check(transaction), "a rule")
+            checked(None)
             self.passed.update(self.luck.passed)
             for table in self._evicting:
                 pending = transaction.writes.get(table)
