@@ -133,7 +133,7 @@ def without_verdicts(report: VerifyReport, program: Program, manifest: Manifest)
     judge = _Judge(ruled, manifest, {})
     keys = [key for key in sorted(DATA_KEYS - machines - {"rules"}) if manifest.verify.get(key)]
     for name, place in (*named, *((k, manifest_line("verify", k, manifest.source)) for k in keys)):
-        sentence = f"not tried: `soma check` finds errors in {program.source.path}"
+        sentence = f"not explored: `soma check` finds errors in {program.source.path}"
         finding = Finding("warning", sentence, name, place, declared=place, verdict=INCONCLUSIVE)
         findings.append(judge.with_requirement(finding))
     return replace(report, findings=tuple(findings))
@@ -218,7 +218,7 @@ class _Judge:
             return
         declared = f"`consistency: {level}`"
         if any(step.node for step in found.way):
-            fix = "; `strong` rules this out" if level in _WEAK else ""
+            fix = "; `strong` prevents this" if level in _WEAK else ""
             yield "replicas", f"does not survive {declared}: the calls run on two nodes{fix}"
         elif found.verdict in (PROVED, ENFORCED):
             is_free = level == "strong" and self._is_confluent(found)

@@ -105,11 +105,11 @@ def test_handlers_and_local_slots_do_not_matter(old: ProgramSpec, tmp_path: Path
 BREAKS = [
     (
         ("accounts: Map<String, Int>", "accounts: Map<String, String>"),
-        "slot 'accounts' of 'Bank' changes from Map<String, Int> to Map<String, String>",
+        "slot 'accounts' of 'Bank': Map<String, Int> is Map<String, String> now",
     ),
     (
         ("accounts: Map<String, Int>", "accounts: List<Int>"),
-        "slot 'accounts' of 'Bank' changes from Map<String, Int> to List<Int>",
+        "slot 'accounts' of 'Bank': Map<String, Int> is List<Int> now",
     ),
     (
         ("notes: Map<String, Level> [persistent]", ""),
@@ -165,9 +165,12 @@ def test_what_breaks_data_comes_first_and_has_a_hint(
 
 
 STOPS = [
-    (("replicas: 3, consistency: strong", "replicas: 5, consistency: strong"), "of 'Bank': 3 is 5"),
+    (
+        ("replicas: 3, consistency: strong", "replicas: 5, consistency: strong"),
+        "of 'Bank' changes from 3 to 5",
+    ),
     (("tolerance: 1", "tolerance: 2"), "tolerance of 'Jobs' changes from 1 to 2"),
-    (("consistency: eventual", "consistency: causal"), "eventual is causal now"),
+    (("consistency: eventual", "consistency: causal"), "from eventual to causal"),
     (
         ("Map<String, Int> [persistent]", "Map<String, Int> [persistent, ttl(1h)]"),
         "slot 'accounts' of 'Bank': [ttl(3600000)] is new",
@@ -191,7 +194,7 @@ def test_a_state_without_a_way_out(old: ProgramSpec, tmp_path: Path) -> None:
     assert [(one.weight, one.text, one.hint) for one in found] == [
         (
             "stop",
-            "machine 'life' of 'Jobs': failed -> queued is gone",
+            "machine 'life' of 'Jobs': failed -> queued is removed",
             "instances in 'failed' could never leave that state",
         )
     ]

@@ -51,7 +51,7 @@ def test_functions_that_may_fit(tmp_path: Path, python: str) -> None:
         ("mine:f", "def f(a, b, *, c): ...", "E303: write `def f(a, b):`"),
         ("mine:draw", "def draws(a, b): ...", 'E302: write `python("mine:draws")`'),
         ("mine:draw", "x = 1", "E302: write `def draw(a, b):`"),
-        ("mine:f", "def f(:", "E301: repair mine.py"),
+        ("mine:f", "def f(:", "E301: fix the syntax error in mine.py"),
         ("mime:f", "def f(a, b): ...", 'E301: write `python("mine:f")`'),
         ("mine.f", "def f(a, b): ...", 'E300: write `python("module:f")`'),
     ],

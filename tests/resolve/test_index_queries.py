@@ -136,8 +136,8 @@ def test_a_plan_says_what_the_owners_of_a_sharded_slot_answer() -> None:
     states = "the indexes of a sharded slot do not cover get_status: this node tests each row"
     query = "orders.values |> find(o => o.a == 1)"
     assert lines_of(query) == f"reads the rows with a == 1 using an index on a {merged}"
-    assert lines_of(query, "consistency: strong").endswith("that fits using an index on a")
-    assert lines_of(query, properties=", local").endswith("that fits using an index on a")
+    assert lines_of(query, "consistency: strong").endswith("first match using an index on a")
+    assert lines_of(query, properties=", local").endswith("first match using an index on a")
     assert lines_of("orders.keys |> take(3)") == f"reads the first 3 entries {merged}"
     query = 'orders.values |> count(o => get_status(o.id) == "done")'
     assert lines_of(query) == f"reads all of orders from every node {states}"

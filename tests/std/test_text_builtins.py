@@ -78,4 +78,4 @@ def test_the_braces_of_a_pattern_get_no_warning(tmp_path, capsys):
     assert invoke(["run", str(file)]) == invoke(["check", str(file)]) == 0
     output = "".join(capsys.readouterr())
     assert output.startswith("true\n")
-    assert "literal text" not in output
+    assert "not interpolated" not in output

@@ -204,7 +204,7 @@ def test_a_possible_transition_invalidates_the_known_state(between: str) -> None
 
 def test_states_that_the_handlers_never_enter() -> None:
     body = 'on f(id: String) { transition(id, "c") }'
-    found = about(report_on(machine("a -> b -> c", body)), "never bring")
+    found = about(report_on(machine("a -> b -> c", body)), "ever enters")
     assert found == ["W refinement: no handler ever enters the states [c]"]
 
 

@@ -39,7 +39,7 @@ def left(report: VerifyReport) -> list[str]:
     """Return the reasons why entities may get stuck, asserting that the verdicts agree."""
     found = [d.message for d in report.diagnostics if d.code == "N285"]
     assert statuses(report) == ({"fail"} if found else {"pass"})
-    return [text.partition("for good: ")[2] for text in found]
+    return [text.partition("forever: ")[2] for text in found]
 
 
 @pytest.mark.parametrize(

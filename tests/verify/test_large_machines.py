@@ -85,7 +85,7 @@ def test_a_hundred_thousand_states_from_the_command_line(tmp_path: Path) -> None
         f"✗ never(state == 's{size - 1}') — violated: state 's{size - 1}' is reach" in done.stdout
     )
     assert "Temporal: 4 passed, 1 failed" in done.stderr
-    unexamined = [line for line in done.stderr.splitlines() if "not examined" in line]
+    unexamined = [line for line in done.stderr.splitlines() if "not checked" in line]
     assert unexamined == [f"  ⚠ not checked: more than {LARGEST} states"]
 
 

@@ -105,7 +105,7 @@ def test_the_counterexample_of_two_sides_that_both_acknowledge(
     monkeypatch.setattr(rules, "required_members", lambda members, level: 1)
     story = refuted("strong", 2)[ONE_SIDE]
     assert story[1].endswith("node 1 founds the cluster")
-    assert any(line.endswith("the link 1–2 is cut") for line in story)
+    assert any(line.endswith("the link 1–2 fails") for line in story)
     assert story[-1].startswith("distributed    distributed")
 
 

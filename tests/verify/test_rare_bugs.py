@@ -73,7 +73,7 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
     demanded, _ = summarize_report(
         with_blocked_entities(replace(report, findings=findings(path)))
     ).findings
-    assert (demanded.status, demanded.sentence[:14]) == ("warning", "a stays 'held'")
+    assert (demanded.status, demanded.sentence[:27]) == ("warning", "an entity remains in 'held'")
 
 
 def test_a_line_that_no_call_gets_through_is_no_violation() -> None:

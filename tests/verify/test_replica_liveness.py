@@ -58,7 +58,7 @@ def test_a_skipped_state_is_drawn() -> None:
     at = shown.index("⚠ eventually(state in [b]): violated as observed on one replica")
     story = [line.split() for line in shown[at + 2 : at + 6]]
     assert [row[:2] for row in story] == [["a", "a"], ["a", "b"], ["a", "c"], ["c", "c"]]
-    assert shown[at + 5].endswith("1 hears of b → c")
+    assert shown[at + 5].endswith("1 receives b → c")
 
 
 def test_without_a_fair_network_nothing_need_happen() -> None:

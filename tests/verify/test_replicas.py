@@ -85,7 +85,7 @@ def test_under_eventual_an_executed_trade_is_cancelled() -> None:
       confirmed    confirmed    replicas agree; then the network delays all messages
       executed     confirmed    1 acknowledges confirmed → executed
       executed     cancelled    2 acknowledges confirmed → cancelled
-      cancelled    cancelled    1 hears of confirmed → cancelled"""
+      cancelled    cancelled    1 receives confirmed → cancelled"""
     loss = "confirmed → executed to a concurrent confirmed → cancelled"
     assert f"  ⚠ acknowledged transitions can be lost: {loss}{story}" in shown
     assert f"  ✗ after('executed', state != 'cancelled') does not survive{story}" in shown

@@ -103,7 +103,7 @@ def test_a_division_by_zero_is_met_before_a_client_does(tmp_path: Path) -> None:
         }
     }"""
     [line] = told(tmp_path, text)
-    assert line.startswith('warning : `close("a")` can fail with an error of the program')
+    assert line.startswith('warning : `close("a")` can fail with a runtime error')
 
 
 def test_prints_and_requests_of_explored_handlers_go_nowhere(

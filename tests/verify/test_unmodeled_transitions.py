@@ -35,7 +35,7 @@ def test_a_property_of_volatile_state_holds_until_a_restart() -> None:
     assert [d.message for d in report.diagnostics] == [
         "the states of 'm' are lost on restart: no slot is [persistent]"
     ]
-    assert summary_lines(report)[-1] == "Temporal: 1 passed, 0 failed, 1 in doubt"
+    assert summary_lines(report)[-1] == "Temporal: 1 passed, 0 failed, 1 inconclusive"
     assert (report.passed, report.has_warnings) == (True, True)
     kept = report_on(COUPON.replace("state m", f"{LOG} state m"), ONCE)
     assert [status_of(verdict) for verdict in kept.verdicts] == ["pass", "pass"]

@@ -151,7 +151,7 @@ def test_equal_problems_have_one_number(soma):
 def test_a_blocked_entity_makes_liveness_inconclusive_in_a_pipe_too(soma):
     source = (Path(__file__).parent / "elusive/release-never-succeeds/app.cell").read_text()
     run = partial(soma, source, settings='after.held.eventually = ["free"]')
-    assert re.search("⚠ after.* — a stays 'held'", run("verify")[1])
+    assert re.search("⚠ after.* — an entity remains in 'held'", run("verify")[1])
     assert "eventually free (inconclusive, see 1)" in run("page")[1]
     assert (run("verify")[0], run("verify", "--strict")[0]) == (0, 1)
 

@@ -77,7 +77,8 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
     findings = replace(kept, verdict="tested"), replace(broken, verdict="violated")
     report = replace(report_on(machine("a -> b")), findings=findings)
     assert laid_out(summary_from_report(summarize_report(report))) == [
-        "m: 2 states, initial state 'a'; checked as declared, because no handler performs its transitions",
+        "m: 2 states, initial state 'a'; checked as declared, because no handler performs",
+        "its transitions",
         "",
         "Properties",
         "  ✗ refunds fit (violated, see 1)",
