@@ -120,7 +120,7 @@ def outcome(name, args):
         return str(error)
 
 
-def test_every_builtin_has_its_count():
+def test_every_builtin_declares_its_arity():
     unlimited = {name for name, b in BUILTINS.items() if b.supported and b.max_args is None}
     pairs = {name for name, b in BUILTINS.items() if b.pairs is not None}
     assert unlimited == ANY_NUMBER | pairs
@@ -128,7 +128,7 @@ def test_every_builtin_has_its_count():
 
 
 @pytest.mark.parametrize("name", [n for n, b in LIBRARY.items() if b.max_args is not None])
-def test_all_arguments_count_and_others_do_not(name, tmp_path, monkeypatch):
+def test_declared_arity_matches_the_runtime(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "a.txt").write_text("a")
     (tmp_path / "a.csv").write_text("a,b\n1,2")
@@ -160,19 +160,19 @@ def test_a_last_key_without_value_is_omitted(name, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", CONTEXT_CALLS)
-def test_calls_of_the_cell_keep_as_many(name):
+def test_cell_builtins_have_the_declared_arity(name):
     assert BUILTINS[name].max_args == (None if name == "delegate" else CONTEXT_CALLS[name][0])
 
 
 @pytest.mark.parametrize("value", [{"a": 1}, [1], "a"], ids=["Map", "List", "String"])
-def test_no_value_has_other_methods(value):
+def test_method_table_matches_the_runtime(value):
     for name in {*BUILTINS, *OPERATIONS} - METHODS.keys():
         with pytest.raises(SomaError):
             method(value, name, [1, 2])
 
 
 @pytest.mark.parametrize("name", [n for n, b in BUILTINS.items() if b.max_args is not None])
-def test_check_rejects_one_more(name):
+def test_check_rejects_an_extra_argument(name):
     unconfigured = ["E405"] if name == "issue_token" else []
     builtin = BUILTINS[name]
     args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
@@ -186,7 +186,7 @@ def test_check_rejects_one_more(name):
 
 
 @pytest.mark.parametrize("written", OPERATIONS)
-def test_check_rejects_one_more_for_a_slot(written):
+def test_check_rejects_an_extra_slot_argument(written):
     takes = OPERATIONS[written].arguments
     text = "cell A {{ memory {{ s: Map<String, Int> }} on f(p: Int) {{ s.{}({}) }} }}"
     assert errors(text.format(written, ", ".join(["p"] * takes))) == []

@@ -73,7 +73,7 @@ def test_every_code_is_covered() -> None:
 
 
 @pytest.mark.parametrize("info", CHECK_CODES.values(), ids=lambda info: info.code)
-def test_the_examples_of_a_code_show_it(info: CodeInfo) -> None:
+def test_documented_examples_trigger_their_code(info: CodeInfo) -> None:
     manifest, _ = parse_manifest(MODELS, Path("soma.toml"), "golden")
     if info.wrong:
         assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest)}
@@ -82,14 +82,14 @@ def test_the_examples_of_a_code_show_it(info: CodeInfo) -> None:
 
 
 @pytest.mark.parametrize("info", FRONTEND_CODES.values(), ids=lambda info: info.code)
-def test_the_right_example_of_a_syntax_code_is_right(info: CodeInfo) -> None:
+def test_corrected_syntax_examples_parse(info: CodeInfo) -> None:
     if info.right:
         codes = {d.code for d in findings(info.right, "right.cell", Manifest())}
         assert info.code not in codes
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda p: p.stem)
-def test_findings_of_the_checker_name_the_edit(program: Path) -> None:
+def test_checker_diagnostics_have_a_fix_and_a_location(program: Path) -> None:
     about = [d for d in diagnose(program) if d.code in CHECK_CODES and d.code != "E270"]
     assert all(d.fix for d in about)
     assert all(d.span is not None for d in about)

@@ -94,7 +94,7 @@ def test_handlers_of_other_cells_and_of_interiors_are_known() -> None:
     assert codes(text) == []
 
 
-def test_the_own_handler_wins() -> None:
+def test_local_handler_takes_precedence() -> None:
     text = "cell A { on g() { 1 } } cell B { on g(x: Int) { x } on f() { g(1) } }"
     assert codes(text) == []
 

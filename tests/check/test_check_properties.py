@@ -25,7 +25,7 @@ def messages(properties: str, extra: str = "") -> list[str]:
     return [f"{d.severity.value}: {d.message}" for d in found]
 
 
-def test_exclusion_is_symmetric_and_not_of_itself() -> None:
+def test_exclusion_is_symmetric_and_irreflexive() -> None:
     for a, b in itertools.product(NAMES, repeat=2):
         assert TABLE.excludes(a, b) == TABLE.excludes(b, a)
         assert not TABLE.excludes(a, a)
@@ -52,7 +52,7 @@ def test_implied_properties_add_no_contradiction(names: list[str]) -> None:
             assert not any(TABLE.excludes(added, name) for name in names)
 
 
-def test_the_consequences_that_the_reference_lists() -> None:
+def test_implications_match_the_reference() -> None:
     assert [m.split(":")[0] for m in messages("ephemeral, retain(7years)")] == ["error", "error"]
     assert "implies 'persistent'" in messages("ephemeral, replicated(3)")[0]
     kinds = [m.split(":")[0] for m in messages("immutable, evict(lru)")]
@@ -86,7 +86,7 @@ def test_a_program_replaces_a_built_in_property() -> None:
     assert property_table(program).by_name["persistent"].group is None
 
 
-def test_errors_are_errors() -> None:
+def test_property_errors_have_error_severity() -> None:
     loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }")
     assert loaded.program is not None
     assert [d.severity for d in check(loaded.program, Manifest())] == [Severity.ERROR]

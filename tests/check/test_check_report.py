@@ -58,7 +58,7 @@ def test_json_keeps_prefixes_and_counts_notes() -> None:
     }
 
 
-def test_json_of_nothing() -> None:
+def test_empty_json_report() -> None:
     assert json_report([]).splitlines()[:4] == [
         "{",
         '  "error_count": 0,',

@@ -54,7 +54,7 @@ def test_values_that_cannot_fit_are_rejected(value, message):
         "cell type Order { id: Id of: Customer } cell A { }",
     ],
 )
-def test_names_that_are_no_type_stay_documentation(cell):
+def test_unknown_type_names_are_not_checked(cell):
     assert errors(cell) == []
 
 

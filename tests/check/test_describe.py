@@ -26,7 +26,7 @@ cell type T { variants { A } }
 """
 
 
-def test_an_outline_holds_what_a_tool_needs() -> None:
+def test_outline_contents() -> None:
     program = load_text(TEXT, "shop.cell").program
     assert program is not None
     outline = describe(program)

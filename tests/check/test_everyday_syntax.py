@@ -64,7 +64,7 @@ def run(body):
         ("let f = (a, b, c) => a * b + c\n        f(2, 3, 4)", 10),
     ],
 )
-def test_a_form_runs_and_is_printed_as_written(body, expected):
+def test_syntax_forms_run_and_round_trip(body, expected):
     text = PROGRAM.replace("BODY", body)
     assert run(body) == expected
     assert errors(text) == []

@@ -74,7 +74,7 @@ def test_every_section_is_read() -> None:
     assert manifest.agent.model == "large"
 
 
-def test_cors_may_be_one_word() -> None:
+def test_cors_accepts_a_single_string() -> None:
     manifest, _ = parse_manifest('[package]\nname="a"\n[serve]\ncors = "*"', PATH, "app")
     assert manifest.serve.cors == ("*",)
 
@@ -116,13 +116,13 @@ def test_the_location_of_a_wrong_value() -> None:
 @pytest.mark.slow
 @given(st.text(max_size=60))
 @settings(max_examples=60, deadline=None)
-def test_no_text_makes_it_raise(text: str) -> None:
+def test_arbitrary_input_does_not_crash_the_parser(text: str) -> None:
     manifest, found = parse_manifest(text, PATH, "app")
     assert isinstance(manifest, Manifest)
     assert all(d.message for d in found)
 
 
-def test_unknown_names_do_not_count() -> None:
+def test_unknown_keys_are_uncounted_warnings() -> None:
     assert codes('[package]\nname = "a"\n[agnet]\n') == ["W272"]
     _, (found,) = parse_manifest('[package]\nname = "a"\n[agnet]\n', PATH, "app")
     assert found.hint == "did you mean 'agent'?"

@@ -156,7 +156,7 @@ BREAKS = [
 
 
 @pytest.mark.parametrize(("change", "said"), BREAKS)
-def test_what_breaks_data_comes_first_and_has_a_hint(
+def test_breaking_changes_come_first_and_have_a_hint(
     change: tuple[str, str], said: str, old: ProgramSpec, tmp_path: Path
 ) -> None:
     found = changed(tmp_path, old, change)
@@ -189,7 +189,7 @@ def test_changes_that_prevent_a_rolling_upgrade(
     assert difference(digests_of(old), digests_of(new)) is not None
 
 
-def test_a_state_without_a_way_out(old: ProgramSpec, tmp_path: Path) -> None:
+def test_removing_the_last_exit_of_a_state_is_reported(old: ProgramSpec, tmp_path: Path) -> None:
     found = changed(tmp_path, old, ("failed -> queued", ""))
     assert [(one.weight, one.text, one.hint) for one in found] == [
         (
@@ -223,7 +223,7 @@ def files(folder: Path, change: tuple[str, str]) -> list[str]:
     return ["migrate", "--check", str(folder / "old.cell"), str(folder / "new.cell")]
 
 
-def test_what_it_prints(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_migrate_text_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     words = files(tmp_path, ("accounts:", "balances:"))
     assert run_command(words) == 1
     assert capsys.readouterr().out.splitlines() == [
@@ -242,14 +242,14 @@ def test_what_it_prints(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
         (("tolerance: 1", "tolerance: 2"), "compatible once all nodes have been stopped"),
     ],
 )
-def test_what_is_compatible(
+def test_compatible_changes_are_listed(
     change: tuple[str, str], last: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run_command(files(tmp_path, change)) == 0
     assert capsys.readouterr().out.splitlines()[-1].startswith(last)
 
 
-def test_json_for_machines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_migrate_json_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     words = [*files(tmp_path, ("failed -> queued", "failed -> done\nfailed -> queued")), "--json"]
     assert run_command(words) == 0
     found = json.loads(capsys.readouterr().out)
@@ -257,7 +257,9 @@ def test_json_for_machines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     assert [one["weight"] for one in found["findings"]] == ["adds"]
 
 
-def test_it_only_checks(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_migrate_requires_the_check_option(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     command, _, *names = files(tmp_path, ("", ""))
     assert run_command([command, *names]) == 2
     assert "add --check" in capsys.readouterr().err

@@ -48,7 +48,7 @@ def test_one_typo_is_a_misspelling(slip):
 
 
 @pytest.mark.parametrize("word", OWN_WORDS.split())
-def test_other_words_may_be_meant(word):
+def test_dissimilar_words_are_not_misspellings(word):
     assert misspelt(word, PROPERTIES) is None
 
 
@@ -74,7 +74,7 @@ def test_a_typo_that_would_lose_data(word):
         ("replicated(3)", []),
     ],
 )
-def test_values_of_properties(properties, found):
+def test_property_arguments_are_validated(properties, found):
     assert errors(f"cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}") == found
 
 
@@ -84,7 +84,7 @@ def test_user_defined_properties_accept_any_value():
     assert errors(text) == []
 
 
-def test_commands_that_run_the_program_say_it(tmp_path, monkeypatch, capsys):
+def test_run_commands_report_misspellings(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     source = tmp_path / "app.cell"

@@ -7,7 +7,7 @@ from checked_programs import app_of, errors
 from somac.frontend.lexer import SECTION_WORDS
 
 
-def test_they_name_slots_handlers_parameters_and_variables() -> None:
+def test_contextual_keywords_are_valid_identifiers() -> None:
     words = sorted(SECTION_WORDS)
     slots = "\n".join(f"        {word}: Map<String, Int>" for word in words if word != "cell")
     handlers = "\n".join(f"    on {word}({word}: Int) {{ {word} + 1 }}" for word in words)

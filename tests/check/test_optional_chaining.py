@@ -47,5 +47,5 @@ def test_a_missing_value_fails_and_the_suggested_fix_does_not(body):
         "let answer = try { ask(id) } answer?.n",
     ],
 )
-def test_errors_are_handed_on_without_warning(body):
+def test_error_propagation_gets_no_warning(body):
     assert told(body) == []

@@ -38,7 +38,7 @@ def found(folder: Path, target: str, params: str = "a: Int, b: Int") -> list[str
         "raise SystemExit('check must not run this')\ndef f(a, b): ...",
     ],
 )
-def test_functions_that_may_fit(tmp_path: Path, python: str) -> None:
+def test_compatible_python_signatures_are_accepted(tmp_path: Path, python: str) -> None:
     (tmp_path / "mine.py").write_text(python)
     assert found(tmp_path, "mine:f") == []
 
@@ -56,12 +56,14 @@ def test_functions_that_may_fit(tmp_path: Path, python: str) -> None:
         ("mine.f", "def f(a, b): ...", 'E300: write `python("module:f")`'),
     ],
 )
-def test_functions_that_do_not(tmp_path: Path, target: str, python: str, finding: str) -> None:
+def test_incompatible_python_signatures_are_rejected(
+    tmp_path: Path, target: str, python: str, finding: str
+) -> None:
     (tmp_path / "mine.py").write_text(python)
     assert found(tmp_path, target) == [finding]
 
 
-def test_what_a_package_needs(tmp_path: Path) -> None:
+def test_required_python_modules_are_collected(tmp_path: Path) -> None:
     files = {
         "mine.py": "import json, helpers\nfrom shapes.round import circle",
         "helpers.py": "import mine",

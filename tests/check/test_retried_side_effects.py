@@ -30,7 +30,7 @@ def advice(folder: Path, consistency: str) -> list[str]:
     return [d.message for d in check(program, Manifest()) if d.code == "A311"]
 
 
-def test_the_place_in_another_file_is_reported(tmp_path: Path) -> None:
+def test_the_location_in_another_file_is_reported(tmp_path: Path) -> None:
     (message,) = advice(tmp_path, "strong")
     assert "handler 'buy' of cell 'Shop' reaches 'http_post' (" in message
     assert "bank.cell, line 2, via `pay`)" in message

@@ -34,7 +34,7 @@ def test_literal_targets(body, code, place):
     assert errors(text) == ([code] if code else [])
 
 
-def test_a_state_of_another_cell_does_not_help():
+def test_a_state_of_another_cell_is_rejected():
     other = "cell Till { state till { initial: shut shut -> opened } }"
     text = f'cell Shop {{ {TWO} on f(id: String) {{ transition(id, "opened") }} }} {other}'
     assert errors(text) == ["E230"]
@@ -42,7 +42,7 @@ def test_a_state_of_another_cell_does_not_help():
         app.call("Shop", "f", ["x"])
 
 
-def test_the_first_of_two_machines_moves():
+def test_an_ambiguous_transition_applies_to_the_first_machine():
     """The error message matches the run-time behavior."""
     text = f'cell Shop {{ {TWO} on f(id: String) {{ transition(id, "cancelled") }} }}'
     (found,) = [d for d in findings(text) if d.code == "E231"]
@@ -65,7 +65,7 @@ def test_the_first_of_two_machines_moves():
         ('_id != "transition"', False),
     ],
 )
-def test_guards_that_move(guard, refused):
+def test_transitions_in_guards_are_rejected(guard, refused):
     text = f"""
     cell Shop {{
         state m {{ initial: new  new -> paid {{ guard {{ {guard} }} }}  new -> void }}
@@ -91,7 +91,7 @@ def test_guards_that_move(guard, refused):
         ("initial: only", False),
     ],
 )
-def test_every_state_machine_can_begin(machine, refused):
+def test_the_initial_state_needs_an_outgoing_transition(machine, refused):
     assert errors(f"cell A {{ state m {{ {machine} }} }}") == (["E233"] if refused else [])
 
 
@@ -120,7 +120,7 @@ cell Shop {
         ('s == "payed"', None),
     ],
 )
-def test_a_state_is_compared_with_states(body: str, found: str | None) -> None:
+def test_comparisons_with_unknown_states_are_reported(body: str, found: str | None) -> None:
     text = COMPARED.replace("BODY", body)
     told = [one.message for one in findings(text) if one.code == "A344"]
     assert len(told) == (found is not None)

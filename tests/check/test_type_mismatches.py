@@ -35,7 +35,7 @@ def advised(body: str) -> list[tuple[str, str | None]]:
         ("if n > 0 { push(xs, n) }\nxs", "A372", "xs = push(xs, n)"),
     ],
 )
-def test_the_warning_says_what_to_write(body: str, code: str, instead: str) -> None:
+def test_the_warning_suggests_a_fix(body: str, code: str, instead: str) -> None:
     assert advised(body) == [(code, f"write `{instead}`")]
 
 

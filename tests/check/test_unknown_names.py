@@ -84,7 +84,7 @@ ELSEWHERE = {
 
 
 @pytest.mark.parametrize("body", IN_A_HANDLER.values(), ids=IN_A_HANDLER)
-def test_in_a_handler(body):
+def test_errors_in_a_handler_are_reported(body):
     text = PROGRAM.format(body)
     assert errors(text) == ["E201"]
     with app_of(text) as app, pytest.raises(SomaError, match=r"undefined variable: [aA]dminn"):
@@ -92,7 +92,7 @@ def test_in_a_handler(body):
 
 
 @pytest.mark.parametrize("sections", ELSEWHERE.values(), ids=ELSEWHERE)
-def test_in_other_sections(sections):
+def test_errors_in_other_sections_are_reported(sections):
     text = f"cell A {{ {sections} }}"
     assert errors(text) in (["E201"], ["E202"])
     with app_of(text) as app, pytest.raises(SomaError, match="undefined"):
@@ -100,7 +100,7 @@ def test_in_other_sections(sections):
 
 
 @pytest.mark.parametrize("timer", ["every", "after"])
-def test_in_a_timer(timer):
+def test_errors_in_a_timer_are_reported(timer):
     assert errors(f"cell A {{ {timer} 1s {{ adminn }} }}") == ["E201"]
 
 
@@ -115,7 +115,7 @@ def test_in_a_timer(timer):
         'property "p" forall x: Int in 0..3 ensures adminn(x)',
     ],
 )
-def test_in_a_test_cell(rule):
+def test_errors_in_a_test_cell_are_reported(rule):
     text = f"cell A {{ on f() {{ 1 }} }} cell test T {{ rules {{ {rule} }} }}"
     assert errors(text) in (["E201"], ["E202"])
     out = StringIO()
@@ -123,7 +123,7 @@ def test_in_a_test_cell(rule):
     assert "undefined" in out.getvalue()
 
 
-def test_the_word_after_else_is_no_expression():
+def test_the_label_after_else_is_not_resolved_as_a_variable():
     text = "cell A { on f(admin: Bool) { require admin else forbidden } }"
     assert errors(text) == []
     with app_of(text) as app, pytest.raises(SomaError, match="forbidden: constraint violated"):

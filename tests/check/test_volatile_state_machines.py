@@ -64,7 +64,7 @@ def test_consensus_persists_replicated_states(scale, forgotten):
         ('on run() { transition(1, "b") }', False),
     ],
 )
-def test_scripts_are_untouched(sections, told):
+def test_scripts_get_no_volatility_warning(sections, told):
     found = [d for d in findings(f"cell A {{ {MACHINE} {sections} }}") if d.code == "A312"]
     assert [d.message for d in found] == [
         "the states of 'm' are lost on restart: no slot is [persistent]"

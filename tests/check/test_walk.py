@@ -30,7 +30,7 @@ def by_recursion(node: n.Node) -> list[n.Node]:
 @pytest.mark.slow
 @given(TREES)
 @settings(max_examples=60, deadline=None)
-def test_a_walk_is_the_recursion_over_children(tree: n.Node) -> None:
+def test_walk_matches_recursive_traversal(tree: n.Node) -> None:
     assert [id(node) for node in walk(tree)] == [id(node) for node in by_recursion(tree)]
 
 

@@ -59,7 +59,7 @@ def test_redundant_from_json(body: str) -> None:
     assert in_handler(body) == ["redundant_from_json"]
 
 
-def test_from_json_of_text_is_fine() -> None:
+def test_from_json_of_a_string_is_accepted() -> None:
     assert in_handler("from_json(k)") == []
     hidden = (
         "cell A { memory { s: Map } on from_json(x: Map) { 1 } on f() { from_json(s.get(1)) } }"

@@ -296,13 +296,13 @@ def test_a_proof_names_its_lemmas_and_assumptions():
     assert proof.assumptions == (assumptions.OWN_WRITES,)
 
 
-def test_a_rule_that_is_not_proved_is_no_lemma():
+def test_an_unproved_rule_is_not_used_as_a_lemma():
     body = f'{SLOTS} {POSITIVE} rule "other" (m.get(_id) ?? 0) >= 0'
     body += "on f(id: String) { n.set(id, m.get(id) ?? 0) } on g(x: Int) { m.set(1, x) }"
     assert not any(proof.proved for proof in prove(program_of(body), Manifest()).values())
 
 
-def test_an_enforced_rule_with_an_arbitrary_value_is_no_lemma():
+def test_an_enforced_rule_with_an_arbitrary_value_is_not_a_lemma():
     body = f'{SLOTS} rule "r" !n.has("a") || n.get("a") == 1 rule "twin" [enforced] '
     body += '!n.has("a") || n.get("a") == len(m.values |> distinct()) '
     body += 'on f() { m.set("a", 1)  n.set("a", 1) } '
@@ -336,7 +336,7 @@ def test_a_construct_that_is_not_modelled_is_named():
     assert obstacle.span.source.text[obstacle.span.start : obstacle.span.end] == "x * x"
 
 
-def test_proofs_are_cached_until_code_changes_that_they_depend_on():
+def test_proofs_are_cached_until_their_dependencies_change():
     def proved(amount, other):
         body = f"{SLOTS} {POSITIVE} on f() {{ n.set(1, _amount()) }} on _amount() {{ {amount} }}"
         program = program_of(f"{body} on g() {{ m.set(1, {other}) }}")
@@ -349,13 +349,13 @@ def test_proofs_are_cached_until_code_changes_that_they_depend_on():
     assert [proved(*edit) for edit in edits] == expected
 
 
-def test_a_resource_limit_is_no_proof(monkeypatch):
+def test_reaching_a_resource_limit_gives_no_proof(monkeypatch):
     monkeypatch.setattr(induction, "ATTEMPT_RESOURCES", 0)
     assert proof_of(f"{SLOTS} {POSITIVE} on f() {{ n.set(1, 1) }}").obstacle.kind == "limit"
 
 
 @pytest.mark.parametrize(("change", "confluent"), [("+", True), ("-", False)])
-def test_a_strong_cell_learns_whether_a_weaker_level_would_do(change, confluent):
+def test_weaker_sufficient_consistency_is_reported(change, confluent):
     template = PAIRS["concurrent decrements"][0].replace("eventual", "strong")
     proof = proof_of(template.replace(" ? ", f" {change} "))
     assert (proof.proved, proof.confluent) == (True, confluent)
@@ -401,7 +401,7 @@ def test_each_kind_of_property(name):
 
 
 @pytest.mark.soak
-def test_most_correct_programs_are_proved_and_no_wrong_one():
+def test_most_correct_programs_and_no_incorrect_ones_are_proved():
     right = [proofs_of(path) for path in RULES.glob("*/right.cell")]
     wrong = [proofs_of(path) for path in RULES.glob("*/bug.cell")]
     assert sum(proof.proved for proofs in right for proof in proofs.values()) >= 0.9 * len(right)

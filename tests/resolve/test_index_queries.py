@@ -77,7 +77,7 @@ def test_a_line_is_explained() -> None:
     assert plans_text(program("on f() { orders.get(1) }"), 4) == ""
 
 
-def test_a_declared_index_serves_what_would_have_one_of_its_own() -> None:
+def test_a_declared_index_replaces_an_inferred_one() -> None:
     text = """cell Shop {
     memory { orders: Map<String, Map> [indexed(customer), indexed(due)] }
     on f(c: String, n: Int) { orders.values |> filter(o => o.customer == c && o.total > n) }
@@ -97,7 +97,7 @@ def test_a_declared_index_serves_what_would_have_one_of_its_own() -> None:
     assert asked.analyze_queries(loaded.program).indexes(slot) == (("customer",), ("due",))
 
 
-def test_a_comparison_that_comes_too_late_is_named() -> None:
+def test_a_comparison_that_cannot_use_an_index_is_reported() -> None:
     late = program("on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }")
     found = [d.message for d in check(late, Manifest()) if d.code == "A360"]
     assert found == [
@@ -107,12 +107,12 @@ def test_a_comparison_that_comes_too_late_is_named() -> None:
     assert not [d for d in check(first, Manifest()) if d.code == "A360"]
 
 
-def test_the_runtime_has_the_same_words() -> None:
+def test_compiler_and_runtime_share_query_constants() -> None:
     names = ("EQUAL", "RANGES", "STATE_OF")
     assert [getattr(asked, name) for name in names] == [getattr(told, name) for name in names]
 
 
-def test_a_plan_names_the_page_that_is_read() -> None:
+def test_a_plan_shows_pagination() -> None:
     text = "on f(k: String) { [orders.keys |> filter(x => x > k) |> take(5), last(orders.values)] }"
     assert [plan.lines for plan in plans(program(text))] == [
         ("reads the first 5 entries after k",),
@@ -131,7 +131,7 @@ def lines_of(query: str, scale: str = "consistency: eventual", properties: str =
     return plan.brief
 
 
-def test_a_plan_says_what_the_owners_of_a_sharded_slot_answer() -> None:
+def test_a_plan_shows_sharded_reads() -> None:
     merged = "on every node; this node merges their results"
     states = "the indexes of a sharded slot do not cover get_status: this node tests each row"
     query = "orders.values |> find(o => o.a == 1)"
@@ -146,6 +146,6 @@ def test_a_plan_says_what_the_owners_of_a_sharded_slot_answer() -> None:
     assert lines_of('orders.values |> agg("a", "a:count")') == "reads all of orders from every node"
 
 
-def test_a_plan_says_that_an_encrypted_slot_has_no_index_on_disk() -> None:
+def test_a_plan_shows_that_an_encrypted_slot_has_no_index_on_disk() -> None:
     plan = lines_of("orders.values |> count(o => o.a == 1)", "consistency: strong", ", encrypted")
     assert plan.endswith("an encrypted slot has no index on disk")

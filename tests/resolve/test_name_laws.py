@@ -49,7 +49,7 @@ body = st.lists(st.one_of(simple, simple, block), min_size=1, max_size=5).map("\
 @seed(15)
 @settings(max_examples=300, deadline=None)
 @given(body)
-def test_check_foresees_each_name_that_the_run_does_not_know(text: str) -> None:
+def test_check_reports_every_name_undefined_at_run_time(text: str) -> None:
     program = f"cell A {{ memory {{ slot: Map }} {HANDLERS} on go(p: Int) {{ {text}\n }} }}"
     foreseen = [line for line in errors(program) if NAME_ERROR.search(line)]
     met = str(run(program, "go", 1))

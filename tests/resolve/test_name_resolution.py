@@ -49,13 +49,13 @@ def reached(name: str, call: str, count: int) -> dict[str, bool]:
 
 
 @pytest.mark.parametrize("name", [*LEFT_OUT, *LATE])
-def test_an_omitted_or_late_builtin_leaves_its_name_to_a_handler(name: str) -> None:
+def test_handlers_shadow_unsupported_and_late_builtins(name: str) -> None:
     for call, count in CALLS.items():
         assert reached(name, call, count) == {"check": True, "verify": True, "run": True}, call
 
 
 @pytest.mark.parametrize("name", LAMBDA_ONLY)
-def test_a_builtin_that_needs_a_lambda_leaves_all_other_calls_to_a_handler(name: str) -> None:
+def test_calls_without_a_lambda_resolve_to_the_handler(name: str) -> None:
     for call, count in CALLS.items():
         expected = "=>" not in call
         found = reached(name, call, count)
@@ -63,7 +63,7 @@ def test_a_builtin_that_needs_a_lambda_leaves_all_other_calls_to_a_handler(name:
 
 
 @pytest.mark.parametrize("name", PURE)
-def test_any_other_builtin_hides_a_handler_when_it_has_its_arguments(name: str) -> None:
+def test_other_builtins_shadow_handlers_given_enough_arguments(name: str) -> None:
     for call, count in CALLS.items():
         expected = count < BUILTINS[name].min_args
         found = reached(name, call, count)
@@ -71,7 +71,7 @@ def test_any_other_builtin_hides_a_handler_when_it_has_its_arguments(name: str) 
 
 
 @pytest.mark.parametrize("name", [*LEFT_OUT, *LAMBDA_ONLY, "accept"])
-def test_what_a_handler_of_any_name_does_is_known(name: str) -> None:
+def test_effects_are_inferred_for_handlers_named_like_builtins(name: str) -> None:
     """Covers infinite recursion, wrong argument counts and transitions made for a caller."""
     endless = f"cell A {{ on {name}(id: String) {{ {name}(id) }} }}"
     assert about_termination(endless) == [

@@ -34,46 +34,46 @@ def test_a_slot_is_a_value_in_guards_only() -> None:
     assert run(effect, "f") == "error: undefined variable: s"
 
 
-def test_a_variable_hides_no_handler() -> None:
+def test_a_variable_does_not_shadow_a_handler() -> None:
     text = "cell A { on twice(x: Int) { x * 2 } on f(twice: Int) { twice(twice, 3) } }"
     assert errors(text) == ["E203 twice() expected 1 argument, got 2"]
     assert run(text, "f", 1) == "error: twice() expected 1 argument, got 2"
 
 
 @pytest.mark.parametrize("name", ["link", "subscribe", "ws_send"])
-def test_a_pipe_goes_past_builtins_that_take_none_to_a_handler(name: str) -> None:
+def test_a_pipe_skips_unpipeable_builtins(name: str) -> None:
     text = f"cell A {{ on {name}(x: Int, y: Int) {{ x + y }} on f() {{ 1 |> {name}(2) }} }}"
     assert (errors(text), run(text, "f")) == ([], 3)
 
 
-def test_a_pipe_goes_past_variants_to_a_handler() -> None:
+def test_a_pipe_skips_variant_constructors() -> None:
     text = """cell type T { variants { Paid(Int) } }
         cell A { on Paid(x: Int) { x + 1 } on f() { 1 |> Paid } }"""
     assert (errors(text), run(text, "f")) == ([], 2)
 
 
-def test_a_state_that_no_type_declares_is_no_target() -> None:
+def test_an_undeclared_variant_is_not_a_target_state() -> None:
     text = "cell A { state m { initial: a a -> Done } on f() { transition(1, Done) } }"
     assert run(text, "f") == "error: undefined variable: Done"
     assert "A306" in advice(text)
     assert refinement_doubts(text)
 
 
-def test_a_capitalised_variable_is_no_state() -> None:
+def test_a_capitalized_variable_is_not_a_state() -> None:
     text = 'cell A { state m { initial: a a -> b } on f() { let Q = "b" transition(1, Q).to } }'
     assert run(text, "f") == "b"
     assert "A306" not in advice(text)
     assert not any("not in state machine" in line for line in refinement_doubts(text))
 
 
-def test_literal_text_runs_nothing() -> None:
+def test_literal_braces_have_no_effects() -> None:
     text = f'cell A {{ {LIFE} on f(id: String) {{ "{{f(id, zz)}} {{transition(id, zz)}}" }} }}'
     assert run(text, "f", "x") == "{f(id, zz)} {transition(id, zz)}"
     assert about_termination(text) == ["termination: all 1 handlers structurally terminate"]
     assert not any("non-literal" in line for line in refinement_doubts(text))
 
 
-def test_a_lambda_that_moves_is_run_by_the_builtin_that_gets_it() -> None:
+def test_a_higher_order_builtin_runs_a_transitioning_lambda() -> None:
     text = f"""cell A {{ {LIFE} on pay(id: String) {{
         let check = x => transition(id, "checked")
         if get_status(id) == "open" {{ map(list(1), check)  transition(id, "paid").to }} }} }}"""
@@ -81,7 +81,7 @@ def test_a_lambda_that_moves_is_run_by_the_builtin_that_gets_it() -> None:
     assert refinement_doubts(text) == []
 
 
-def test_an_effect_may_move_by_a_handler() -> None:
+def test_an_effect_may_transition_through_a_handler() -> None:
     text = """cell A {
         state life { initial: open  open -> checked { effect { go_on(_id) } }
             checked -> ready -> paid }
@@ -91,7 +91,7 @@ def test_an_effect_may_move_by_a_handler() -> None:
     assert refinement_doubts(text) == []
 
 
-def test_a_delegate_to_a_computed_name_waits_for_its_answer() -> None:
+def test_a_computed_delegate_is_awaited() -> None:
     text = """cell A { on f(x: String) { delegate("B", "he{x}", 1) } }
         cell B { on help(x: Int) { sleep(0)  x + 1 } }"""
     assert run(text, "f", "lp") == 2
@@ -106,7 +106,7 @@ def test_an_interior_is_reached_from_its_own_parent_only() -> None:
     assert run(text, "f") == f"error: {message}"
 
 
-def test_a_handler_may_keep_the_list_that_it_gets() -> None:
+def test_a_list_argument_may_escape_through_a_handler() -> None:
     """A list is appended to in place only if it has no other reference."""
     text = """cell A { on count(xs: List) { xs }
         on f() { let xs = list(1)  let kept = count(xs)  xs = push(xs, 2)  [kept, xs] }
@@ -115,7 +115,7 @@ def test_a_handler_may_keep_the_list_that_it_gets() -> None:
     assert run(text, "g") == [{"k": [1]}, [1, 2]]
 
 
-def test_append_is_a_handler_where_there_is_one() -> None:
+def test_a_handler_named_append_takes_precedence() -> None:
     text = """cell A { on append(xs: List, v: Int) { "{v}" }
         on f() { let x = list(1)  x = append(x, 22)  x.len }
         on g() { let x = list(1)  x = append(x)  x } }"""
@@ -124,7 +124,7 @@ def test_append_is_a_handler_where_there_is_one() -> None:
     assert run(text, "g") == "error: append() expected 2 arguments, got 1"
 
 
-def test_a_native_handler_that_writes_through_a_pipe_is_not_remembered(
+def test_a_native_handler_with_piped_output_is_not_memoized(
     capfd: pytest.CaptureFixture[str],
 ) -> None:
     text = """cell A { on f() { _w(2) + _w(2) }
@@ -141,7 +141,7 @@ def test_a_cycle_through_a_test_cell_is_detected() -> None:
     ]
 
 
-def test_a_handler_with_the_name_of_a_model_call_costs_what_it_does() -> None:
+def test_a_handler_named_like_a_model_call_has_no_model_cost() -> None:
     text = """cell A { scale { memory: "64Mi" } cost { tokens: 10 }
         on recall(x: Int) { x } on think(x: Int) { x } on f() { recall(1) + think(2) } }"""
     assert run(text, "f") == 3
@@ -149,7 +149,7 @@ def test_a_handler_with_the_name_of_a_model_call_costs_what_it_does() -> None:
     assert codes == ["N194", "N197"]
 
 
-def test_two_scale_sections_are_one() -> None:
+def test_scale_sections_are_merged() -> None:
     text = """cell A { memory { s: Map [ephemeral] } on f() { 1 }
         scale { shard: s replicas: 3 } scale { consistency: eventual } }"""
     assert errors(text) == []

@@ -30,7 +30,7 @@ def value(cell):
         ("let total = 0 for first in [[1], [2]] { total += first.len } total", 2),
     ],
 )
-def test_a_value_leaves_the_builtin_what_it_was(body, result):
+def test_a_plain_variable_does_not_shadow_a_builtin(body, result):
     assert value(f"on run() {{ {body} }}") == result
 
 
@@ -45,9 +45,9 @@ def test_a_value_leaves_the_builtin_what_it_was(body, result):
         ("on last(x: Int) { x * 2 } on run() { let last = 1 last(4) }", 8),
     ],
 )
-def test_a_function_is_called_by_its_name(cell, result):
+def test_a_function_variable_shadows_a_late_builtin(cell, result):
     assert value(cell) == result
 
 
-def test_a_parameter_of_a_plain_type_holds_none():
+def test_a_scalar_parameter_does_not_shadow_a_builtin():
     assert value("on f(last: Int) { last + last([1, 3]) } on run() { f(4) }") == 7

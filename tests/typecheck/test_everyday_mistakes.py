@@ -35,7 +35,7 @@ MISTAKES = {
 REJECTED_WITHOUT_EDITION = ("required field left out", "argument missing", "misspelled handler")
 
 
-def test_the_program_itself_gets_no_message():
+def test_the_unmodified_program_has_no_diagnostics():
     assert [d for d in check(loaded(LIBRARY), Manifest()) if d.kind == "type"] == []
     assert rejections(LIBRARY) == []
 

@@ -165,7 +165,7 @@ def test_one_mistake_gets_one_message(body, part):
         ("let x = n", 1),
     ],
 )
-def test_every_way_out_gives_the_declared_result(body, count):
+def test_every_return_path_matches_the_declared_result(body, count):
     assert len(messages(body, "-> Int")) == count
 
 

@@ -21,7 +21,7 @@ def expected(program: Path) -> list[str]:
     return [line.removeprefix("// EXPECT ") for line in lines if line.startswith("// EXPECT ")]
 
 
-def test_every_program_says_what_is_expected() -> None:
+def test_every_program_declares_its_expected_verdict() -> None:
     assert len(PROGRAMS) >= 35
     assert not [program for program in PROGRAMS if not expected(program)]
 

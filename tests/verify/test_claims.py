@@ -55,7 +55,7 @@ def anchor(heading: str) -> str:
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
-def test_each_section_of_the_manual_has_its_promises() -> None:
+def test_each_manual_section_has_claims() -> None:
     """A section with only subsections needs no table. On other pages, tables are optional."""
     tables = {(page, heading): link for heading, page, link in TABLE.findall(CLAIMS)}
     sections = {
@@ -67,7 +67,7 @@ def test_each_section_of_the_manual_has_its_promises() -> None:
     assert not [place for place in sections.keys() - tables.keys() if place[0] in PROMISED]
 
 
-def test_each_promise_names_a_test_by_its_name() -> None:
+def test_each_claim_names_a_test() -> None:
     for table in TABLE.finditer(CLAIMS):
         rows = CLAIMS[table.end() :].partition("\n\n")[0].splitlines()
         assert rows, table[1]
@@ -83,7 +83,7 @@ def test_each_promise_names_a_test_by_its_name() -> None:
 
 
 @pytest.mark.slow
-def test_every_line_that_passes_is_a_claim_of_the_page() -> None:
+def test_every_passing_line_is_a_documented_claim() -> None:
     known = patterns()
     reports = [report_on(PARCEL, PARCEL_TOML)]
     for path in sorted((ROOT / "examples").glob("*/app.cell")):
@@ -101,7 +101,7 @@ def test_every_line_that_passes_is_a_claim_of_the_page() -> None:
     assert not [line for line in lines if not any(p.fullmatch(line) for p in known)]
 
 
-def test_every_text_of_a_pass_in_the_source_is_on_the_page() -> None:
+def test_every_pass_message_in_the_source_is_documented() -> None:
     """Includes messages that no example prints. Each is matched by its first words."""
     missing = []
     for path in sorted((ROOT / "somac" / "verify").glob("*.py")):
@@ -112,7 +112,7 @@ def test_every_text_of_a_pass_in_the_source_is_on_the_page() -> None:
     assert not missing
 
 
-def test_what_is_not_delivered_is_marked_on_the_page() -> None:
+def test_unimplemented_guarantees_are_marked_in_the_docs() -> None:
     from somart.protocols.capabilities import CAPABILITIES
 
     pending = [name for name, c in CAPABILITIES.items() if not c.delivered]

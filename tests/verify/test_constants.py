@@ -52,7 +52,7 @@ def test_an_edge_that_no_call_takes_is_found() -> None:
     ]
 
 
-def test_a_literal_that_is_no_state_is_found_where_it_arrives() -> None:
+def test_an_invalid_state_literal_is_reported_at_the_transition() -> None:
     report = report_on(program(PAY, 'on lose(id: String) { _go(id, "lost") }', GO))
     (line,) = about(report, '"lost"')
     assert line.startswith('F refinement: handler `_go` calls transition(_, "lost") but')
@@ -81,7 +81,7 @@ def test_a_counterexample_names_the_handler() -> None:
         ('1 } every 5s { _go("1", "gone")', "gone paid"),
     ],
 )
-def test_ways_to_call(more: str, values: str) -> None:
+def test_constants_propagate_through_all_call_forms(more: str, values: str) -> None:
     more = f"on f(id: String, b: Bool) {{ {more} }}"
     assert known(program(PAY, more, GO)) == {"to": values.split()}
 
@@ -102,7 +102,7 @@ def test_ways_to_call(more: str, values: str) -> None:
         'on f(id: String, b: Bool) { _go(id, if b { "gone" } else { id }) }',
     ],
 )
-def test_anything_else_leaves_the_target_computed(more: str) -> None:
+def test_nonliteral_arguments_leave_the_target_unknown(more: str) -> None:
     assert known(program(PAY, more, GO)) == {}
 
 
@@ -113,7 +113,7 @@ def test_arguments_of_public_handlers_are_unknown() -> None:
     assert about(report_on(program(calls, public)), "non-literal")
 
 
-def test_a_handler_that_nobody_calls_stays_computed() -> None:
+def test_an_uncalled_handler_has_unknown_arguments() -> None:
     assert known(program(GO)) == {}
 
 
@@ -121,7 +121,7 @@ def test_a_handler_that_nobody_calls_stays_computed() -> None:
     "body",
     ['to = "gone" transition(id, to)', "let to = id transition(id, to)", "map(list(1), to => to)"],
 )
-def test_a_parameter_that_is_bound_again_is_not_the_parameter(body: str) -> None:
+def test_a_rebound_parameter_is_not_constant(body: str) -> None:
     go = f"on _go(id: String, to: String) {{ {body} }}"
     assert known(program(PAY, go)) == {}
 
@@ -134,7 +134,7 @@ def test_other_cells_and_tests() -> None:
     assert known(program(PAY, GO, more=emits)) == {"to": ["paid", "sent"]}
 
 
-def test_more_values_than_a_person_reads_count_as_computed() -> None:
+def test_too_many_values_widen_to_unknown() -> None:
     calls = [f'on f{i}(id: String) {{ _go(id, "s{i}") }}' for i in range(VALUES_MAX + 1)]
     assert known(program(*calls[:-1], GO))["to"] == sorted(f"s{i}" for i in range(VALUES_MAX))
     assert known(program(*calls, GO)) == {}
@@ -143,7 +143,7 @@ def test_more_values_than_a_person_reads_count_as_computed() -> None:
 @pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 4), st.integers(0, 4)), max_size=10), st.data())
 @settings(max_examples=40, deadline=None)
-def test_values_are_those_that_some_chain_of_calls_brings(
+def test_propagated_values_match_the_call_chains(
     edges: list[tuple[int, int]], data: st.DataObject
 ) -> None:
     """Private handlers pass their parameter to each other, including in cycles."""

@@ -33,7 +33,7 @@ def test_eventually_is_refuted_by_the_retry_cycle_of_the_paper() -> None:
     )
 
 
-def test_eventually_ends_in_a_sink() -> None:
+def test_eventually_fails_at_a_sink() -> None:
     assert one('[verify]\neventually = ["failed"]')[2] == "queued → running → done"
 
 
@@ -43,7 +43,7 @@ def test_fairness_rules_the_retry_cycle_out() -> None:
     assert not one('[verify]\neventually = ["done"]\nfair = ["running -> failed"]')[0]
 
 
-def test_fairness_towards_a_wildcard() -> None:
+def test_fairness_with_a_wildcard() -> None:
     program = machine("initial: a a -> b -> a * -> end")
     assert not one('[verify]\neventually = ["end"]', program)[0]
     assert one('[verify]\neventually = ["end"]\nfair = ["* -> end"]', program)[0]
@@ -68,7 +68,7 @@ def test_never_and_always_have_shortest_counterexamples() -> None:
     )
 
 
-def test_after_never_means_what_it_says() -> None:
+def test_after_never_semantics() -> None:
     toml = '[verify.after.failed]\nnever = ["done", "lost"]\neventually = ["queued"]'
     assert verdicts(toml) == [
         (
@@ -160,12 +160,12 @@ def test_a_list_for_all_machines_warns_where_it_cannot_hold() -> None:
     assert not messages(report_on(TWO, '[verify]\nnever = ["d"]\n[verify.after.c]\nnever = ["a"]'))
 
 
-def test_a_formula_is_about_the_machines_that_have_its_states() -> None:
+def test_a_formula_applies_to_the_machines_that_have_its_states() -> None:
     report = report_on(TWO, '[verify]\nctl = { x = "EF d" }')
     assert [len(t.verdicts) for t in report.temporal] == [1, 2]
 
 
-def test_final_states_of_one_machine_leave_the_other_alone() -> None:
+def test_final_states_are_per_machine() -> None:
     report = report_on(TWO, '[verify]\nfinal = ["b"]')
     assert report.passed
 
@@ -188,7 +188,7 @@ def messages(report: VerifyReport) -> list[str]:
         ('[verify]\nctl = { x = "AG(failed & done -> queued)" }', "'x' holds vacuously: 'failed & done' is unreachable (state machine 'm')", 4, 9),  # noqa: E501
     ],
 )  # fmt: skip
-def test_doubtful_properties_are_warnings_with_a_location(
+def test_suspicious_properties_are_warnings_with_a_location(
     toml: str, message: str, line: int, column: int
 ) -> None:
     report = report_on(JOB, toml)
@@ -212,7 +212,9 @@ def test_doubtful_properties_are_warnings_with_a_location(
         ('[verify]\nfair = ["done"]', '`fair` needs arrows like "a -> b", not "done"', 4, 10),
     ],
 )  # fmt: skip
-def test_errors_are_errors_with_a_location(toml: str, message: str, line: int, column: int) -> None:
+def test_invalid_properties_are_errors_with_a_location(
+    toml: str, message: str, line: int, column: int
+) -> None:
     report = report_on(JOB, toml)
     (found,) = report.diagnostics
     assert found.message == f"soma.toml: {message}"
@@ -222,7 +224,7 @@ def test_errors_are_errors_with_a_location(toml: str, message: str, line: int, c
     assert (found.span.line, found.span.column) == (line, column)
 
 
-def test_an_unreachable_beginning_is_vacuous() -> None:
+def test_an_unreachable_premise_is_vacuous() -> None:
     report = report_on(machine("initial: a a -> b c -> d"), '[verify.after.c]\nnever = ["d"]')
     assert report.verdicts[1].message == "state 'c' is unreachable (vacuously true)"
     assert messages(report) == [

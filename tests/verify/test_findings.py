@@ -42,7 +42,7 @@ def test_a_broken_rule_fails_the_program() -> None:
     assert summary(report)["rules"][1]["file"] == "app.cell"  # no path of the build machine
 
 
-def test_strict_rejects_only_what_counts() -> None:
+def test_strict_rejects_only_counted_warnings() -> None:
     before = with_findings().has_warnings
     assert with_findings(KEPT, DOUBT).has_warnings == before
     assert with_findings(replace(DOUBT, counted=True)).has_warnings

@@ -27,7 +27,7 @@ from somac.verify.ctl import DEPTH_MAX, Formula, FormulaError, atom, atoms, pars
         ("E & A", "E & A"),
     ],
 )
-def test_what_a_text_means(text: str, shown: str) -> None:
+def test_formulas_parse_to_the_expected_trees(text: str, shown: str) -> None:
     assert str(parse(text)) == shown
 
 
@@ -70,7 +70,7 @@ def test_a_printed_formula_parses_to_itself(seed: int) -> None:
 
 @settings(max_examples=100, deadline=None)
 @given(st.text("abEAGFXU()[]!&|-> '", max_size=30))
-def test_any_text_is_a_formula_or_an_error_within_it(text: str) -> None:
+def test_any_input_parses_or_has_a_located_error(text: str) -> None:
     try:
         place = len(str(parse(text))) * 0
     except FormulaError as error:
@@ -78,7 +78,7 @@ def test_any_text_is_a_formula_or_an_error_within_it(text: str) -> None:
     assert 0 <= place <= len(text)
 
 
-def test_atoms_know_where_they_stand() -> None:
+def test_atoms_record_their_position() -> None:
     found = atoms(parse("AG(one -> two)"))
     assert [(a.name, a.offset) for a in found] == [("one", 3), ("two", 10)]
     assert atom("x") != Formula("true")

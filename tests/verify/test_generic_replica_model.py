@@ -42,7 +42,7 @@ def searched(system: MergeSystem) -> SearchSummary:
 
 @pytest.mark.parametrize("setting", RUNS, ids=str)
 @pytest.mark.parametrize("causal", [False, True])
-def test_replicas_that_acknowledge_alone(setting: ModelBounds, causal: bool) -> None:
+def test_asynchronous_replicas(setting: ModelBounds, causal: bool) -> None:
     """The same number of states, the same findings in the same order, the same traces."""
     for seed in range(2):
         observer = lifecycle(seed)
@@ -81,7 +81,7 @@ def test_a_log_that_accepts_stale_writes_is_a_violation(monkeypatch: pytest.Monk
 
 
 @pytest.mark.slow
-def test_too_many_namings_are_left_to_the_search() -> None:
+def test_too_many_instantiations_fall_back_to_search() -> None:
     everywhere = Kripke([str(n) for n in range(15)], [list(range(15))] * 15)
     assert NAMINGS_MAX < 15**4
     free = explore_merge_system(ModelBounds(2, 3), False, False)

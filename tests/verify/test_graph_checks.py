@@ -33,7 +33,7 @@ def test_unreachable_states_are_sorted() -> None:
     assert not found.passed
 
 
-def test_a_machine_without_an_end() -> None:
+def test_a_machine_without_terminal_states() -> None:
     report = report_on(machine("initial: a a -> b -> a"))
     assert lines(report)[2:5] == [
         "W no terminal states — all states have outgoing transitions (possible infinite loop)",
@@ -55,7 +55,7 @@ def test_sinks_that_are_not_final_are_deadlocks() -> None:
     assert verdict.counter_example == ("a", "stuck")
 
 
-def test_an_entity_may_rest_in_a_final_state_with_outgoing_transitions() -> None:
+def test_a_final_state_may_have_outgoing_transitions() -> None:
     toml = '[verify]\nfinal = ["b"]\neventually = ["a", "c"]\n[verify.after.b]\neventually = ["c"]'
     report = report_on(machine("initial: a a -> b -> c -> a"), toml)
     assert "P final states: [b]" in lines(report)
@@ -63,7 +63,7 @@ def test_an_entity_may_rest_in_a_final_state_with_outgoing_transitions() -> None
     assert report.verdicts[2].counter_example == ("a", "b")
 
 
-def test_delicate_transitions_want_a_guard() -> None:
+def test_sensitive_transitions_without_a_guard_are_reported() -> None:
     found = about(report_on(machine("initial: a a -> sent sent -> end a -> b b -> end")), "guard")
     assert found == [
         f"W {edge} has no guard (consider adding a guard condition)"
@@ -121,7 +121,7 @@ def test_an_unknown_target_is_a_failure_with_its_location() -> None:
         ('transition(id, "{x}")', "<dynamic>"),
     ],
 )
-def test_what_a_handler_does(body: str, shown: str) -> None:
+def test_handler_transition_summaries(body: str, shown: str) -> None:
     found = about(report_on(machine("a -> b", f"on h(id: String, x: Int) {{ {body} }}")), "⟶")
     assert len(found) == 1
     assert found[0].endswith(f"refinement: handler `h` ⟶ {shown}") or (
@@ -220,7 +220,7 @@ def test_two_machines_of_a_cell_share_its_targets() -> None:
     assert all('"e" is not in' in block[0] and len(block) == 2 for block in shown)
 
 
-def test_another_cell_moves_the_only_machine_of_a_program() -> None:
+def test_another_cell_can_drive_the_only_machine() -> None:
     program = machine("a -> b") + 'cell B { on f() { transition(1, "b") } }'
     assert about(report_on(program), "refinement") == ["P refinement: handler `B.f` ⟶ {b}"]
 
@@ -236,7 +236,7 @@ def test_isolation_needs_literal_targets() -> None:
     ]
 
 
-def test_tools_must_not_move_instances() -> None:
+def test_tools_must_not_perform_transitions() -> None:
     program = (
         'cell A { face { tool go(x: Int) -> Int "goes" } state m { a -> b }\n'
         'on go(x: Int) { transition(x, "b") } on ask() { think("?") think("!") } }'
@@ -338,7 +338,7 @@ BUMP = "on f(i: String) { bump(i) } on bump(i: String)"
         ),
     ],
 )
-def test_recursion_through_what_runs_without_a_call(sections: str, doubtful: list[str]) -> None:
+def test_recursion_through_implicit_calls(sections: str, doubtful: list[str]) -> None:
     """Transitions run guards and effects, and writes run invariants. A cycle through these also
     overflows the stack.
     """
@@ -359,7 +359,7 @@ def test_recursion_through_what_runs_without_a_call(sections: str, doubtful: lis
         machine("a -> b { guard { f(_id) } }", 'on f(i: String) { transition(i, "b") }'),
     ],
 )
-def test_such_a_cycle_overflows_the_stack_at_run_time(program: str) -> None:
+def test_an_implicit_call_cycle_overflows_the_stack_at_run_time(program: str) -> None:
     loaded = load_text(program).program
     assert loaded is not None
     spec = load_in_memory(generate(loaded, Manifest(), runtime="somart"))
@@ -368,26 +368,26 @@ def test_such_a_cycle_overflows_the_stack_at_run_time(program: str) -> None:
     assert failure.value.message == "stack overflow (recursion depth exceeded)"
 
 
-def test_a_handler_that_calls_an_endless_one_elsewhere_does_not_pass() -> None:
+def test_nontermination_propagates_across_cells() -> None:
     program = machine("a -> b", "on f() { spin() }") + "cell B { on spin() { while true { 1 } } }"
     line = "W handler `f`: calls `B.spin`, which may not terminate"
     assert line in lines(report_on(program))
     assert not about(report_on(program), "structurally")
 
 
-def test_timers_are_examined_too() -> None:
+def test_timers_are_checked_for_termination() -> None:
     found = lines(report_on(machine("a -> b", "every 5min { while true { 1 } }")))
     assert f"W handler `every 5min`: {WHILE}" in found
 
 
-def test_signals_that_cells_send_each_other_forever() -> None:
+def test_signal_cycles_between_cells() -> None:
     program = machine("a -> b", "on ping(n: Int) { if n > 0 { emit pong(n) } }") + (
         "cell B { on pong(n: Int) { if n > 0 { emit ping(n) } } }"
     )
     assert f"W handler `ping`: {RECURSION}" in lines(report_on(program))
 
 
-def test_doubtful_calls_have_a_location() -> None:
+def test_possibly_failing_calls_have_a_location() -> None:
     body = (
         "on f(id: String, t: String) { transition(id, t) }\n"
         'on g(id: String) { transition(id, "z") }\n'
@@ -403,13 +403,13 @@ def test_doubtful_calls_have_a_location() -> None:
     assert not any(d.counted for d in report.diagnostics)
 
 
-def test_nothing_may_rest_when_final_is_empty() -> None:
+def test_an_empty_final_list_makes_every_sink_a_deadlock() -> None:
     report = report_on(machine("initial: a a -> b"), "[verify]\nfinal = []")
     assert "F deadlock states: [b]" in lines(report)
     assert report.verdicts[0].counter_example == ("a", "b")
 
 
-def test_a_final_state_that_is_gone_lets_no_other_be_one() -> None:
+def test_an_unknown_final_state_does_not_make_other_states_final() -> None:
     """Even if it was the only final state, the remaining sinks do not become final."""
     report = report_on(machine("initial: a a -> b"), '[verify]\nfinal = ["done"]')
     assert "F deadlock states: [b]" in lines(report)

@@ -53,7 +53,7 @@ def test_formulas(formula: str, at: str | None, hint: str | None) -> None:
         ('fair = ["new -> pade"]', "did you mean 'paid'?"),
     ],
 )
-def test_states_that_no_machine_has(toml: str, hint: str) -> None:
+def test_unknown_states_are_reported(toml: str, hint: str) -> None:
     (found,) = findings(toml)
     assert found.code == "W282"
     assert found.hint == hint

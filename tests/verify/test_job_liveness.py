@@ -75,7 +75,7 @@ def left(report: VerifyReport) -> list[str]:
          'on give_up(id: String) { transition(id, "refused") }'),
     ],
 )  # fmt: skip
-def test_a_job_is_a_step_that_will_be_taken(handlers: tuple[str, ...]) -> None:
+def test_a_job_is_treated_as_a_fair_transition(handlers: tuple[str, ...]) -> None:
     assert left(judged(*handlers)) == []
 
 
@@ -111,7 +111,7 @@ def test_a_job_is_a_step_that_will_be_taken(handlers: tuple[str, ...]) -> None:
         ),
     ],
 )
-def test_an_order_that_nothing_will_ever_move_is_found(handlers: tuple[str, ...], why: str) -> None:
+def test_a_permanently_stuck_order_is_found(handlers: tuple[str, ...], why: str) -> None:
     assert left(judged(*handlers)) == [why]
 
 

@@ -36,7 +36,7 @@ def test_thirty_thousand_states() -> None:
 
 
 @pytest.mark.slow
-def test_many_wildcards_and_many_ends() -> None:
+def test_many_wildcards_and_terminal_states() -> None:
     program = chain(
         2000, *(("*", f"x{i}") for i in range(20)), *(("s9", f"t{i}") for i in range(500))
     )
@@ -47,7 +47,7 @@ def test_many_wildcards_and_many_ends() -> None:
     )
 
 
-def test_terminal_states_beyond_measure_are_said_to_be_unexamined() -> None:
+def test_too_many_terminal_states_are_reported_as_unchecked() -> None:
     program = chain(1, *(("s0", f"t{i}") for i in range(6000)))
     assert any("too many to check" in c.message for c in judged(program).checks)
 
@@ -109,7 +109,7 @@ def test_an_error_among_a_hundred_thousand_states_is_one_message(tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_a_file_too_long_is_told_the_limit(tmp_path: Path) -> None:
+def test_an_oversized_file_reports_the_limit(tmp_path: Path) -> None:
     arrows = "\n".join(f"    state_number_{i} -> state_number_{i + 1}" for i in range(100_000))
     (tmp_path / "app.cell").write_text(f"cell A {{ state m {{\n{arrows}\n}} }}", "utf-8")
     done = verified(tmp_path)

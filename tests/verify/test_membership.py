@@ -33,7 +33,7 @@ def refuted(level: str, *sizes: int) -> dict[str, tuple[str, ...]]:
     return {finding.claim: finding.diagram for finding in findings if finding.diagram}
 
 
-def test_the_model_decides_by_the_code_of_the_runtime() -> None:
+def test_the_model_uses_the_runtimes_rules() -> None:
     for name in (
         "phase",
         "required_members",
@@ -54,7 +54,7 @@ def test_every_claim_holds_of_the_runtimes_rules(level: str) -> None:
     assert states > 300
 
 
-def test_a_cluster_of_two_lives_through_all_of_its_states() -> None:
+def test_a_two_node_cluster_reaches_all_phases() -> None:
     system = MembershipSystem(2, "strong")
     unfolded = unfold(system.initial(), system.steps)
     shown = {system.phase(now, 1) for now in unfolded.states}
@@ -98,7 +98,7 @@ def test_a_broken_rule_refutes_its_claim(
     assert found[claim][0] == "node 1         node 2"
 
 
-def test_the_counterexample_of_two_sides_that_both_acknowledge(
+def test_split_brain_counterexample(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(cluster_model, "required_members", lambda members, level: 1)
@@ -109,7 +109,7 @@ def test_the_counterexample_of_two_sides_that_both_acknowledge(
     assert story[-1].startswith("distributed    distributed")
 
 
-def test_each_step_is_one_of_the_system() -> None:
+def test_counterexample_steps_are_valid_transitions() -> None:
     system = MembershipSystem(3, "strong")
     unfolded = unfold(system.initial(), system.steps)
     assert unfolded.complete
@@ -122,7 +122,7 @@ def test_each_step_is_one_of_the_system() -> None:
         assert (action, after) in list(system.steps(before))
 
 
-def test_a_crash_is_no_partition_for_a_majority() -> None:
+def test_a_crash_does_not_partition_the_majority() -> None:
     system = MembershipSystem(3, "strong")
     all_up = MembershipState(7, 0, (7, 7, 7), 0, 0)
     (crashed,) = [after for action, after in system.steps(all_up) if action == ("crashes", 2)]
@@ -134,7 +134,7 @@ def test_a_crash_is_no_partition_for_a_majority() -> None:
     assert not system.may_write(alone, 0)
 
 
-def test_what_the_runtime_does_not_do_yet_does_not_pass() -> None:
+def test_unimplemented_membership_guarantees_do_not_pass() -> None:
     report = report_on(PARCEL, PARCEL_TOML)
     assert report.survivals[-1].machine == "Parcel/scale"
     shown = "\n".join(replica_lines(report))

@@ -148,7 +148,7 @@ def test_the_model_catches_a_broken_rule(
     ],
 )
 @pytest.mark.slow
-def test_replicas_that_are_never_told_do_not_converge(
+def test_replicas_without_delivery_do_not_converge(
     name: str, broken: Callable[..., object], level: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     found = replica_liveness_model.unbounded_model(RING, level)

@@ -77,13 +77,13 @@ def test_shipped_results_match_the_rules() -> None:
     )  # cluster, convergence, replicas
 
 
-def test_of_other_rules_nothing_is_shipped(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shipped_results_are_ignored_after_a_rule_change(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(precomputed_models, "digest", lambda: "other rules")
     assert precomputed_models.precomputed_results() == {}
 
 
 @pytest.mark.slow
-def test_a_broken_rule_of_the_runtime_shows_at_once(tmp_path: Path) -> None:
+def test_a_broken_runtime_rule_is_detected(tmp_path: Path) -> None:
     """The cache and the program are unchanged; only the runtime differs."""
     (tmp_path / "app.cell").write_text(cell("A"), "utf-8")
     for package in (somac, somart):

@@ -24,7 +24,7 @@ FORMULAS = 4
 
 
 @pytest.mark.slow
-def test_it_agrees_with_fixpoints_over_sets() -> None:
+def test_checker_agrees_with_set_fixpoints() -> None:
     rng = random.Random(1)
     for _ in range(GRAPHS):
         size = rng.randrange(1, 8)
@@ -37,7 +37,7 @@ def test_it_agrees_with_fixpoints_over_sets() -> None:
 
 
 @pytest.mark.slow
-def test_it_agrees_with_the_definition_of_strong_fairness() -> None:
+def test_checker_agrees_with_the_definition_of_strong_fairness() -> None:
     rng = random.Random(2)
     for _ in range(GRAPHS // 2):
         size = rng.randrange(1, 6)
@@ -62,7 +62,7 @@ def random_constraints(rng: random.Random, graph: Kripke) -> list[FairnessConstr
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # raised by its parser's imports
-def test_it_agrees_with_another_model_checker() -> None:
+def test_checker_agrees_with_another_model_checker() -> None:
     """pyModelChecking supports only graphs in which every state has a successor."""
     from pyModelChecking import CTL as ctl
     from pyModelChecking import Kripke as OtherKripke
@@ -97,7 +97,7 @@ def translated(formula: Formula, ctl):  # type: ignore[no-untyped-def]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fairly", [False, True])
-def test_every_trace_can_be_walked_and_shows_the_point(fairly: bool) -> None:
+def test_every_trace_is_valid_and_demonstrates_its_verdict(fairly: bool) -> None:
     rng = random.Random(4)
     lassos = 0
     for _ in range(GRAPHS // 2):
@@ -140,7 +140,7 @@ def test_fairness_proves_a_retry_loop() -> None:
     assert not CtlChecker(graph, [FairnessConstraint(frozenset({(1, 2)}))]).holds(formula)
 
 
-def test_an_entity_may_rest_where_the_user_says() -> None:
+def test_paths_may_end_in_declared_final_states() -> None:
     edges = [[1], [2], []]
     assert CtlChecker(Kripke("abc", edges)).holds(parse("AF c"))
     assert not CtlChecker(Kripke("abc", edges, rests=[1])).holds(parse("AF c"))

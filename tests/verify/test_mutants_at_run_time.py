@@ -186,7 +186,7 @@ def manifests(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-def test_no_verdict_on_a_mutant_is_broken_by_its_running_program(name: str) -> None:
+def test_verdicts_on_mutants_match_execution(name: str) -> None:
     machine = original(name)
     life = MachineGraph(machine)
     states = sorted(life.names)

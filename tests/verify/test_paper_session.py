@@ -37,7 +37,7 @@ def test_the_papers_state_machine_lets_an_executed_trade_be_cancelled() -> None:
     ]
 
 
-def test_its_lines_are_the_papers() -> None:
+def test_report_lines_match_the_paper() -> None:
     text = text_report(report_on_example("pricing-paper"))
     assert "not enforced by this runtime" not in text
     for line in (

@@ -36,7 +36,7 @@ def of_text(tmp_path: Path, text: str, demands: str = "") -> tuple[TracedFinding
 
 
 @pytest.mark.parametrize("name", sorted(folder.name for folder in CASES.iterdir()))
-def test_it_gets_no_check_mark(name: str) -> None:
+def test_a_violated_property_is_not_marked_as_passing(name: str) -> None:
     path = CASES / name / "app.cell"
     wanted = path.read_text().partition("\n")[0].removeprefix("// ")
     found = findings(path)
@@ -56,7 +56,7 @@ def test_a_saved_trace_continues_with_values_the_fixed_program_lacks(tmp_path: P
     assert not broken_after(mended, found.demand, [step.title for step in found.way])
 
 
-def test_a_rule_that_is_not_text_is_an_error(tmp_path: Path) -> None:
+def test_a_rule_that_is_not_a_string_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n[verify.rules]\nfew = 3\n')
     program = load_text("cell Empty { }").program
     assert program is not None
@@ -76,13 +76,13 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
     assert (demanded.status, demanded.sentence[:27]) == ("warning", "an entity remains in 'held'")
 
 
-def test_a_line_that_no_call_gets_through_is_no_violation() -> None:
+def test_an_uncovered_line_is_not_a_violation() -> None:
     [found] = findings(CASES / "chance" / "app.cell")
     assert found.status == "warning"
     assert not found.refused  # until `somac.verdicts` finds no proof either
 
 
-def test_calls_say_when_they_need_one_process(tmp_path: Path) -> None:
+def test_reproduction_notes_when_it_needs_one_process(tmp_path: Path) -> None:
     text = """cell Seats {
         memory { held: Map<String, Bool> [%s] }
         rule "one seat" held.len <= 1
@@ -108,7 +108,7 @@ def test_a_transition_rolled_back_by_try_is_not_counted(tmp_path: Path) -> None:
     assert "twice" not in found.sentence
 
 
-def test_two_nodes_give_no_id_twice(tmp_path: Path) -> None:
+def test_ids_are_unique_across_two_nodes(tmp_path: Path) -> None:
     text = """cell Jobs {
         memory { log: Map<String, Int> [persistent] }
         scale { replicas: 2 consistency: eventual }
@@ -126,7 +126,7 @@ APPROVALS = """cell Approvals {
 
 
 @pytest.mark.parametrize(("key", "states"), [("by:", 3), ("by", 5)])
-def test_ids_change_places_within_keys_or_not_at_all(key: str, states: int) -> None:
+def test_symmetry_permutes_ids_inside_keys_consistently(key: str, states: int) -> None:
     """ "`a` approved `a`" is symmetric to "`b` approved `b`", but not to "`b` approved `a`"."""
     program = load_text(APPROVALS.replace("KEY", key)).program
     assert program is not None

@@ -34,7 +34,7 @@ def lines_of(arrows: str, level: str, toml: str) -> list[str]:
     return [line.strip() for line in shown]
 
 
-def test_the_model_decides_by_the_code_of_the_runtime() -> None:
+def test_the_model_uses_the_runtimes_rules() -> None:
     for name in ("latest", "tick", "deliverable", "find_conflicting_key"):
         assert getattr(replica_liveness_model, name) is getattr(
             conflict_resolution, name
@@ -53,7 +53,7 @@ def test_a_replica_can_skip_a_state_under_eventual(level: str) -> None:
     assert "✓ all replicas converge after calls and partitions stop" in shown
 
 
-def test_a_skipped_state_is_drawn() -> None:
+def test_a_skipped_state_appears_in_the_diagram() -> None:
     shown = lines_of("a -> b b -> c", "eventual", '[verify]\neventually = ["b"]\n')
     at = shown.index("⚠ eventually(state in [b]): violated as observed on one replica")
     story = [line.split() for line in shown[at + 2 : at + 6]]
@@ -61,7 +61,7 @@ def test_a_skipped_state_is_drawn() -> None:
     assert shown[at + 5].endswith("1 receives b → c")
 
 
-def test_without_a_fair_network_nothing_need_happen() -> None:
+def test_liveness_requires_a_fair_network() -> None:
     found = replica_liveness_model.unbounded_model(CHAIN, "strong")
     assert found is not None
     model, unfolded = found
@@ -77,7 +77,7 @@ def test_without_a_fair_network_nothing_need_happen() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("level", LEVELS)
-def test_what_the_user_calls_fair_is_fair_on_replicas(level: str) -> None:
+def test_declared_fairness_applies_to_replicas(level: str) -> None:
     arrows = "run -> done run -> failed failed -> run"
     toml = '[verify]\nfair = ["run -> done"]\neventually = ["done"]\n'
     shown = "\n".join(lines_of(arrows, level, toml))
@@ -86,14 +86,14 @@ def test_what_the_user_calls_fair_is_fair_on_replicas(level: str) -> None:
     assert "eventually" not in without  # one node refutes it already
 
 
-def test_an_entity_may_rest_where_it_may_on_one_node() -> None:
+def test_final_states_apply_to_replicas() -> None:
     toml = '[verify]\nfinal = ["b"]\nctl = { rests = "EG !c", ends = "AG EF (b | c)" }\n'
     shown = "\n".join(lines_of("a -> b b -> c", "strong", toml))
     assert "✓ rests: EG(!c) holds on every replica" in shown
     assert "✓ ends: AG(EF(b | c)) holds on every replica" in shown
 
 
-def test_what_cannot_be_examined_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unchecked_properties_are_listed(monkeypatch: pytest.MonkeyPatch) -> None:
     toml = '[verify]\nctl = { next = "AG(a -> AX b)", all = "AG(a | b)" }\n'
     shown = "\n".join(lines_of("a -> b", "eventual", toml))
     assert "⚠ next: AG(a -> AX(b)) is not checked on replicas: EX and AX count steps" in shown
@@ -104,7 +104,7 @@ def test_what_cannot_be_examined_is_named(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 @pytest.mark.parametrize("causal", [False, True])
-def test_it_has_what_the_bounded_model_has(causal: bool) -> None:
+def test_liveness_model_covers_the_bounded_model(causal: bool) -> None:
     """Every pair of states that the bounded model reaches in two transitions occurs here too."""
     graph = Kripke(["a", "b", "c"], [[1, 2], [2], []])
     bounded = MergeSystem(HistoryObserver(graph, []), ModelBounds(2, 2, cuts=False), causal)
@@ -117,7 +117,7 @@ def test_it_has_what_the_bounded_model_has(causal: bool) -> None:
 
 
 @pytest.mark.slow
-def test_every_counterexample_can_be_walked_and_is_fair() -> None:
+def test_every_counterexample_is_replayable_and_fair() -> None:
     graph = Kripke(["a", "b", "c"], [[1], [2, 0], []])
     found = replica_liveness_model.unbounded_model(graph, "eventual")
     assert found is not None
@@ -143,7 +143,7 @@ AG EF c, AG !c, AF AG c, EF EG b, EF AG (b | c)"""
 @pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.sets(st.integers(0, 2)), min_size=3, max_size=3), st.sets(st.integers(0, 2)))
-def test_under_strong_a_replica_shows_what_one_node_does(
+def test_a_strong_replica_behaves_like_a_single_node(
     arrows: list[set[int]], rests: set[int]
 ) -> None:
     """A formula without EX and AX has the same verdict as on the state machine itself."""

@@ -34,9 +34,7 @@ def trade(level: str, count: int = 3, delivered: bool = False, toml: str = AFTER
 @pytest.mark.slow
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 @pytest.mark.parametrize("delivered", [True, False])
-def test_a_property_of_the_user_that_does_not_survive_has_failed(
-    level: str, delivered: bool
-) -> None:
+def test_a_declared_property_violated_on_replicas_fails(level: str, delivered: bool) -> None:
     report = trade(level, delivered=delivered)
     free, refuted = report.verdicts
     assert (free.passed, refuted.passed, report.passed) == (True, False, False)
@@ -45,7 +43,7 @@ def test_a_property_of_the_user_that_does_not_survive_has_failed(
     assert "Temporal: 1 passed, 1 failed" in summary_lines(report)
 
 
-def test_it_is_reported_as_any_other_failure() -> None:
+def test_a_replica_violation_is_reported_like_other_failures() -> None:
     report = trade("eventual")
     assert (
         f"  ✗ {PROPERTY} — {MESSAGE.format('eventual')}\n"
@@ -62,20 +60,20 @@ def test_an_unstated_property_is_a_warning() -> None:
 
 
 @pytest.mark.parametrize(("level", "count"), [("strong", 3), ("strong", 1), ("eventual", 1)])
-def test_a_property_that_survives_is_as_it_was(level: str, count: int) -> None:
+def test_a_property_that_holds_on_replicas_keeps_its_verdict(level: str, count: int) -> None:
     report = trade(level, count)
     assert all(verdict.passed for verdict in report.verdicts)
     assert report.passed
 
 
-def test_what_one_node_refutes_keeps_its_own_counterexample() -> None:
+def test_a_single_node_violation_keeps_its_counterexample() -> None:
     report = trade("eventual", toml='[verify]\nnever = ["executed"]\n')
     (refuted,) = [verdict for verdict in report.verdicts if not verdict.passed]
     assert refuted.message == "violated: state 'executed' is reachable"
     assert [step.source for step in refuted.steps] == ["pending", "confirmed"]
 
 
-def test_machines_without_replicas_are_not_asked() -> None:
+def test_unreplicated_machines_skip_replica_checks() -> None:
     report = report_on("cell A { state m { a -> b a -> c } }", '[verify.after.b]\nnever = ["c"]')
     assert report.passed
     assert lines(report)[0] == "P 3 states, 2 transitions"

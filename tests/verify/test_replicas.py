@@ -117,7 +117,7 @@ def test_under_strong_the_state_machine_survives() -> None:
 
 
 @pytest.mark.slow
-def test_what_the_runtime_does_not_do_does_not_pass_on_replicas() -> None:
+def test_unimplemented_guarantees_do_not_pass_on_replicas() -> None:
     for level in ("strong", "causal", "eventual"):
         assert "pass" not in statuses(trade(level))
     machine, _ = trade("strong").survivals
@@ -129,20 +129,20 @@ def test_a_state_that_one_node_never_reaches() -> None:
     assert "  ✓ never(state == 'lost') holds on every replica and for every client" in shown
 
 
-def test_what_one_node_refutes_is_not_examined_again() -> None:
+def test_single_node_violations_are_not_rechecked_on_replicas() -> None:
     toml = '[verify]\nnever = ["executed"]\n[verify.after.pending]\nnever = ["settled"]\n'
     shown = "\n".join(replica_lines(trade("strong", toml=toml)))
     assert "never(" not in shown
     assert "after(" not in shown
 
 
-def test_the_report_itself_is_as_the_reference_has_it() -> None:
+def test_the_base_report_matches_the_reference() -> None:
     assert "replica 1" not in text_report(trade("eventual"))
     assert not trade("eventual", count=1).survivals
     assert not report_on("cell A { state m { a -> b } }").survivals
 
 
-def test_the_model_decides_by_the_code_of_the_runtime() -> None:
+def test_the_model_uses_the_runtimes_rules() -> None:
     for name, user in USERS.items():
         assert (
             getattr(replica_model, name)
@@ -151,7 +151,7 @@ def test_the_model_decides_by_the_code_of_the_runtime() -> None:
         )
 
 
-def test_the_runtime_decides_by_it_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_runtime_uses_the_same_merge_rule(monkeypatch: pytest.MonkeyPatch) -> None:
     """Breaking one of these functions breaks both, which `test_merge_mutants` detects."""
     early, late = (
         key_versions.KeyState(key_versions.Version(conflict_resolution.HlcTimestamp(n, 0, "a")), n)
@@ -191,7 +191,7 @@ def test_a_state_machine_of_one_step_survives_any_consistency() -> None:
         assert not findings(MergeSystem(observer, ModelBounds(3, 2, crash=False), causal))
 
 
-def test_a_clock_that_is_ahead_turns_a_chain_back() -> None:
+def test_clock_skew_can_revert_a_state() -> None:
     observer = HistoryObserver(graph("ab", "bc"), [])
     assert ("backwards", 2, 1) in findings(MergeSystem(observer, ModelBounds(2, 3, crash=False)))
     assert ("lost", 1, 2, 0, 1) in findings(MergeSystem(observer, ModelBounds(2, 3, crash=True)))
@@ -206,14 +206,14 @@ def test_without_compare_and_set_the_log_loses_transitions(monkeypatch: pytest.M
     assert {name[0] for name in found if isinstance(name, tuple)} >= {"lost"}
 
 
-def test_replicas_that_keep_what_came_last_never_agree(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_last_arrival_wins_does_not_converge(monkeypatch: pytest.MonkeyPatch) -> None:
     observer = HistoryObserver(graph("ab", "ac"), [])
     assert ("diverged",) not in findings(MergeSystem(observer, ModelBounds(2, 2)))
     monkeypatch.setattr(replica_model, "latest", lambda mine, other: other)
     assert ("diverged",) in findings(MergeSystem(observer, ModelBounds(2, 2)))
 
 
-def test_causal_delivery_keeps_messages_back() -> None:
+def test_causal_delivery_delays_messages() -> None:
     observer = HistoryObserver(graph("ab", "bc"), [])
     eventual, causal = (
         MergeSystem(observer, ModelBounds(2, 3, crash=False), kept) for kept in (False, True)
@@ -237,7 +237,7 @@ def test_a_crashed_replica_returns(kind: str) -> None:
     assert {"(down)", replica_model.CRASHED, replica_model.CRASHED - 1} <= met
 
 
-def test_each_counterexample_can_be_walked() -> None:
+def test_each_counterexample_can_be_replayed() -> None:
     system = MergeSystem(
         HistoryObserver(graph("ab", "ac", "bd", "da"), [SafetyMonitor(2, 1)]),
         ModelBounds(2, 2, crash=True),
@@ -251,7 +251,7 @@ def test_each_counterexample_can_be_walked() -> None:
         assert name in system.breaks(story[-1][1])
 
 
-def test_a_search_that_stops_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_truncated_search_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replica_safety, "STATES_MAX", 20)
     monkeypatch.setattr(
         replica_instantiation, "NAMINGS_MAX", 0
@@ -263,7 +263,7 @@ def test_a_search_that_stops_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> 
     assert [check.message for check in others] == [CONVERGE]  # proved by a separate search
 
 
-def test_a_huge_machine_is_not_examined() -> None:
+def test_an_oversized_machine_is_skipped() -> None:
     arrows = " ".join(f"s{i} -> s{i + 1}" for i in range(replica_safety.LARGEST))
     report = report_on(f"cell A {{ state m {{ {arrows} }} scale {{ replicas: 2 }} }}")
     assert "not checked: more than 250 states" in replica_lines(report)[1]
@@ -279,7 +279,7 @@ def test_a_client_that_switches_replicas(level: str, sees_the_past: bool) -> Non
     assert not findings(strong)
 
 
-def test_what_a_client_sees_is_reported_as_a_counterexample() -> None:
+def test_client_observations_are_reported_as_a_counterexample() -> None:
     shown = "\n".join(replica_lines(trade("eventual")))
     head = "a client that switches replicas can see 'pending' after 'confirmed'"
     assert f"  ⚠ {head}, which the state machine forbids" in shown
@@ -288,7 +288,7 @@ def test_what_a_client_sees_is_reported_as_a_counterexample() -> None:
     assert "a client reads pending at 2" in story[4]
 
 
-def test_a_link_that_is_cut_keeps_messages_back() -> None:
+def test_a_partition_delays_messages() -> None:
     system = MergeSystem(HistoryObserver(graph("ab"), []), ModelBounds(2, 1))
     first = next(state for state in system.initial() if state[0] == (0,))
     wrote, *_ = [after for action, after in system.steps(first) if action[0] == "acknowledges"]
@@ -299,7 +299,7 @@ def test_a_link_that_is_cut_keeps_messages_back() -> None:
     assert system.told(("cut", 0)) == "the link is cut"
 
 
-def test_three_replicas_may_have_one_cut_off() -> None:
+def test_one_of_three_replicas_can_be_partitioned() -> None:
     system = LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(3, 1))
     assert [system.hears(2, at) for at in range(3)] == [True, True, False]
     assert not LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(2, 1)).hears(0, 1)
@@ -309,7 +309,7 @@ def test_three_replicas_may_have_one_cut_off() -> None:
 @pytest.mark.slow
 @settings(max_examples=15, deadline=None)
 @given(st.lists(st.sampled_from(["ab", "ac", "ba", "bc", "ca", "cb"]), min_size=1, unique=True))
-def test_it_is_enough_that_the_first_replica_begins(arrows: list[str]) -> None:
+def test_symmetry_reduction_on_the_first_replica_is_sound(arrows: list[str]) -> None:
     observer = HistoryObserver(graph("ab", *arrows), [SafetyMonitor(0, 1)])
     setting = ModelBounds(2, 2, client=True)
     for level in ("eventual", "causal", "strong"):
@@ -324,7 +324,7 @@ def test_it_is_enough_that_the_first_replica_begins(arrows: list[str]) -> None:
 
 
 @pytest.mark.parametrize(("level", "survives"), [("eventual", False), ("causal", True)])
-def test_a_property_that_only_a_switching_client_sees_broken(level: str, survives: bool) -> None:
+def test_a_violation_visible_only_to_a_switching_client(level: str, survives: bool) -> None:
     """Reads may be stale under `eventual`, so this is a warning and the verdict is unchanged."""
     text = f"cell A {{ state m {{ a -> b }} scale {{ replicas: 2 consistency: {level} }} }}"
     program = load_text(text).program

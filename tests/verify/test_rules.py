@@ -21,12 +21,12 @@ def explored(path: Path, budget: SearchBudget) -> ExplorationResult:
     return explore(program, manifest, budget)
 
 
-def test_there_are_cases() -> None:
+def test_the_corpus_is_not_empty() -> None:
     assert len(NAMES) >= 15
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_bug_of_data_is_found_with_the_calls(name: str) -> None:
+def test_a_data_bug_is_reported_with_its_calls(name: str) -> None:
     found = explored(CASES / name / "bug.cell", SearchBudget(seconds=4, aside=0)).findings
     broken = [finding for finding in found if finding.status == "fail"]
     assert broken
@@ -54,12 +54,12 @@ SWITCH = """cell Switch {
 }"""
 
 
-def test_it_says_when_there_is_no_other_state(tmp_path: Path) -> None:
+def test_an_exhausted_state_space_is_reported(tmp_path: Path) -> None:
     [line] = told(tmp_path, SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)"))
     assert line.endswith("any number of steps reaches, with ids a, b, c and d, sampled values")
 
 
-def test_it_reports_how_far_it_has_looked(tmp_path: Path) -> None:
+def test_search_bounds_are_reported(tmp_path: Path) -> None:
     text = """cell Counter {
         memory { counts: Map<String, Int> [persistent] }
         rule "it counts up" (counts.get(_id) ?? 0) >= 0
@@ -77,7 +77,7 @@ def test_a_rule_that_cannot_be_evaluated_does_not_hold(tmp_path: Path) -> None:
     assert line.startswith("fail sums: the rule raises an error for a: ")
 
 
-def test_an_invariant_is_tried_before_it_is_met(tmp_path: Path) -> None:
+def test_invariant_violations_are_found(tmp_path: Path) -> None:
     text = """cell Stock {
         memory { stock: Map<String, Int> [persistent]  invariant stock.get(_key) >= 0 }
         on add(sku: String) { stock.set(sku, 1) }
@@ -88,7 +88,7 @@ def test_an_invariant_is_tried_before_it_is_met(tmp_path: Path) -> None:
     assert line.startswith('warning : `take("a")` can be rejected: memory invariant violated')
 
 
-def test_a_division_by_zero_is_met_before_a_client_does(tmp_path: Path) -> None:
+def test_division_by_zero_is_found(tmp_path: Path) -> None:
     text = """cell Scores {
         memory { sums: Map<String, Int> [persistent]  counts: Map<String, Int> [persistent] }
         on open(id: String) { sums.set(id, 0)  counts.set(id, 0) }
@@ -106,7 +106,7 @@ def test_a_division_by_zero_is_met_before_a_client_does(tmp_path: Path) -> None:
     assert line.startswith('warning : `close("a")` can fail with a runtime error')
 
 
-def test_prints_and_requests_of_explored_handlers_go_nowhere(
+def test_exploration_suppresses_output_and_requests(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     text = """cell Loud {
@@ -149,7 +149,7 @@ def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_a_call_that_does_not_end_is_ended(tmp_path: Path) -> None:
+def test_a_nonterminating_call_times_out(tmp_path: Path) -> None:
     text = """cell Loop {
         memory { n: Map<String, Int> [persistent] }
         on go(id: String, by: Int) { let i = 0  while i < 10 { i += by }  n.set(id, i) }
@@ -189,7 +189,7 @@ def test_two_nodes_are_reported(tmp_path: Path) -> None:
     assert found.status == "pass"
 
 
-def test_nothing_is_proved_of_a_program_that_was_not_tried_whole(tmp_path: Path) -> None:
+def test_partial_exploration_does_not_pass(tmp_path: Path) -> None:
     text = SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)")
     text = text[:-1] + '    on save(id: String) { write_file("never", id) }\n}'
     [line] = told(tmp_path, text)

@@ -189,14 +189,14 @@ CORRECT = {
 
 
 @pytest.mark.parametrize("name", CORRECT)
-def test_the_environment_does_only_what_the_runtime_can(name, search):
+def test_injected_faults_are_possible_at_run_time(name, search):
     [found] = search(f"{AT_MOST_ONE}  {CORRECT[name]}", states=40)
     assert found.status == "pass"
 
 
 @pytest.mark.parametrize("head", ["on pay_all()", "every 1h"])
 @pytest.mark.parametrize(("check", "status"), [("true", "fail"), ("!n.has(id)", "pass")])
-def test_an_each_goes_on_after_calls_of_other_clients(head, check, status, search, tmp_path):
+def test_each_resumes_after_concurrent_calls(head, check, status, search, tmp_path):
     [found] = search(f"""{AT_MOST_ONE}
         on pay() {{ n.set("k", 1) }}
         {head} {{

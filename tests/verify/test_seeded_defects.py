@@ -67,7 +67,7 @@ def endless(text: str) -> Iterator[str]:
 
 
 @pytest.mark.slow
-def test_handlers_that_need_not_end_are_caught() -> None:
+def test_nonterminating_handlers_are_caught() -> None:
     count = 0
     for name in NAMES:
         for mutant in endless(text_of(name)):
@@ -98,14 +98,14 @@ SCALES = [
 
 
 @pytest.mark.parametrize("name", ["pricing", "pricing-paper", "jobqueue", "chat"])
-def test_scales_that_cannot_be_are_caught(name: str) -> None:
+def test_invalid_scale_sections_are_caught(name: str) -> None:
     text = text_of(name)
     for pattern, defect in SCALES:
         assert is_caught(distribution, text, re.sub(pattern, defect, text)), defect
 
 
 @pytest.mark.parametrize("name", ["pricing", "pricing-paper", "jobqueue", "chat"])
-def test_a_shard_that_does_not_last_is_caught(name: str) -> None:
+def test_an_ephemeral_shard_is_caught(name: str) -> None:
     text = text_of(name)
     shard = re.search(r"shard: (\w+)", text)
     assert shard is not None
@@ -165,7 +165,7 @@ def strayed(text: str) -> Iterator[str]:
         yield f"{text[: found.end()]}more, {text[found.end() :]}"
 
 
-def test_cells_that_do_not_fit_are_caught() -> None:
+def test_mismatched_cells_are_caught() -> None:
     assert doubts(composition, SHOP) == frozenset()
     found = list(strayed(SHOP))
     assert len(found) >= 20

@@ -61,12 +61,12 @@ def test_json_reports_inconclusive_results() -> None:
         ('ctl = { leads = "AG(fresh -> AF used)" }', "pass"),
     ],
 )
-def test_a_restart_breaks_only_what_it_can(toml: str, status: str) -> None:
+def test_a_restart_affects_only_dependent_properties(toml: str, status: str) -> None:
     program = COUPON.replace("fresh -> used", "fresh -> used lost -> lost")
     assert [*statuses(program, f"[verify]\n{toml}").values()][1:] == [status]
 
 
-def test_a_guard_that_moves_instances_is_inconclusive() -> None:
+def test_a_guard_that_transitions_is_inconclusive() -> None:
     arrows = "initial: new new -> paid { guard { GUARD } } new -> void"
     body = (
         f'{LOG} on look(id: String) {{ get_status(id) == "new" }}'
@@ -105,7 +105,7 @@ def test_properties_of_an_interior_machine_are_checked(section: str) -> None:
     assert json.loads(json_report(report))["passed"] is False
 
 
-def test_an_interior_in_an_interior_is_checked_too() -> None:
+def test_nested_interiors_are_checked() -> None:
     inner = f"cell Desk {{ {ASK} {BACK} interior {{ {TILL} }} }}"
     program = f'cell Shop {{ {LOG} on go(id: String) {{ delegate("Desk", "back", id) }}'
     report = report_on(f"{program} interior {{ {inner} }} }}", f"[verify.after.void]\n{VOID}")
@@ -114,7 +114,7 @@ def test_an_interior_in_an_interior_is_checked_too() -> None:
     assert status_of(temporal.verdicts[1]) == "pass"  # no caller sends `buy` to the desk
 
 
-def test_what_fits_another_machine_is_not_about_an_interior() -> None:
+def test_properties_of_another_machine_do_not_apply_to_an_interior() -> None:
     outer = "state order { initial: new new -> sent }"
     program = SHOP.replace("interior", f"{outer} interior", 1)
     assert [t.machine for t in report_on(program, '[verify]\neventually = ["sent"]').temporal] == [
@@ -154,7 +154,7 @@ def test_the_declared_graph_is_checked_where_steps_are_unknown() -> None:
     )
 
 
-def test_a_transition_that_nobody_takes_is_not_fair() -> None:
+def test_an_unused_transition_is_not_fair() -> None:
     """A poison message fails and is retried, and no handler ever dead-letters it."""
     arrows = "initial: queued queued -> done queued -> failed -> queued failed -> dead"
     body = (
@@ -192,7 +192,7 @@ def test_the_last_line_has_the_sum_of_all_failures() -> None:
 
 
 @pytest.mark.parametrize("level", ["eventual", "causal", "strong"])
-def test_what_can_run_twice_comes_first(level: str) -> None:
+def test_duplicate_execution_is_reported_first(level: str) -> None:
     program = (
         f"cell Jobs {{ {LOG} scale {{ replicas: 3 shard: log consistency: {level} }}\n"
         "state job { initial: queued queued -> claimed -> done }\n"

@@ -141,7 +141,7 @@ def test_a_rule_in_the_manifest_cannot_be_enforced(soma):
     assert soma(till(), "verify", settings='rules = { few = "[enforced] cash.len < 9" }')[0] == 1
 
 
-def test_equal_problems_have_one_number(soma):
+def test_duplicate_findings_share_a_number(soma):
     rules = 'rule "b" (cash.get(_id) ?? 0) > -1  rule "c" (cash.get(_id) ?? 0) < 1'
     page = soma(till(f"{HIDDEN} {rules}"), "page")[1]
     assert re.findall(r"^ +(\d) [⚠✗]", page, re.MULTILINE) == ["1", "2"]

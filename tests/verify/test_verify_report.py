@@ -50,7 +50,7 @@ State machine 'Parcel/scale': 4 states, initial 'single'
 """  # noqa: E501
 
 
-def test_the_worked_example_with_the_sound_answer() -> None:
+def test_the_worked_example_gets_the_sound_verdict() -> None:
     report = report_on(PARCEL, PARCEL_TOML)
     assert text_report(report) == WORKED_EXAMPLE
     assert summary_lines(report) == [
@@ -60,7 +60,7 @@ def test_the_worked_example_with_the_sound_answer() -> None:
     assert not report.passed
 
 
-def test_each_step_names_who_takes_it_and_where() -> None:
+def test_each_step_names_its_handler_and_location() -> None:
     report = report_on(PARCEL, PARCEL_TOML)
     assert step_lines(report)[:4] == [
         "steps of the counter-example to eventually(state in [delivered]):",
@@ -70,7 +70,7 @@ def test_each_step_names_who_takes_it_and_where() -> None:
     ]
 
 
-def test_each_step_of_a_witness_names_who_takes_it_and_where() -> None:
+def test_each_witness_step_names_its_handler_and_location() -> None:
     report = report_on(PARCEL, '[verify]\nctl = { lost = "EF lost" }')
     assert step_lines(report) == [
         "steps of the witness to lost: EF(lost):",
@@ -89,7 +89,7 @@ def test_the_calls_in_a_diagram_are_reported_below_it() -> None:
     ]
 
 
-def test_a_step_that_nobody_takes_is_shown_where_it_is_declared() -> None:
+def test_an_unused_transition_is_located_at_its_declaration() -> None:
     report = report_on(machine("a -> b"), '[verify]\nnever = ["b"]')
     assert step_lines(report)[1] == "  a → b: no handler (app.cell:2)"
 
@@ -143,7 +143,7 @@ never = ["cancelled"]
 
 
 @pytest.mark.slow
-def test_json_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
+def test_json_includes_replica_and_cluster_results() -> None:
     data = json.loads(json_report(report_on(FORKED, FORKED_TOML)))
     (replicas,), (cluster,) = data["replicas"], data["cluster"]
     assert (replicas["name"], cluster["name"]) == ("trade", "Trades/scale")
@@ -160,7 +160,7 @@ def test_json_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
 
 
 @pytest.mark.slow
-def test_a_certificate_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
+def test_a_certificate_includes_replica_and_cluster_results() -> None:
     data = summary(report_on(FORKED, FORKED_TOML))
     (replicas,), (cluster,) = data["replicas"], data["cluster"]
     assert "diagram" not in json.dumps(data)
@@ -183,7 +183,7 @@ def test_nothing_to_report() -> None:
     assert json_report(report) == '{"state_machines":[], "temporal":[], "passed": true}\n'
 
 
-def test_marks_are_colored_only_when_asked() -> None:
+def test_color_is_opt_in() -> None:
     report = report_on(machine("a -> b"))
     assert "\x1b[32m✓\x1b[0m" in text_report(report, colour=True)
     assert "\x1b" not in text_report(report)
@@ -212,7 +212,7 @@ def test_warnings_are_distinguished_from_failures() -> None:
     assert not VerifyReport().has_warnings
 
 
-def test_a_certificate_says_what_was_proved() -> None:
+def test_a_certificate_lists_the_proved_properties() -> None:
     data = summary(report_on(PARCEL, PARCEL_TOML))
     assert data["passed"] is False
     assert data["checks"] == {"pass": 17, "warning": 1, "fail": 0}

@@ -96,7 +96,7 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
     ]
 
 
-def test_calls_leave_the_page_on_a_screen() -> None:
+def test_summary_with_calls_fits_on_a_screen() -> None:
     calls = tuple(f"soma run app.cell buy {number}" for number in range(6))
     doubt = Finding("warning", "`buy(1)` can fail with an error", calls=calls)
     same = Finding("warning", "`sell(1)` can fail with an error", calls=calls)
@@ -114,7 +114,7 @@ def test_calls_leave_the_page_on_a_screen() -> None:
     assert any("more: --explain" in line for line in lines)
 
 
-def test_no_word_is_broken_and_no_escape_survives() -> None:
+def test_wrapping_preserves_words_and_strips_escapes() -> None:
     report = report_on("cell A { }")
     report = replace(report, findings=(Finding("fail", "x\x1b[2J" + " long-word" * 30),))
     lines = laid_out(summary_from_report(summarize_report(report)), 60)
@@ -132,7 +132,7 @@ def test_a_machine_without_a_final_state_gets_a_hint_and_passes() -> None:
     assert 'final = ["free"]' in " ".join(summarize_report(report).hints)
 
 
-def test_an_entity_is_called_what_its_machine_is_named_after() -> None:
+def test_entity_nouns_derive_from_machine_names() -> None:
     names = ("job_lifecycle", "order", "parcel_state", "m", "lifecycle", "big_deal_status")
     assert [*map(entity_noun, names)] == ["job", "order", "parcel", "entity", "entity", "big deal"]
 
