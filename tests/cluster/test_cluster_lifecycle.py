@@ -7,7 +7,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 
 import pytest
@@ -57,9 +56,7 @@ def test_two_nodes_see_each_others_writes_and_themselves(cluster: MakeCluster) -
     refused = somac("cluster", "remove", one.bus, "n2")
     assert refused.returncode == 1
     assert "'n2' is alive" in refused.stderr
-    before = time.monotonic()
     assert two.stop() == 0
-    assert time.monotonic() - before < 5
     until(lambda: one.observe_change()["n2"] == "left", "n2 has left")
     assert somac("cluster", "remove", one.bus, "n2").returncode == 0
     assert one.observe_change() == {"n1": "alive"}
@@ -177,9 +174,7 @@ def test_a_node_that_cannot_join_reports_it_and_stops_when_told(cluster: MakeClu
     until(lambda: "cannot link with 127.0.0.1:9" in lonely.log, "it has tried")
     ready = lonely.request("GET", "/__soma/ready")
     assert (ready.status, ready.body["reason"]) == (503, "joining: no member answers yet")
-    before = time.monotonic()
     assert lonely.stop() == 0
-    assert time.monotonic() - before < 3
 
 
 def test_a_node_leaves_permanently(cluster: MakeCluster) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 
 from somac.codegen import generate
@@ -50,14 +48,13 @@ def test_operators(body: str, line: str) -> None:
 
 
 def test_chains_of_natives_compile_in_linear_time() -> None:
+    """Following each call separately would take 3**60 steps."""
     links = "".join(
         f"on f{i}(n: Int) [native] {{ return f{i + 1}(n) + f{i + 1}(n + 1) + f{i + 1}(n + 2) }}"
         for i in range(60)
     )
-    started = time.perf_counter()
     text = module_of(links + "on f60(n: Int) [native] { return n * 0.5 }")
     assert "def _f0_native(self, n: int) -> float:" in text
-    assert time.perf_counter() - started < 5
 
 
 def test_mutual_recursion_has_the_type_of_its_base_case() -> None:

@@ -20,6 +20,7 @@ import struct
 import subprocess
 import sys
 import termios
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
@@ -154,7 +155,7 @@ class Shell:
                 socket.create_connection(("127.0.0.1", port), timeout=0.2).close()
                 return
             except OSError:
-                os.sched_yield()
+                threading.Event().wait(0.02)
         raise AssertionError(f"no server came up: {command}\n{Path(log.name).read_text()}")
 
     def stop(self) -> None:

@@ -6,10 +6,10 @@ import ast
 import re
 import statistics
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
+from source_nodes import nodes_of
 
 ROOT = Path(__file__).resolve().parents[2]
 FUNCTION_LINES_MAX = 70
@@ -26,21 +26,12 @@ TRACKED = sorted(
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
-@cache
-def tree(path: Path) -> ast.Module:
-    return ast.parse(path.read_text("utf-8"), str(path))
-
-
 def functions(path: Path) -> Iterator[tuple[str, int]]:
     """Each function of a file with its length, decorators and nested functions not counted."""
-    for node in ast.walk(tree(path)):
-        if isinstance(node, Function):
-            nested = sum(
-                (inner.end_lineno or 0) - inner.lineno + 1
-                for inner in ast.walk(node)
-                if isinstance(inner, Function) and inner is not node
-            )
-            yield node.name, (node.end_lineno or 0) - node.lineno + 1 - nested
+    spans = [(n.name, n.lineno, n.end_lineno) for n in nodes_of(path) if isinstance(n, Function)]
+    for name, first, last in spans:
+        nested = sum(end - start + 1 for _, start, end in spans if first < start <= last)
+        yield name, last - first + 1 - nested
 
 
 def place(path: Path) -> str:
@@ -78,7 +69,7 @@ def test_no_file_is_called_utils() -> None:
 def calls(path: Path, names: set[str]) -> list[str]:
     return [
         f"{place(path)}:{node.lineno}: {node.func.id}()"
-        for node in ast.walk(tree(path))
+        for node in nodes_of(path)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in names
     ]
 
@@ -111,7 +102,7 @@ def test_no_error_is_swallowed() -> None:
     swallowed = [
         f"{place(path)}:{node.lineno}"
         for path in SHIPPED
-        for node in ast.walk(tree(path))
+        for node in nodes_of(path)
         if isinstance(node, ast.ExceptHandler)
         and (node.type is None or ast.unparse(node.type) in {"Exception", "BaseException"})
         and all(isinstance(s, ast.Pass) for s in node.body)

@@ -6,6 +6,7 @@ from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
+from source_nodes import nodes_of
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -19,7 +20,7 @@ def import_graph(package: Path) -> dict[str, set[str]]:
     graph = {}
     for name, path in paths.items():
         imported = set()
-        for node in ast.walk(ast.parse(path.read_text("utf-8"))):
+        for node in nodes_of(path):
             if isinstance(node, ast.Import):
                 imported |= {alias.name for alias in node.names}
             elif isinstance(node, ast.ImportFrom):

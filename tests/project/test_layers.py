@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from source_nodes import nodes_of
 
 ROOT = Path(__file__).resolve().parents[2]
 # Each may import only those before it.
@@ -25,7 +26,7 @@ def imports(path: Path, package: str) -> list[str]:
 
 def _imports(path: Path, package: str) -> Iterator[str]:
     here = [package, *path.relative_to(ROOT / package).with_suffix("").parts]
-    for node in ast.walk(ast.parse(path.read_text("utf-8"))):
+    for node in nodes_of(path):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.level == 0:
@@ -46,7 +47,7 @@ def test_the_runtime_imports_itself_only_relatively() -> None:
     absolute = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
         for path in files("somart")
-        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        for node in nodes_of(path)
         if (isinstance(node, ast.Import) and any(a.name.startswith("som") for a in node.names))
         or (isinstance(node, ast.ImportFrom) and node.level == 0 and "som" in (node.module or ""))
     ]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-import time
 import tomllib
 from pathlib import Path
 
@@ -141,14 +140,14 @@ def leave():
 
 
 @pytest.mark.parametrize("process", ["", ", process"])
-def test_a_timeout(open_program: Open, process: str) -> None:
-    text = f'cell A {{ on f(s: Float) [python("MODULE:nap"), timeout(200ms){process}] }}'
-    app = open_program(text, SLEEPY)
-    app.call("A", "f", [0.0])
-    begun = time.monotonic()
+def test_a_timeout(open_program: Open, process: str, tmp_path) -> None:
+    text = f'cell A {{ on f(path: String) [python("MODULE:wait"), timeout(200ms){process}] }}'
+    python = "import os, select\ndef wait(path):\n    while not os.path.exists(path):\n"
+    app = open_program(text, f"{python}        select.select([], [], [], 0.01)\n")
+    app.call("A", "f", [str(tmp_path)])
     with pytest.raises(SomaError, match=r"has no result after 0\.2 s"):
-        app.call("A", "f", [3.0])
-    assert time.monotonic() - begun < 2
+        app.call("A", "f", [str(tmp_path / "released")])
+    (tmp_path / "released").touch()
 
 
 @pytest.mark.slow
