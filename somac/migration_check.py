@@ -8,7 +8,8 @@ enforces on the bus. This module does no I/O.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal
@@ -16,12 +17,14 @@ from typing import TYPE_CHECKING, Any, Literal
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
 from somart.executor.migrations.cell_migrations import last_lacking
-from somart.schema.comparison import REUSES_IDS, Difference, differences
+from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
+from somart.schema.comparison import REUSES_IDS, Difference, conversion_line, differences, drop_line
 from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import covered_tables, misfits, source_tables
-from somart.schema.model import JOBS, Scale, Schema, schema_of
-
-from .migration_drafts import draft_of
+from somart.schema.model import JOBS, SLOT, Scale, Schema, schema_of
+from somart.storage.value_codec import decode
+from somart.values import Variant
+from somart.values.json_codec import to_json
 
 if TYPE_CHECKING:
     from somart.txn.entity_state_machine import MachineDecl
@@ -33,6 +36,10 @@ _STRONG = "strong"
 _FRESH = "back up the old cluster, restore into a fresh one that runs the new version"
 _RESHARD = f"{_FRESH}; on PostgreSQL, deploy it to all nodes and run `soma reshard`"
 _STOP = "stop all nodes, then start them with the new version"
+
+_WORD = re.compile(r"\w+")
+
+Declared = StoredRecord | StoredSum
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,3 +268,67 @@ def _job_additions(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
                     )
         for text in texts:
             yield MigrationFinding("adds", f"job '{was.name}' of '{was.cell}': {text}")
+
+
+def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
+    """Return a declaration for a difference, or else a migration, or "" if neither helps."""
+    table = old.tables[difference.table]
+    if difference.line or table.kind != SLOT or "`migrate N" not in difference.advice:
+        return difference.line
+    if difference.table not in new.tables:
+        return drop_line(difference.table, table)
+    row = str(parse_type(table.type).row)
+    outdated = _outdated_types(old.types, new.types, row)
+
+    def as_old(declared: str) -> str:
+        return _WORD.sub(lambda word: "Old" * (word[0] in outdated) + word[0], declared)
+
+    lines = [_declaration(name, one, as_old) for name, one in outdated.items()]
+    return "\n".join([*lines, conversion_line(new.tables[difference.table].name, as_old(row))])
+
+
+def _outdated_types(old: StoredTypes, new: StoredTypes, row: str) -> dict[str, Declared]:
+    """Return the old types in a row that have changed, or contain one that has."""
+    before: dict[str, Declared] = {**old.records, **old.sums}
+    after: dict[str, Declared] = {**new.records, **new.sums}
+
+    def reached(declared: str, seen: dict[str, Declared]) -> dict[str, Declared]:
+        for name in _WORD.findall(declared):
+            if name in before and name not in seen:
+                one = seen[name] = before[name]
+                for part in one.variants if isinstance(one, StoredSum) else [one]:
+                    for field in part.fields:
+                        reached(field.type, seen)
+        return seen
+
+    return {
+        name: declared
+        for name, declared in reached(row, {}).items()
+        if any(after.get(inner) != one for inner, one in reached(name, {}).items())
+    }
+
+
+def _declaration(name: str, declared: Declared, as_old: Callable[[str], str]) -> str:
+    def fields(record: StoredRecord) -> str:
+        return f"{{ {', '.join(_field(one, as_old(one.type)) for one in record.fields)} }}"
+
+    def variant(one: StoredRecord) -> str:
+        payload = f" {fields(one)}" if one.fields else ""
+        if one.fields and one.fields[0].name.isdecimal():
+            payload = f"({', '.join(as_old(field.type) for field in one.fields)})"
+        return f"Old{one.name}{payload} [was {one.stored}]"
+
+    if isinstance(declared, StoredRecord):
+        return f"cell type Old{name} {fields(declared)}"
+    variants = ", ".join(map(variant, declared.variants))
+    return f"cell type Old{name} [was {declared.stored}] {{ variants {{ {variants} }} }}"
+
+
+def _field(field: StoredField, declared: str) -> str:
+    text = f"{field.name}: {declared}" + f" [was {field.stored}]" * (field.stored != field.name)
+    if field.default is None:
+        return text
+    value = decode(*field.default)
+    if type(value) is not Variant:
+        return f"{text} = {to_json(value)}"
+    return f"{text} = {'Old' * (declared != field.type)}{value.name}"

@@ -15,8 +15,13 @@ from .frontend.program import Program, sections
 from .manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
 from .resolve.rule_reads import rule_reads
 from .resolve.scale_settings import consistency_of
-from .verify.data_rules import ClientCall, manifest_line, with_rules
-from .verify.declared_properties import final_states_of, has_properties
+from .verify.data_rules import (
+    ClientCall,
+    final_states_of,
+    has_properties,
+    manifest_line,
+    with_rules,
+)
 from .verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
 from .verify.model_cache import ModelCache
 from .verify.report import PropertyVerdict, VerifyReport

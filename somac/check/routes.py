@@ -1,4 +1,4 @@
-"""Checks of a program's HTTP API: its routes, its error handler and the tokens it issues."""
+"""Checks of a program's HTTP API: its routes, error handler, tokens and authentication."""
 
 from __future__ import annotations
 
@@ -7,17 +7,18 @@ from collections.abc import Iterator
 from itertools import combinations
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.printer import type_text
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, handlers_of, sections
 from ..frontend.spelling import nearest
 from ..manifest import Manifest
-from ..resolve.access_control import SIGNED
+from ..resolve.access_control import PUBLIC, SIGNED, enforced_access, uses_authentication
 from ..resolve.call_syntax import calls
+from ..resolve.jobs import internal_handlers
 from ..resolve.name_resolution import BuiltinCall
 from ..resolve.routes import EMBED, ERROR_HANDLER, START_HOOKS, STATUS, routed_handlers, status_of
-from .context import CheckContext, error
-from .http.unauthenticated_writes import writing_bodies
+from .context import CheckContext, advice, error
 
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 
@@ -218,3 +219,37 @@ def _check_error_handlers(
         else:
             continue
         yield error("E404", _KIND, f"error handler '{handler.name}' {problem}", handler, fix)
+
+
+def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
+    """Advise on each handler that writes and that anyone may call.
+
+    A program with no access annotations is assumed to be open on purpose, as behind a gateway.
+    """
+    if not uses_authentication(context.program):
+        return
+    writing = writing_bodies(context)
+    inner = internal_handlers(context.program)
+    for cell in context.program.live:
+        for handler in handlers_of(cell).values():
+            hook = handler.name in START_HOOKS and not handler.params
+            decided = (
+                enforced_access(context.program, handler) is not None
+                or PUBLIC in handler.annotations
+            )
+            hidden = handler.name.startswith("_") or id(handler.body) in inner
+            if hook or decided or hidden or id(handler.body) not in writing:
+                continue
+            yield advice(
+                "A314",
+                f"handler '{handler.name}' of cell '{cell.name}' writes data but requires no"
+                " authentication",
+                handler,
+                "add `[user]`, `[role(…)]` or `[signed(…)]`, or `[public]` if this is intended",
+            )
+
+
+def writing_bodies(context: CheckContext) -> set[int]:
+    """Return the root ids of the bodies that may have a side effect, directly or indirectly."""
+    wanted = Effect.CHANGES & ~Effect.SESSION  # signing in is necessarily unauthenticated
+    return {id(body.root) for body in context.bodies if context.effects.summary(body) & wanted}

@@ -27,8 +27,7 @@ from ..resolve.routes import is_route_annotation
 from ..resolve.scale_settings import SINGLE_SHARD
 from .context import CheckContext, advice, error
 from .duplicate_declarations import signatures
-from .slot_properties import PropertyTable, misspelt_property
-from .storage.slot_property_arguments import wrong_value
+from .slot_properties import PropertyTable, misspelt_property, wrong_value
 
 OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, *KINDS)
 OF_PYTHON = ("python", "pure", "process", "timeout")

@@ -18,8 +18,7 @@ from .lost_updates import LostUpdate
 from .properties import StateProperty
 from .results import CombinedResults, SearchBounds
 from .search import FailedCall, Violation
-from .trace_step import TraceEvent
-from .uuids import with_names
+from .trace_step import TraceEvent, with_names
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")

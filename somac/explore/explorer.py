@@ -15,20 +15,18 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.stored_names import without_former_names
-from ..verify.data_rules import as_handlers, with_rules
-from ..verify.declared_properties import final_states_of, has_properties
+from ..verify.data_rules import as_handlers, final_states_of, has_properties, with_rules
 from .actions import ActionGenerator
 from .counterexample_report import FindingFormatter, TracedFinding
 from .external_stubs import sandboxed
 from .fault_injection import FaultInjector, has_each_loop, volatile_tables
 from .guided_search import GuidedSearch, minimal_violation
 from .input_values import ValueGenerator, has_limits, hints_of
-from .invented_results import assumed_functions, invented_results
 from .lost_updates import LostUpdate, LostUpdateSearch
 from .program_state import ModelWorld
 from .properties import StateProperties, StateProperty, with_compared_values
 from .replicas import ReplicaModel, merged_tables, nodes_differ, search_replicas
-from .response_values import ResponseShape
+from .response_values import ResponseShape, assumed_functions, invented_results
 from .results import CombinedResults, PriorResults, combine_results
 from .scenario_traces import traces_of_tests, with_assertions_as_tests
 from .search import SearchBudget, SearchResult, StateSearch, Violation

@@ -42,11 +42,9 @@ from somart.values import Variant
 from somart.values.each_steps import Steps, within_async
 
 from ..frontend.lazy_dataclass import Frozen
-from .call_timeout import SECONDS, HandlerTimeout, Watchdog
 from .external_stubs import StubEnvironment
-from .progress import WorkMeter
-from .trace_step import Script, TraceEvent
-from .uuids import nth_uuid
+from .progress import SECONDS, HandlerTimeout, Watchdog, WorkMeter
+from .trace_step import Script, TraceEvent, nth_uuid
 
 if TYPE_CHECKING:
     from somart.txn.program import ProgramSpec

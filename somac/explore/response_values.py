@@ -1,19 +1,26 @@
-"""The responses that simulated servers send, built from the fields that the program reads."""
+"""The results of stubbed servers and Python functions, built from what the program reads."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 
+from somart.validation.declared_types import MapType, records_of, required, type_of
+
 from ..frontend import nodes as n
 from ..frontend.operators import COMPARISONS
-from ..frontend.program import Program
+from ..frontend.program import Program, handlers_of
 from ..frontend.slot_operations import HIDDEN_FIELDS
+from ..resolve import resolve
 from ..resolve.bodies import Body
 from ..resolve.callgraph import call_graph
-from .input_values import TEXTS, combinations_simplest_first
+from .input_values import TEXTS, ValueGenerator, ValueHints, combinations_simplest_first
+from .program_state import ModelWorld
+from .trace_runner import NodeModel, Trace
+from .trace_step import FAILURE
 
 RESPONSES_MAX = 64
 """Maximum number of different bodies for one request."""
@@ -207,3 +214,56 @@ def _with(container: Any, path: Path, value: object) -> Any:
     fields = container if isinstance(container, dict) else {}
     fields = {**fields, path[0]: _with(fields.get(path[0]), path[1:], value)}
     return {name: one for name, one in fields.items() if one is not _MISSING}
+
+
+def invented_results(
+    program: Program, world: ModelWorld, hints: ValueHints, shape: ResponseShape
+) -> dict[str, list[object]]:
+    """Return values of the declared result type for each function that is not `pure`."""
+    spec, values = world.app.spec, ValueGenerator(hints, wide=True)
+    infos = {
+        (c.soma_name, name): one for c in spec.all_cells for name, one in c.soma_handlers.items()
+    }
+    found: dict[str, list[object]] = {}
+    for cell in program.all_cells:
+        for name, handler in handlers_of(cell).items():
+            for node in resolve(program).written(handler.body):
+                if isinstance(node, n.PythonCall) and not node.pure and (cell.name, name) in infos:
+                    returns = infos[cell.name, name].returns
+                    kind = type_of(returns, records_of(spec.records, spec.decimals))
+                    is_open = returns in ("", "Any") or isinstance(required(kind), MapType)
+                    maps = [one for one in shape.bodies(None) if is_open and isinstance(one, dict)]
+                    found[node.target] = [*maps, *values.of(name, kind)]
+    return found
+
+
+def assumed_functions(model: NodeModel, trace: Trace) -> set[str]:
+    """Return the functions with another result for which `trace` does not violate the property.
+
+    The real function returns something, so a violation that any result leads to is real.
+    """
+    model.actions.start()
+    assumed = {draw.subject for draw in model.world.luck.draws if draw.is_invented}
+    for at, event in enumerate(trace):
+        for number, draw in enumerate(event.draws):
+            for index in range(draw.outcomes if draw.is_invented else 0):
+                if index == FAILURE or draw.subject in assumed:
+                    continue
+                draws = (
+                    *event.draws[:number],
+                    draw._replace(index=index),
+                    *event.draws[number + 1 :],
+                )
+                if not _violates(
+                    model, (*trace[:at], replace(event, draws=draws), *trace[at + 1 :])
+                ):
+                    assumed.add(draw.subject)
+    return assumed
+
+
+def _violates(model: NodeModel, trace: Trace) -> bool:
+    state = model.start
+    for event in trace:
+        step = model.repeat(state, event)
+        state = state if step is None else step.state
+    return bool(model.decided(state))

@@ -19,8 +19,8 @@ from somart.validation.request_type import request_value
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from .actions import VIA
-from .call_timeout import HandlerTimeout
 from .program_state import Action
+from .progress import HandlerTimeout
 from .trace_runner import NodeModel, Trace
 from .trace_step import TraceEvent
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 import re
+from hashlib import sha256
 from typing import Any, NamedTuple
 
 from ..frontend.lazy_dataclass import Frozen
-from .uuids import with_uuids
 
 RESTART = "the program is restarted"
 RESUMED = "the `each` runs to its end"
@@ -27,6 +27,9 @@ FAILURE = 1
 """The index of the outcome in which a request, Python call or job fails."""
 Script = tuple[int, ...]
 """The index of the outcome of each draw of a step."""
+
+_UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-8[0-9a-f]{3}-(\d{12})")
+_NAME = re.compile(r"\bnew-(\d+)\b")
 
 
 class Draw(NamedTuple):
@@ -138,3 +141,19 @@ def parse_call(title: str) -> TraceEvent | None:
     return TraceEvent(
         "", cell, handler, tuple(args), user=found["user"] or "", stopped=int(found["stopped"] or 0)
     )
+
+
+def nth_uuid(number: int) -> str:
+    """Return a UUID whose parts all differ from those of the others."""
+    text = sha256(str(number).encode()).hexdigest()
+    return f"{text[:8]}-{text[8:12]}-4{text[12:15]}-8{text[15:18]}-{number:012}"
+
+
+def with_names(text: str) -> str:
+    """Return `text` with the short name of each of these UUIDs."""
+    return _UUID.sub(lambda found: f"new-{int(found[1])}", text)
+
+
+def with_uuids(text: str) -> str:
+    """Undo `with_names`."""
+    return _NAME.sub(lambda found: nth_uuid(int(found[1])), text)

@@ -34,8 +34,7 @@ def prove(
     has_rules = any(sections(cell, n.DataRule) for cell in program.all_cells)
     if not has_rules and manifest.verify.keys().isdisjoint(("together", "at_most_one", "once")):
         return {}
-    from .slice_digest import slice_digest
-    from .verdicts import ProgramModel
+    from .verdicts import ProgramModel, slice_digest
 
     model, found = ProgramModel(program, manifest), dict[str, Proof]()
     proofs: list[Proof] = []

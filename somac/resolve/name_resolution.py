@@ -16,8 +16,10 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, VariantInfo, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies
 from .call_syntax import calls, is_piped, literal_string
-from .callable_variables import may_hold_function
 from .scopes import ScopeResolver, Scopes, Var
+
+_VALUES = n.Int | n.Float | n.Str | n.Bool | n.Duration | n.Percent | n.Unit | n.ListLit | n.Binary
+_TYPES = frozenset({"Int", "Float", "String", "Bool", "Bytes", "List", "Map"})
 
 
 class LocalCall(Frozen):
@@ -347,3 +349,33 @@ class _BodyEnvironment(Frozen):
 
 def _is_late(target: Target) -> bool:
     return isinstance(target, BuiltinCall) and target.builtin.late
+
+
+def may_hold_function(body: Body, nodes: Sequence[n.Node], name: str) -> bool:
+    """Return whether a variable called `name` may hold a function anywhere in the body."""
+    params = () if body.handler is None else body.handler.params
+    return any(param.name == name and param.type.name not in _TYPES for param in params) or any(
+        _binds_function(node, name) for node in nodes
+    )
+
+
+def _binds_function(node: n.Node, name: str) -> bool:
+    if isinstance(node, n.Let | n.Assign):
+        return node.name == name and not _is_value(node.value, name)
+    if isinstance(node, n.Lambda):
+        return node.param == name
+    return isinstance(node, n.For | n.Binding) and node.name == name
+
+
+def _is_value(value: n.Expr, name: str) -> bool:
+    """Return whether an expression never evaluates to a function.
+
+    A program that predates the builtin `name` could not call it, so `let name = name(…)` stores the
+    builtin's result.
+    """
+    if isinstance(value, n.Pipe):
+        value = value.right
+    if isinstance(value, n.Call):
+        found = BUILTINS.get(value.name)
+        return found is not None and (value.name == name or found.result is not None)
+    return isinstance(value, _VALUES)

@@ -13,7 +13,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
 from ..frontend.source import Source, Span
-from ..manifest import Manifest, span_of_key
+from ..manifest import DATA_KEYS, Manifest, span_of_key
 from ..resolve.rule_reads import RULE_HANDLER
 
 _BY_KEY = builtins_with(Effect.READ_STATE) | {"get", "has"}
@@ -147,3 +147,20 @@ def id_is_only_a_key(rule: n.DataRule) -> bool:
 
 def _uses_of_id(rule: n.DataRule) -> list[n.Name]:
     return [node for node in walk(rule.value) if isinstance(node, n.Name) and node.name == "_id"]
+
+
+def has_properties(program: Program, manifest: Manifest) -> bool:
+    """Return whether the program or its manifest declares a property that needs exploration."""
+    if any(sections(cell, n.DataRule) for cell in program.all_cells):
+        return True
+    machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
+    return any(manifest.verify.get(key) for key in DATA_KEYS - machines)
+
+
+def final_states_of(table: Mapping[str, Any], machine: str) -> frozenset[str] | None:
+    """Return a machine's `final` states in `[verify]`, or None if no property requires progress."""
+    parts = [part for part in (table, table.get(machine)) if isinstance(part, Mapping)]
+    after = [rules for part in parts for rules in part.get("after", {}).values()]
+    if not any(part.get("eventually") or part.get("deadlock_free") for part in (*parts, *after)):
+        return None
+    return frozenset(state for part in parts for state in part.get("final", ()))

@@ -4,8 +4,7 @@ import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.replay import broken_after
-from somac.explore.trace_step import RESUMED
-from somac.explore.uuids import with_names
+from somac.explore.trace_step import RESUMED, with_names
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somac.verify.data_rules import ClientCall

@@ -1,4 +1,4 @@
-"""Advice (codes `A…`), which is printed on stderr and not counted in the summary."""
+"""Checks for code that is valid but probably does not do what was intended."""
 
 from __future__ import annotations
 
@@ -8,18 +8,24 @@ from ...frontend import nodes as n
 from ...frontend.builtins import BUILTINS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.printer import expr_text
-from ...frontend.program import sections
+from ...frontend.program import handlers_of, sections
 from ...frontend.slot_operations import OPERATIONS
 from ...frontend.spelling import nearest
-from ...resolve.bodies import Body
+from ...resolve.bodies import Body, handler_body
 from ...resolve.call_syntax import calls
 from ...resolve.index_queries import analyze_queries
 from ...resolve.name_resolution import BuiltinCall
-from ..context import CheckContext, advice
+from ...resolve.routes import served_cell
+from ..context import CheckContext, advice, error, warning
 from ..duplicate_declarations import duplicate_handlers
+from ..name_errors import inside_try
 
 # variants that `trace()` returns
 TRACED = frozenset(["Transition", "Think", "ToolCall", "Approval"])
+
+FIRST, LAST = 400, 599
+
+_STRICT = frozenset(["<", ">", "<=", ">=", "+", "-", "*", "/", "%"])
 
 
 def advise(context: CheckContext) -> Iterator[Diagnostic]:
@@ -150,3 +156,94 @@ def _patterns(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diag
                 f"write `{near}`" if near else f"declare variant '{node.name}' in a `cell type`",
                 f"did you mean '{near}'?" if near else None,
             )
+
+
+def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
+    """Warn of each `on init()` outside the served cell that nothing calls."""
+    program = context.program
+    served = served_cell(program)
+    hooks = [(cell, handlers_of(cell).get("init")) for cell in program.live if cell is not served]
+    idle = [(cell, hook) for cell, hook in hooks if hook and not hook.params and not hook.routes]
+    if served is None or not idle:
+        return
+    for cell, hook in idle:
+        if not context.effects.graph.callers(handler_body(cell, hook)):
+            message = f"`on init()` of '{cell.name}' does not run at startup: only that of the"
+            message += f" served cell '{served.name}' does"
+            fix = (
+                f"call `{cell.name}.init()` in `on init()` of '{served.name}'; to change stored"
+                " data once, use `[was old]` or `migrate`"
+            )
+            yield warning("W383", message, hook, fix)
+
+
+def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check each `require` in the program."""
+    for body in context.bodies:
+        for node in context.nodes(body.root):
+            if isinstance(node, n.Require) and isinstance(node.constraint, n.Not):
+                yield from _check_negation(node.constraint)
+            if isinstance(node, n.Refusal) and not FIRST <= node.status <= LAST:
+                yield error(
+                    "E188",
+                    "other",
+                    f"the status of `require` must be between {FIRST} and {LAST}, got"
+                    f" {node.status}",
+                    node,
+                    "use an error status, such as 400 (invalid input), 403, 404 or 409 (conflict)",
+                )
+
+
+def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
+    """Advise on `require !a && b`, which means `!(a && b)`. Elsewhere it means `(!a) && b`."""
+    denied = denial.operand
+    text, span = denial.span.source.text, denied.span
+    if not isinstance(denied, n.Binary) or denied.op not in ("&&", "||"):
+        return
+    if "(" in text[denial.span.start : span.start]:
+        return  # explicitly parenthesized
+    first: n.Expr = denied
+    while (
+        isinstance(first, n.Binary) and first.op in ("&&", "||") and first.span.start == span.start
+    ):
+        first = first.left
+    end = first.span.end
+    whole, only = text[span.start : span.end], f"(!{text[span.start:end]}){text[end:span.end]}"
+    yield advice(
+        "A348",
+        f"in `require`, `!` negates the whole condition: this is parsed as `!({whole})`",
+        denial,
+        f"write `require {only}`, or `require !({whole})` to keep this behavior",
+    )
+
+
+def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report `slot.get(key)` where `()` is an error, unless the invariant tests for that first."""
+    outcome = "passes" if context.program.edition is None else "rejects the write"
+    for body in context.bodies:
+        nodes = context.nodes(body.root) if body.kind == "invariant" else ()
+        if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):
+            continue
+        caught = inside_try(nodes)
+        for value in (
+            v for node in nodes if id(node) not in caught for v in _strict_operands(node)
+        ):
+            if _is_method(value, "get"):
+                text = expr_text(value)
+                yield advice(
+                    "A352",
+                    f"`{text}` is `()` if the key is missing: the invariant then fails with an"
+                    f" error, and {outcome}",
+                    value,
+                    f"handle the missing key: `{text} == () || …` or `({text} ?? …)`",
+                )
+
+
+def _is_method(node: n.Node, name: str) -> bool:
+    return isinstance(node, n.Method) and node.name == name
+
+
+def _strict_operands(node: n.Node) -> tuple[n.Expr, ...]:
+    if isinstance(node, n.Binary) and node.op in _STRICT:
+        return node.left, node.right
+    return (node.target,) if isinstance(node, n.Field) else ()
