@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.pretty.expressions import ExpressionPrinter
+from ..frontend.printer import ExpressionPrinter
 from ..resolve.each_sources import EachSources
 from ..resolve.scopes import Var
 from .routines import Routine

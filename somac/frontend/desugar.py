@@ -18,10 +18,8 @@ from .builtins import BUILTINS, TEST_REQUEST
 from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
 from .editions import bind_tightly
-from .field_defaults import with_defaults
 from .migrations import with_conversion_handlers
 from .program import Program, handlers_of, slots_of
-from .regex_literals import with_literal_pattern
 from .source import Span
 
 _SUGAR = re.compile(r"\bconst\b|\btest\s*\"|\S\[|\bfrom_csv\b|\bregex_")
@@ -183,3 +181,61 @@ class _CellRewriter:
         if self.native:
             return n.Call("nth", (node.target, *node.args), span=node.span)
         return node
+
+
+# --- Defaults of record fields --------------------------------------------------------------------
+
+
+def with_defaults(program: Program) -> Program:
+    """Return the program with the omitted fields that have a default added to record literals."""
+    defaults = {
+        name: found
+        for name, record in program.records.items()
+        if (found := {one.name: one.default for one in record.fields if one.default is not None})
+    }
+
+    def complete(node: n.Node) -> n.Node:
+        if not isinstance(node, n.Record) or node.name in program.variants:
+            return node
+        given = dict(node.fields)
+        # Later phases tell nodes apart by identity, so each literal gets a copy.
+        added = [
+            (name, rewrite(value, replace))
+            for name, value in defaults.get(node.name, {}).items()
+            if name not in given
+        ]
+        return replace(node, fields=(*node.fields, *added)) if added else node
+
+    if not defaults:
+        return program
+    return program.with_cells(tuple(rewrite(cell, complete) for cell in program.cells))
+
+
+# --- Regular expressions --------------------------------------------------------------------------
+
+_COUNT = re.compile(r"[0-9]+(?:,[0-9]*)?")
+_TAKES_BRACES = ("\\p", "\\P", "\\x")
+
+
+def with_literal_pattern(call: n.Call) -> n.Call:
+    """Return a call of a `regex_…` builtin in whose pattern `{3}` and `\\p{Lu}` are plain text."""
+    builtin = BUILTINS.get(call.name)
+    if builtin is None or builtin.family != "regular expressions":
+        return call
+    at = 1 if len(call.args) >= builtin.min_args else 0  # after a pipe, the subject is missing
+    pattern = call.args[at] if call.args else None
+    if not isinstance(pattern, n.Str):
+        return call
+    parts: list[str | n.Hole] = []
+    for part in pattern.parts:
+        before = parts[-1] if parts and isinstance(parts[-1], str) else ""
+        is_syntax = isinstance(part, n.Hole) and (
+            _COUNT.fullmatch(part.text) or before.endswith(_TAKES_BRACES)
+        )
+        found = f"{{{part.text}}}" if isinstance(part, n.Hole) and is_syntax else part
+        if before and isinstance(found, str):
+            parts[-1] = before + found
+        else:
+            parts.append(found)
+    literal = replace(pattern, parts=tuple(parts))
+    return replace(call, args=(*call.args[:at], literal, *call.args[at + 1 :]))

@@ -18,7 +18,7 @@ def string(text: str) -> n.Str:
     """A literal with the parts that the parser finds in its text."""
     from frontend_snippets import expr_of
 
-    from somac.frontend.pretty.expressions import quoted
+    from somac.frontend.printer import quoted
 
     literal = expr_of(quoted(text))
     assert isinstance(literal, n.Str)

@@ -9,10 +9,10 @@ import pytest
 from frontend_snippets import errors_of, module_of, parse_text, section_of
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from module_printer import print_module
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_dump import dump
-from somac.frontend.printer import print_module
 
 CORPUS = Path(__file__).parent / "corpus"
 INT = n.TypeRef("Int")

@@ -8,10 +8,11 @@ import pytest
 from frontend_snippets import expr_of, module_of
 from frontend_trees import bodies, expressions
 from hypothesis import given, settings
+from module_printer import print_module
 
 from somac.frontend import nodes as n
 from somac.frontend.parser import parse
-from somac.frontend.printer import expr_text, print_module
+from somac.frontend.printer import expr_text
 from somac.frontend.source import Source
 
 ROOT = Path(__file__).parents[2]

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
-from somac.frontend.pretty.expressions import quoted
+from somac.frontend.printer import quoted
 
 
 def string(text: str) -> n.Str:

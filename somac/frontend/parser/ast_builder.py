@@ -14,6 +14,7 @@ from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..operators import PRECEDENCE
 from ..source import Source, Span
 from . import fast_matcher
+from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
 from .literals import (
@@ -22,7 +23,6 @@ from .literals import (
     string_value,
 )
 from .parse_tree import ParseTree, RuleMismatch
-from .soft_keywords import reserved_word_error
 
 
 class InvalidSyntax(Exception):

@@ -1,20 +1,26 @@
-"""Pretty-prints modules, cells and their sections."""
+"""Pretty-prints modules, cells and their sections, for round-trip tests of the parser."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
 
-from .. import nodes as n
-from ..program import python_of
-from .expressions import ExpressionPrinter, number_text, quoted
-from .signatures import params_text, type_text
+from somac.frontend import nodes as n
+from somac.frontend.printer import (
+    ExpressionPrinter,
+    calendar_text,
+    number_text,
+    params_text,
+    quoted,
+    type_text,
+)
+from somac.frontend.program import python_of
 
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 _BARE_OPTION = re.compile(r"\[[^\[\]\"]*\]|[A-Za-z0-9_.%-]+")
 
 
-def module_text(module: n.Module) -> str:
+def print_module(module: n.Module) -> str:
     """Return the source text of a module, with protocols after the cells."""
     parts = ["\n".join(_use(u) for u in module.uses)] if module.uses else []
     parts += [_section(const, 0) for const in module.consts]
@@ -242,14 +248,6 @@ def _amount(value: int | float) -> str:
 def _duration(milliseconds: int) -> str:
     unit, size = next((u, s) for u, s in _UNITS if milliseconds % s == 0)
     return f"{milliseconds // size}{unit}"
-
-
-def calendar_text(calendar: n.Calendar) -> str:
-    """Return a calendar schedule as it is written after `every`."""
-    days = ", ".join(calendar.weekdays) or "day"
-    if calendar.day:
-        days = f"month on {'last' if calendar.day == n.LAST_DAY else calendar.day}"
-    return f"{days} at {', '.join(calendar.times)} in {quoted(calendar.zone)}"
 
 
 def _variant(variant: n.VariantDecl) -> str:

@@ -1,1 +1,0 @@
-"""The pretty-printers for expressions, statements and declarations."""
