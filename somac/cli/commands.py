@@ -10,16 +10,19 @@ import typer
 from .. import __version__
 from .bus_client import NodeEndpoint
 from .help_groups import GroupedCommands
-from .node_commands import (
+from .options import (
+    AllJobs,
+    Connect,
+    Databases,
+    File,
+    FileOrHandler,
+    Files,
+    HttpAddress,
+    JobKey,
     Json,
-    SecretFile,
-    TlsCa,
-    TlsCert,
-    TlsKey,
-    auth,
-    bus,
-    calls,
+    KeyFile,
     connects_to_node,
+    has_bus_options,
 )
 from .process_setup import exit_code
 from .shell_completion import (
@@ -27,7 +30,6 @@ from .shell_completion import (
     cell_files,
     explain_topics,
     handlers,
-    programs_or_handlers,
     starter_names,
 )
 from .source_discovery import program_path, program_paths, split_words
@@ -45,20 +47,6 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 
-File = Annotated[
-    str | None,
-    typer.Argument(
-        metavar="FILE",
-        help="The .cell file (in a project: the entry of soma.toml).",
-        show_default=False,
-        autocompletion=cell_files,
-    ),
-]
-Files = Annotated[
-    list[str] | None,
-    typer.Argument(metavar="FILE...", show_default=False, autocompletion=cell_files),
-]
-
 
 def invoke(argv: list[str]) -> int:
     """Runs one command line; misuse prints a usage line and gives 2."""
@@ -72,6 +60,12 @@ def invoke(argv: list[str]) -> int:
 
 def _done(code: int) -> None:
     raise typer.Exit(code)
+
+
+def _group(name: str, description: str) -> typer.Typer:
+    group = typer.Typer(no_args_is_help=True, help=description)
+    app.add_typer(group, name=name)
+    return group
 
 
 def _version(wanted: bool) -> None:
@@ -94,21 +88,10 @@ def options(
 
 @app.command()
 def run(
-    file: Annotated[
-        str | None,
-        typer.Argument(
-            metavar="FILE",
-            help="The .cell file (in a project: the entry of soma.toml).",
-            show_default=False,
-            autocompletion=programs_or_handlers,
-        ),
-    ] = None,
+    file: FileOrHandler = None,
     args: Annotated[
         list[str] | None,
-        typer.Argument(
-            help="Arguments; negative ones after --.",
-            autocompletion=handlers,
-        ),
+        typer.Argument(help="Arguments; negative ones after --.", autocompletion=handlers),
     ] = None,
     signal: Annotated[str | None, typer.Option(help="The handler to call.")] = None,
     record: Annotated[
@@ -326,9 +309,7 @@ def deploy(
 
 
 @app.command()
-def parse(
-    files: Files = None,
-) -> None:
+def parse(files: Files = None) -> None:
     """Check the syntax of each file."""
     from .check import parse_files
 
@@ -437,9 +418,6 @@ def lsp() -> None:
     _done(start())
 
 
-HttpAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="A node's HTTP address.")]
-
-
 @app.command()
 def top(address: HttpAddress, json: Json = False) -> None:
     """Monitor a node: calls, errors and stuck entities."""
@@ -460,17 +438,88 @@ def show(
     _done(show(address, entity, json))
 
 
-app.add_typer(bus, name="bus")
-app.add_typer(auth, name="auth")
-app.add_typer(calls, name="calls")
-
-cluster = typer.Typer(no_args_is_help=True, help="Inspect and manage a running cluster.")
-app.add_typer(cluster, name="cluster")
+bus = _group("bus", "Inspect the bus of a running node.")
 
 
-@cluster.callback()
-def cluster_options() -> None:
-    """Inspect and manage a running cluster."""
+@bus.command("tail")
+@connects_to_node
+def bus_tail(endpoint: NodeEndpoint, json: Json = False) -> None:
+    """Print the messages that a node sends and receives."""
+    from .bus_tail import tail_bus
+
+    _done(tail_bus(endpoint, json))
+
+
+auth = _group("auth", "Manage API keys.")
+
+
+@auth.command("new")
+def auth_new(
+    user: Annotated[
+        str, typer.Argument(metavar="NAME", help="The user that the key authenticates.")
+    ],
+    role: Annotated[
+        list[str] | None, typer.Option(metavar="ROLE", help="A role; may be repeated.")
+    ] = None,
+    keys: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="The key file named by [auth] keys.")
+    ] = None,
+) -> None:
+    """Create an API key and print it once."""
+    from .api_keys import new_key
+
+    _done(new_key(user, role or [], keys))
+
+
+calls = _group("calls", "Inspect background jobs and the dead-letter queue.")
+
+
+@calls.command("list")
+@connects_to_node
+def calls_list(endpoint: NodeEndpoint, json: Json = False) -> None:
+    """List jobs, starting with the dead-letter queue."""
+    from .jobs import show_jobs
+
+    _done(show_jobs(endpoint, json))
+
+
+@calls.command("retry")
+@connects_to_node
+def calls_retry(endpoint: NodeEndpoint, key: JobKey = None, all_jobs: AllJobs = False) -> None:
+    """Retry a job in the dead-letter queue."""
+    from .jobs import retry_or_drop
+
+    _done(retry_or_drop(endpoint, "retry", key, all_jobs))
+
+
+@calls.command("drop")
+@connects_to_node
+def calls_drop(endpoint: NodeEndpoint, key: JobKey = None, all_jobs: AllJobs = False) -> None:
+    """Delete a job that is waiting or in the dead-letter queue."""
+    from .jobs import retry_or_drop
+
+    _done(retry_or_drop(endpoint, "drop", key, all_jobs))
+
+
+@calls.command("pause")
+@connects_to_node
+def calls_pause(endpoint: NodeEndpoint) -> None:
+    """Stop one node from starting jobs. Running jobs finish."""
+    from .jobs import pause_or_resume
+
+    _done(pause_or_resume(endpoint, pause=True))
+
+
+@calls.command("resume")
+@connects_to_node
+def calls_resume(endpoint: NodeEndpoint) -> None:
+    """Let a paused node start jobs again."""
+    from .jobs import pause_or_resume
+
+    _done(pause_or_resume(endpoint, pause=False))
+
+
+cluster = _group("cluster", "Inspect and manage a running cluster.")
 
 
 @cluster.command("status")
@@ -517,30 +566,17 @@ def cluster_leave(endpoint: NodeEndpoint) -> None:
     _done(run_admin_command(endpoint, "leave"))
 
 
-KeyFile = Annotated[
-    Path | None,
-    typer.Option(metavar="FILE", help="The key, if a database has [encrypted] logs or versions."),
-]
-
-
 @app.command()
+@has_bus_options
 def backup(
+    connect: Connect,
     output: Annotated[
         str, typer.Option("-o", "--output", metavar="FILE", help="The backup file to write.")
     ],
     address: Annotated[
         str | None, typer.Argument(metavar="HOST:PORT", help="Bus or HTTP address.")
     ] = None,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-    database: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="URL", help="Back up this PostgreSQL database instead; one per shard."
-        ),
-    ] = None,
+    database: Databases = None,
     key_file: KeyFile = None,
 ) -> None:
     """Write a consistent backup of a running node or a database."""
@@ -551,11 +587,13 @@ def backup(
     if address is None or database is not None:
         _done(back_up(_database_instead(database, "HOST:PORT", address), output, key_file))
     else:
-        _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
+        _done(back_up(connect(address), output))
 
 
 @app.command()
+@has_bus_options
 def export(
+    connect: Connect,
     output: Annotated[
         Path, typer.Option("-o", "--output", metavar="PATH", help="The file; for CSV, a directory.")
     ],
@@ -568,14 +606,7 @@ def export(
             "--format", help="sqlite, jsonl or csv (default: by the suffix).", show_default=False
         ),
     ] = "",
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-    database: Annotated[
-        list[str] | None,
-        typer.Option(metavar="URL", help="Export this PostgreSQL database instead; repeatable."),
-    ] = None,
+    database: Databases = None,
     key_file: KeyFile = None,
     program: Annotated[
         str | None,
@@ -595,7 +626,7 @@ def export(
     elif ":" not in source:
         raise typer.BadParameter(f"'{source}' is neither a backup file nor a node's HOST:PORT")
     else:
-        origin = NodeEndpoint(source, secret_file, (tls_cert, tls_key, tls_ca))
+        origin = connect(source)
     _done(export_data(origin, output, form, key_file, program))
 
 
@@ -645,10 +676,7 @@ def restore(
     data: Annotated[
         str | None, typer.Option(metavar="DIR", help="A new or empty data directory.")
     ] = None,
-    database: Annotated[
-        list[str] | None,
-        typer.Option(metavar="URL", help="A new PostgreSQL database instead; one per shard."),
-    ] = None,
+    database: Databases = None,
     key_file: KeyFile = None,
 ) -> None:
     """Restore a backup into a new data directory or database."""
@@ -662,10 +690,7 @@ def restore(
 
 @app.command()
 def reshard(
-    database: Annotated[
-        list[str] | None,
-        typer.Option(metavar="URL", help="The shards, in their order (or SOMA_DATABASE_URL)."),
-    ] = None,
+    database: Databases = None,
     add: Annotated[
         list[str] | None, typer.Option(metavar="URL", help="An empty database to add.")
     ] = None,
@@ -701,7 +726,9 @@ def _database_instead(given: list[str] | None, alternative: str, value: str | No
 
 
 @app.command()
+@has_bus_options
 def migrate(
+    connect: Connect,
     old: Annotated[
         str,
         typer.Argument(
@@ -716,13 +743,7 @@ def migrate(
         bool, typer.Option("--draft", help="Print the declarations and migrations to write.")
     ] = False,
     json: Json = False,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-    key_file: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="The key of [encrypted] slots.")
-    ] = None,
+    key_file: KeyFile = None,
 ) -> None:
     """Check a schema migration against stored data."""
     from .migrate import Form, check_migration
@@ -731,6 +752,6 @@ def migrate(
     if old.startswith("postgres") and "://" in old:
         source = _database_instead(old.split(), "OLD", None)
     elif old.rpartition(":")[2].isdigit() and not Path(old).exists():
-        source = NodeEndpoint(old, secret_file, (tls_cert, tls_key, tls_ca))
+        source = connect(old)
     form: Form = "json" if json else "draft" if draft else "text"
     _done(check_migration(source, new, form, key_file, check or draft))

@@ -173,7 +173,7 @@ class ConstantScope:
         if isinstance(node, n.Name):
             return f"uses '{node.name}', which is not a constant"
         builtin = BUILTINS.get(node.name)
-        if builtin is None or builtin.effect != "pure":
+        if builtin is None or builtin.effects:
             return f"calls '{node.name}', which is not a pure builtin"
         if (builtin.late or builtin.lambda_only) and node.name in self.program.handlers:
             return f"calls '{node.name}', which is a handler"

@@ -11,7 +11,7 @@ from ..frontend.comments import comment_above
 from ..frontend.program import Program, handlers_of, sections
 from ..reference.entries import entries
 from ..resolve import resolve
-from ..resolve.handler_effects import effects
+from ..resolve.effects import describe_effects
 from ..resolve.scopes import Scopes
 from ..typecheck import infer
 from ..verify.report import VerifyReport
@@ -72,7 +72,7 @@ def _effects(program: Program, symbol: Symbol) -> list[str]:
     for cell in program.all_cells:
         handler = handlers_of(cell).get(symbol.name)
         if cell.name == symbol.owner and handler is not None:
-            return effects(program, cell, handler)
+            return describe_effects(program, cell, handler)
     return []
 
 

@@ -10,7 +10,7 @@ from ..frontend.migrations import conversions_of
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
 from ..query_plans import plans
-from ..resolve.handler_effects import effects
+from ..resolve.effects import describe_effects
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ def _child_entries(cell: n.Cell) -> tuple[OutlineEntry, ...]:
 def code_lenses(program: Program) -> list[tuple[Span, str]]:
     """Return the code lenses: each handler's effects, and the query plan of each row read."""
     done = [
-        (handler.span, " · ".join(effects(program, cell, handler)))
+        (handler.span, " · ".join(describe_effects(program, cell, handler)))
         for cell in program.live
         for handler in handlers_of(cell).values()
     ]

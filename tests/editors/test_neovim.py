@@ -118,6 +118,6 @@ def test_writing_a_program_in_neovim(home: Path) -> None:
     assert [name.split()[-1] for name in seen["symbols"]] == [
         *("Address", "Shop", "orders", "order", "buy", "pay", "shown"),
     ]
-    assert seen["lenses"] == ["moves to paid", "writes orders", "reads orders"]
+    assert seen["lenses"] == ["transitions to paid", "writes orders", "reads orders"]
     assert seen["formatted"]
     assert seen["text"] == SHOP.replace("shown(", "present(").rstrip("\n")

@@ -168,7 +168,7 @@ async def _look_up(editor: Editor) -> None:
     assert names[:6] == ["orders", "order", "buy", "pay", "charge", "charge_done"]
     lenses = await client.text_document_code_lens_async(lsp.CodeLensParams(document))
     titles = [lens.command.title for lens in lenses]
-    assert "moves to paid · stores charge" in titles
+    assert "transitions to paid · enqueues charge" in titles
     assert "reads the rows with item == item by an index of item" in titles
 
 
