@@ -368,7 +368,7 @@ def explain(
 @app.command()
 def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None) -> None:
     """Create soma.toml and main.cell."""
-    from .init import init_project
+    from .new import init_project
 
     _done(init_project(name))
 

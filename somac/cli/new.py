@@ -1,4 +1,4 @@
-"""`soma new`: creates a working project from a starter template."""
+"""`soma new` and `soma init`: create a project."""
 
 from __future__ import annotations
 
@@ -48,3 +48,68 @@ def _write(folder: Path, template: str) -> None:
     (folder / "soma.toml").write_text(manifest, "utf-8")
     (folder / "main.cell").write_text((source / "main.cell").read_text("utf-8"), "utf-8")
     (folder / ".gitignore").write_text(IGNORED, "utf-8")
+
+
+# --- soma init ------------------------------------------------------------------------------------
+
+MANIFEST = """\
+[package]
+name = {name}
+version = "0.1.0"
+edition = "2028"
+entry = "main.cell"
+"""
+
+MAIN = """\
+// {title}: run it with `soma run main.cell World`, serve it with `soma serve main.cell`.
+
+cell Main {
+    memory {
+        greeted: Map<String, Int> [persistent, consistent]
+    }
+
+    on greet(name: String) {
+        greeted.set(name, (greeted.get(name) ?? 0) + 1)
+        "Hello {name}, for the {greeted.get(name)}. time"
+    }
+}
+
+cell test MainTests {
+    rules {
+        assert greet("Ada") == "Hello Ada, for the 1. time"
+        assert greet("Ada") == "Hello Ada, for the 2. time"
+    }
+}
+"""
+
+
+def init_project(name: str | None) -> int:
+    """Run `soma init [NAME]` in a new or the current folder. Existing files are never changed."""
+    if name is not None and not name.strip():
+        print_error("a project needs a name")
+        return 1
+    folder = Path(name) if name else Path()
+    if name and folder.exists():
+        print_error(f"directory '{name}' already exists")
+        return 1
+    for taken in ("soma.toml", "main.cell"):
+        if (folder / taken).exists():
+            print_error(f"{taken} already exists")
+            return 1
+    title = folder.resolve().name
+    try:
+        _write_minimal(folder, title)
+    except OSError as error:
+        print_error(f"cannot create '{folder}': {error.strerror}")
+        return 1
+    print_stdout(f"Created project '{title}': soma.toml, main.cell")
+    return 0
+
+
+def _write_minimal(folder: Path, title: str) -> None:
+    for part in ("stdlib", "packages", "cache"):
+        (folder / ".soma_env" / part).mkdir(parents=True, exist_ok=True)
+    quoted = json.dumps(title, ensure_ascii=False).replace("\x7f", "\\u007f")
+    (folder / "soma.toml").write_text(MANIFEST.format(name=quoted), "utf-8")
+    shown = "".join(c if c.isprintable() else " " for c in title)
+    (folder / "main.cell").write_text(MAIN.replace("{title}", shown), "utf-8")

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from .manifests import KINDS, files_for
-from .overwrite_guard import WriteOutcome, write_generated
+from .manifests import KINDS, WriteOutcome, files_for, write_generated
 from .settings import DeploymentSpec, deployment_spec, on_postgres
 
 __all__ = [
