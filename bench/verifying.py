@@ -116,7 +116,7 @@ def command(path: Path, cache: Path, terminal: bool = False) -> float:
         )
         said = done.stdout + done.stderr
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    if (b"All else is well" if terminal else b"passed") not in said:
+    if (b"Other checks passed" if terminal else b"passed") not in said:
         raise SystemExit(f"verify failed: {said.decode()}")
     return (after.ru_utime - before.ru_utime + after.ru_stime - before.ru_stime) * 1000
 

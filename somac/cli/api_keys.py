@@ -15,7 +15,8 @@ def new_key(user: str, roles: Sequence[str], keys: Path | None) -> int:
     wrong = next((name for name in (user, *roles) if known.NAME.fullmatch(name) is None), None)
     if wrong is not None:
         print_error(
-            f"'{wrong}' is no name: letters, digits and . _ @ - after the first, 64 at most"
+            f"'{wrong}' is not a valid name: use up to 64 letters, digits and . _ @ -, "
+            "starting with a letter or digit"
         )
         return 1
     shown, key = known.new_key(user, roles)
@@ -28,7 +29,7 @@ def new_key(user: str, roles: Sequence[str], keys: Path | None) -> int:
             )
             return 1
     print_stdout(shown)
-    print_stderr("keep it where it is needed: it is not shown again")
+    print_stderr("store this key now; it will not be shown again")
     if keys is None:
-        print_stderr(f"a node knows it by this line of [auth] keys: {key.line()}")
+        print_stderr(f"add this line to the file named by [auth] keys: {key.line()}")
     return 0

@@ -45,7 +45,7 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
         sync_folder(target.parent)
     except (BackupError, SomaError, OSError) as error:
         name = source.address if isinstance(source, NodeEndpoint) else source
-        print_error(f"no backup of {name}: {reason_of(error)}")
+        print_error(f"cannot back up {name}: {reason_of(error)}")
         return 1
     finally:
         with suppress(OSError):
@@ -56,7 +56,7 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
     print_stdout(f"{found.rows} rows, {size} bytes: {target}")
     if found.stale:
         print_stderr(
-            "warning: this node reaches no quorum, so the backup may lack the latest writes to "
+            "warning: this node has no quorum, so the backup may lack the latest writes to "
             "strong memory"
         )
     return 0
@@ -111,7 +111,7 @@ class _BackupWriter:
 
     def __init__(self, write: Callable[[bytes], None], address: str) -> None:
         self._write = write
-        self.refused = f"{address} ended the connection"
+        self.refused = f"{address} closed the connection"
 
     async def use(self, channel: Channel) -> None:
         from somart.protocols.wire.messages import BACKUP, Chunk, Command, Done
@@ -158,7 +158,7 @@ def restore_data(file: str, data: str) -> int:
     if found.sealed:
         print_stdout(f"encrypted slots need the key of that node: copy its soma.key into {data}")
     print_stdout(
-        f"start the first node with --data {data}, and let others --join it with fresh folders"
+        f"start the first node with --data {data}, then --join the others with empty directories"
     )
     return 0
 

@@ -201,7 +201,7 @@ def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
             if real is None or real in above or not os.access(real, os.R_OK):
                 continue
             if is_private(path.name) or name.encode(errors="replace").decode() != name:
-                print_stderr(f"warning: {str(path)!r} is left out of the package")
+                print_stderr(f"warning: {str(path)!r} is excluded from the package")
             elif path.is_dir():
                 yield from files_in(path, above | {real})  # a link may lead to a parent
             elif path.is_file():

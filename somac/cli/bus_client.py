@@ -53,7 +53,7 @@ def with_bus(
     from somart.protocols.wire.transport_security import BusSecurityError
 
     if split_address(endpoint.address) is None:
-        print_error(f"'{endpoint.address}' is no address: HOST:PORT")
+        print_error(f"'{endpoint.address}' is not a valid address: expected HOST:PORT")
         return MISUSE
     if any(endpoint.tls) and not all(endpoint.tls):
         print_error(TLS_OPTIONS)
@@ -63,7 +63,7 @@ def with_bus(
     except OSError as error:
         print_error(
             f"--secret-file: cannot read '{endpoint.secret_file}': {error.strerror}"
-            " (give the file that the nodes have as --cluster-secret-file)"
+            " (pass the same file as the nodes' --cluster-secret-file)"
         )
         return MISUSE
 

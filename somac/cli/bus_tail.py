@@ -35,9 +35,7 @@ async def _watch(channel: Channel, address: str, json: bool) -> None:
         _flush()
 
     await channel.run(receive)
-    print_stderr(
-        f"the node has ended the connection{f': {channel.reason}' if channel.reason else ''}"
-    )
+    print_stderr(f"the node closed the connection{f': {channel.reason}' if channel.reason else ''}")
 
 
 def _flush() -> None:

@@ -122,7 +122,7 @@ async def send_request(
 def report_no_response(endpoint: NodeEndpoint, code: int) -> int:
     """Report a missing response, unless an error was already printed. Return the exit code."""
     if not code:
-        print_error(f"no answer from {endpoint.address}")
+        print_error(f"no response from {endpoint.address}")
     return code or 1
 
 
@@ -146,15 +146,15 @@ def health_summary(status: Mapping[str, Any]) -> str:
         here, voters = consensus["present"], len(consensus["voters"])
         count = f"{here} of {voters}"
         if here < voters // 2 + 1:
-            return f"{count}: writes are refused, a majority is missing"
+            return f"{count}: rejecting writes, no quorum"
         if not status["leader"]:
-            return f"{count}: writes are refused until there is a leader"
+            return f"{count}: rejecting writes until a leader is elected"
         spare = consensus["tolerates"]
-        return f"{count}: writes are taken, {spare or 'no'} more may fail"
+        return f"{count}: accepting writes, {spare or 'no'} more may fail"
     if len(members) == 1:
-        return "one node, alone"
-    missing = ", and reach the others later" if alive < len(members) else ""
-    return f"{alive} of {len(members)}: writes are taken{missing}"
+        return "standalone node"
+    missing = "; unavailable nodes will catch up" if alive < len(members) else ""
+    return f"{alive} of {len(members)}: accepting writes{missing}"
 
 
 def _print_status(status: Mapping[str, Any]) -> None:

@@ -49,7 +49,7 @@ app = typer.Typer(
 
 
 def invoke(argv: list[str]) -> int:
-    """Runs one command line; misuse prints a usage line and gives 2."""
+    """Run one command line and return its exit code, which is 2 for a usage error."""
     command = typer.main.get_command(app)
     try:
         code = command.main(args=argv, prog_name="soma", standalone_mode=True)
@@ -80,7 +80,7 @@ def options(
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version.")
     ] = False,
     stdlib: Annotated[
-        str, typer.Option(help="Accepted and not needed: the properties are built in.", hidden=True)
+        str, typer.Option(help="Ignored: the properties are built in.", hidden=True)
     ] = "",
 ) -> None:
     """Soma: check, run, test, serve and build cells."""
@@ -98,7 +98,7 @@ def run(
         bool, typer.Option("--record", help="Record the call for `soma replay`.")
     ] = False,
     fresh: Annotated[
-        bool, typer.Option("--fresh", help="Set the stored data aside, and start without it.")
+        bool, typer.Option("--fresh", help="Archive the stored data and start empty.")
     ] = False,
     jit: Annotated[bool, typer.Option("--jit", hidden=True)] = False,
 ) -> None:
@@ -197,7 +197,8 @@ def test(
         int | None, typer.Option(help="Seed for property tests, to reproduce a failure.")
     ] = None,  # noqa: PT028
     only: Annotated[
-        str, typer.Option("--filter", metavar="NAME", help="Run test cells whose name has NAME.")
+        str,
+        typer.Option("--filter", metavar="NAME", help="Run test cells whose name contains NAME."),
     ] = "",  # noqa: PT028
     junit: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Also write a JUnit XML report.")
@@ -278,7 +279,7 @@ def build(
     from .build import build_package
 
     if runtime not in ("vendored", "shared"):
-        raise typer.BadParameter("is 'vendored' or 'shared'", param_hint="--runtime")
+        raise typer.BadParameter("must be 'vendored' or 'shared'", param_hint="--runtime")
     if backend not in (None, *BACKENDS):
         raise typer.BadParameter(f"must be one of {', '.join(BACKENDS)}", param_hint="--backend")
     if backend is not None and runtime == "shared":
@@ -661,7 +662,7 @@ def evaluate(
 def purge(
     endpoint: NodeEndpoint,
     vacuum: Annotated[
-        bool, typer.Option(help="Rewrite the tables of PostgreSQL, which locks them meanwhile.")
+        bool, typer.Option(help="Rewrite the PostgreSQL tables, which locks them.")
     ] = True,
 ) -> None:
     """Erase deleted data from all nodes, and release its space."""
@@ -695,7 +696,7 @@ def reshard(
         list[str] | None, typer.Option(metavar="URL", help="An empty database to add.")
     ] = None,
     drain: Annotated[
-        list[str] | None, typer.Option(metavar="SHARD", help="The number or URL of one to empty.")
+        list[str] | None, typer.Option(metavar="SHARD", help="Number or URL of a shard to drain.")
     ] = None,
 ) -> None:
     """Add or drain a database of a sharded service while it runs."""
@@ -708,7 +709,7 @@ def reshard(
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
     if url is None:
-        raise typer.BadParameter("give each shard as --database URL, or in SOMA_DATABASE_URL")
+        raise typer.BadParameter("pass each shard as --database URL, or in SOMA_DATABASE_URL")
     _done(reshard(url, added.all if added else (), drain or ()))
 
 
@@ -721,7 +722,7 @@ def _database_instead(given: list[str] | None, alternative: str, value: str | No
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
     if url is None or value is not None:
-        raise typer.BadParameter(f"give either {alternative} or --database (or SOMA_DATABASE_URL)")
+        raise typer.BadParameter(f"pass either {alternative} or --database (or SOMA_DATABASE_URL)")
     return url
 
 

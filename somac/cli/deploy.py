@@ -21,7 +21,7 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
     )
 
     if kind not in KINDS:
-        print_error(f"'{kind}' is no platform: {', '.join(KINDS)}")
+        print_error(f"unknown platform '{kind}'; expected one of: {', '.join(KINDS)}")
         return 2
     unit = read_runnable(path)
     if unit is None:
@@ -48,6 +48,6 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
         return 1
     if kept:
         print_error(
-            f"{kept} edited {'file was' if kept == 1 else 'files were'} kept: --force replaces"
+            f"{kept} edited {'file was' if kept == 1 else 'files were'} kept; --force overwrites"
         )
     return 1 if kept else 0

@@ -47,7 +47,7 @@ def export_data(
         print_error(f"'{output}' exists: remove it, or choose another name")
         return 1
     if not output.parent.is_dir():
-        print_error(f"there is no directory '{output.parent}'")
+        print_error(f"directory '{output.parent}' does not exist")
         return 1
     try:
         with TemporaryDirectory(prefix=".soma-export-", dir=output.parent) as work:
@@ -108,7 +108,7 @@ def _convert(
         names = ", ".join(sorted(decoder.sealed))
         print_stderr(f"warning: without --key-file, encrypted slots have only their keys: {names}")
     if summary.stale:
-        print_stderr("warning: the node reached no quorum, so the latest writes may be missing")
+        print_stderr("warning: the node had no quorum, so the latest writes may be missing")
     return 0
 
 

@@ -36,7 +36,7 @@ def _fix(path: str, as_json: bool) -> int:
     fixes = (*rewrites, *fixes)
     if fixes:
         if load_text(fixed, path).program is None:
-            print_error(f"the fixes would leave '{path}' unreadable: nothing was changed")
+            print_error(f"the fixes would cause a syntax error in '{path}'; nothing was changed")
             return 1
         try:
             write_in_place(Path(path), fixed)

@@ -122,7 +122,7 @@ def _rejection(program: Program, words: Sequence[str], nameless: int) -> CallRej
     """
     known = _known_handlers(program)
     if not _starts_with_name(words):
-        message = "which handler? Without a name only `run` is called, or one that changes nothing"
+        message = "specify a handler: only `run` or a read-only handler is called by default"
         return CallRejection(message, known, nameless)
     near = _misspelt(program, words[0])
     meant = f" (did you mean '{near}'?)" if near else ""
@@ -154,7 +154,9 @@ def _checked(
             args.append(parse_argument(word, declared))
         except InvalidJSON as error:
             wanted = f"{handler.name}() takes a {param.type.name} as '{param.name}'"
-            return CallRejection(f"{wanted}, and this is no JSON: {word}", (str(error),))
+            return CallRejection(
+                f"{wanted}, but the argument is not valid JSON: {word}", (str(error),)
+            )
     cell = spec.cell_at(entry.cell)
     info = cell.soma_handlers[handler.name]
     if spec.decimals or not _has_untyped_arguments(program, entry, handler):

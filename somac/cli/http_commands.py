@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _SECONDS = 60.0
 _PROBE_SECONDS = 5.0
-_SIGN = "give the node's database as --database URL, or in SOMA_DATABASE_URL"
+_SIGN = "pass the node's database as --database URL, or in SOMA_DATABASE_URL"
 
 
 def takes_http_commands(address: str) -> bool:

@@ -63,7 +63,7 @@ def explain_code(code: str, as_json: bool = False) -> int:
     if info is None:
         like = nearest(code.upper(), CODES) or nearest(code, entries())
         what = "diagnostic" if code[-1:].isdigit() else "builtin"
-        print_error(f"there is no {what} '{code}'" + (f" (did you mean '{like}'?)" if like else ""))
+        print_error(f"unknown {what} '{code}'" + (f" (did you mean '{like}'?)" if like else ""))
         return 1
     print_stdout(f"{info.code}: {info.title}\n\n{info.explanation}")
     for title, example in (("Wrong", info.wrong), ("Right", info.right)):
@@ -84,7 +84,7 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     if as_json:
         print_stdout(json.dumps(plans_json(unit.program, number), indent=2, ensure_ascii=False))
     else:
-        print_stdout(plans_text(unit.program, number) or "reads no slot but by single keys")
+        print_stdout(plans_text(unit.program, number) or "no queries; slots are read only by key")
     return 0
 
 

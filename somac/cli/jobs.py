@@ -28,7 +28,7 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
         print_stdout(answers[0].json)
         return 0
     found = json.loads(answers[0].json)
-    print_stdout(f"{found['stopped']} for a person, {found['waiting']} on their way")
+    print_stdout(f"{found['stopped']} in the dead-letter queue, {found['waiting']} pending")
     if reason := JobSwitch(found.get("role", ALL), found.get("paused", False)).idle_reason:
         print_stdout(reason)
     for call in found["calls"]:
@@ -41,7 +41,7 @@ def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_of_t
     from somart.jobs.job_commands import DROP, RETRY
 
     if (key is None) != all_of_them:
-        print_error("name one KEY of `soma calls list`, or say --all")
+        print_error("specify either a KEY from `soma calls list` or --all")
         return MISUSE
     return run_admin_command(endpoint, RETRY if action == "retry" else DROP, key or "")
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 Form = Literal["text", "json", "draft"]
 
-_WORDS = {"breaks": "breaks", "stop": "not node by node", "adds": "adds"}
+_WORDS = {"breaks": "breaks", "stop": "no rolling upgrade", "adds": "adds"}
 _ROLLING = "compatible: nodes can be upgraded one by one"
 _FITS = "compatible: the stored data fits this program"
 
@@ -32,7 +32,7 @@ def check_migration(
 ) -> int:
     """Print the differences that affect stored data. Return 1 if any is a breaking change."""
     if not check and isinstance(old, Path) and _is_source(old):
-        print_error("soma migrate changes nothing itself: add --check to see what would change")
+        print_error("soma migrate does not apply changes: add --check to see what would change")
         return 2
     return with_deep_stack(partial(_check, old, new, form, key_file))
 
@@ -108,7 +108,7 @@ def _try_on_data(
             with progress("examining a copy"), (spec.app_class or App)(spec, engine) as app:
                 return trio.run(DataCheck(app, rules, tables).findings)
     except (SomaError, OSError) as error:
-        print_error(f"no verdict: {error}")
+        print_error(f"cannot check the migration: {error}")
         return None
 
 
@@ -133,6 +133,6 @@ def _print(found: Sequence[MigrationFinding], compatible: str) -> None:
             f"not compatible: {number} {'change breaks' if number == 1 else 'changes break'} data"
         )
     elif "stop" in weights:
-        print_stdout("compatible once all nodes have been stopped: not node by node")
+        print_stdout("compatible, but no rolling upgrade: stop all nodes first")
     else:
         print_stdout(compatible)

@@ -22,13 +22,15 @@ def new_project(name: str, template: str) -> int:
     if template not in starters():
         near = nearest(template, starters())
         meant = f" (did you mean '{near}'?)" if near else ""
-        print_error(f"no template '{template}'{meant}: there are {', '.join(starters())}")
+        print_error(f"unknown template '{template}'{meant}; available: {', '.join(starters())}")
         return 2
     folder = Path(name)
     try:
         if not name.strip() or (folder.exists() and any(folder.iterdir())):
             print_error(
-                f"'{name}' exists and is not empty" if name.strip() else "a project needs a name"
+                f"'{name}' exists and is not empty"
+                if name.strip()
+                else "the project name must not be empty"
             )
             return 1
         _write(folder, template)
@@ -70,14 +72,14 @@ cell Main {
 
     on greet(name: String) {
         greeted.set(name, (greeted.get(name) ?? 0) + 1)
-        "Hello {name}, for the {greeted.get(name)}. time"
+        "Hello {name}, visit {greeted.get(name)}"
     }
 }
 
 cell test MainTests {
     rules {
-        assert greet("Ada") == "Hello Ada, for the 1. time"
-        assert greet("Ada") == "Hello Ada, for the 2. time"
+        assert greet("Ada") == "Hello Ada, visit 1"
+        assert greet("Ada") == "Hello Ada, visit 2"
     }
 }
 """
@@ -86,7 +88,7 @@ cell test MainTests {
 def init_project(name: str | None) -> int:
     """Run `soma init [NAME]` in a new or the current folder. Existing files are never changed."""
     if name is not None and not name.strip():
-        print_error("a project needs a name")
+        print_error("the project name must not be empty")
         return 1
     folder = Path(name) if name else Path()
     if name and folder.exists():

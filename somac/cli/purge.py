@@ -37,7 +37,7 @@ def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
         if "database" in status:
             _purge_databases(endpoint, vacuum)
     except SomaError as error:
-        print_error(f"the purge is incomplete, so repeat it: {error}")
+        print_error(f"the purge is incomplete; run it again: {error}")
         return 1
     print_stdout("purged; earlier backups and log files are unchanged")
     return 0

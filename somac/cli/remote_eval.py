@@ -18,8 +18,8 @@ from .terminal import print_error, print_stderr, print_stdout
 
 _SECONDS = limits.EVAL_COMPILE_SECONDS + 3 * limits.EVAL_SECONDS
 _HELP = """\
-Each input is one transaction. An expression shows its value, and `let x = …` keeps one.
-:quit        end (or Ctrl-D)"""
+Each input is one transaction. Enter an expression, or `let x = …` to define a variable.
+:quit        exit (or Ctrl-D)"""
 
 
 @dataclass

@@ -37,9 +37,9 @@ MEANT = {"help": ":help", "exit": ":quit", "quit": ":quit"}
 PROMPT = "soma> "
 MORE = "  ... "
 HELP = """\
-:load FILE   take over the cells of a program
-:quit        end (or Ctrl-D)
-An expression shows its value, `let x = …` keeps one, `on …` and `cell …` define.
+:load FILE   load the cells of a program
+:quit        exit (or Ctrl-D)
+Enter an expression to evaluate it, or a definition: `let x = …`, `on …` or `cell …`.
 What is open goes on in the next line; an empty line ends it."""
 AROUND = re.compile(r"\b(?:_line|_line_end|_result|ReplSession)\b")  # names in the generated code
 END = "_line_end"  # marks results of inputs that did not exit early through `return` or `e?`
@@ -86,7 +86,9 @@ class InteractiveSession:
             near = nearest(command, (":help", ":load", ":quit"))
             meant = f" (did you mean '{near}'?)" if near and near != command else ""
             print_error(
-                f"{command} takes a FILE" if near == command else f"no command '{command}'{meant}"
+                f"{command} takes a FILE"
+                if near == command
+                else f"unknown command '{command}'{meant}"
             )
 
     def _load(self, path: str) -> None:

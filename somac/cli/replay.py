@@ -119,15 +119,17 @@ def _read(path: Path) -> Iterator[RecordedCall]:
             try:
                 yield _recorded(json.loads(line))
             except (ValueError, KeyError, TypeError, RecursionError) as error:
-                raise InvalidReplayLog(f"{path}:{number} is no recorded call: {error}") from error
+                raise InvalidReplayLog(
+                    f"{path}:{number} is not a valid log entry: {error}"
+                ) from error
 
 
 def _recorded(data: Any) -> RecordedCall:
     """Parse one log entry. Raises ValueError, KeyError or TypeError if it is malformed."""
     if data["v"] != VERSION:
-        raise ValueError(f"version {data['v']}, this is version {VERSION}")
+        raise ValueError(f"version {data['v']}, expected version {VERSION}")
     if not (isinstance(data["args"], list) and isinstance(data["ts"], int)):
-        raise ValueError("'args' is no list, or 'ts' no integer")
+        raise ValueError("'args' must be a list and 'ts' an integer")
     noted = data["nondet"]
     pairs = tuple((str(n["fn"]), n["value"]) for n in noted if isinstance(n, dict))
     names = tuple(str(n["fn"] if isinstance(n, dict) else n) for n in noted)
@@ -154,7 +156,7 @@ def _replay_call(app: App, number: int, call: RecordedCall) -> bool:
     print_stdout(f"  recorded: {call.result}")
     print_stdout(f"  replayed: {found}")
     if outside := sorted({*call.names, *tape.missed, *tape.left}):
-        print_stdout(f"  from outside: {' '.join(outside)}")
+        print_stdout(f"  external inputs: {' '.join(outside)}")
     sys.stdout.flush()
     return False
 

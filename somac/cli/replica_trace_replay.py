@@ -123,7 +123,7 @@ class _ReplayReplica:
         from somart.protocols.conflict_resolution import LwwRegister, deliverable, latest
 
         if causal and not deliverable(self.delivered, write.node, write.seen):
-            raise ValueError(f"replica {self.name} must not be told of a write of {write.node} yet")
+            raise ValueError(f"replica {self.name} received a write from {write.node} too early")
         self.delivered[write.node] = self.delivered.get(write.node, 0) + 1
         kept = latest(LwwRegister(self.status, self.stamp), write.register)
         if kept is write.register:

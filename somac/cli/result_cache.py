@@ -188,7 +188,7 @@ def cache_folder() -> Path:
         return Path(named)
     base = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     if not os.path.isabs(base):
-        raise OSError("there is no home directory to keep a cache in")
+        raise OSError("no home directory for the cache")
     return Path(base) / "soma"
 
 

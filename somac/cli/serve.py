@@ -15,11 +15,11 @@ def serve_parser() -> ArgumentParser:
     """Return the node's argument parser, extended with FILE and `--watch`."""
     from somart.node.options import make_parser
 
-    parser = make_parser("soma serve", "Serve a program over HTTP until a signal ends it.")
+    parser = make_parser("soma serve", "Serve a program over HTTP until it is stopped.")
     about = "the .cell file (in a project: the entry of soma.toml)"
     parser.add_argument("file", metavar="FILE", nargs="?", help=about)
     parser.add_argument(
-        "-w", "--watch", action="store_true", help="start again whenever the file changes"
+        "-w", "--watch", action="store_true", help="restart when a source file changes"
     )
     return parser
 

@@ -40,11 +40,11 @@ def serve_watching(path: str, words: Sequence[str]) -> int:
             new = [error for text, error in errors.items() if text not in known]
             if unit is not None and not (child.poll() is None and report_diagnostics(new)):
                 known = errors
-                print_stderr(f"{changed} changed: starting again")
+                print_stderr(f"{changed} changed: restarting")
                 _stop_child(child)
                 child = subprocess.Popen(command)
             elif changed and child.poll() is None:
-                print_stderr(f"{changed} changed: the version before goes on serving")
+                print_stderr(f"{changed} changed: still serving the previous version")
         return MISUSE
     except KeyboardInterrupt:
         return 0

@@ -122,7 +122,9 @@ def _settings(wanted: Wanted) -> SimulationSettings:
     names = tuple(KINDS) if names == ("all",) else () if names == ("none",) else names
     unknown = [name for name in names if name not in KINDS]
     if unknown:
-        raise InvalidSimulateOptions(f"unknown fault '{unknown[0]}'; there are {', '.join(KINDS)}")
+        raise InvalidSimulateOptions(
+            f"unknown fault '{unknown[0]}'; expected one of: {', '.join(KINDS)}"
+        )
     _check(wanted)
     settings = SimulationSettings(wanted.nodes, wanted.seed, wanted.minutes, names, wanted.calls)
     try:
@@ -135,15 +137,17 @@ def _settings(wanted: Wanted) -> SimulationSettings:
 
 def _check(wanted: Wanted) -> None:
     if not 1 <= wanted.nodes <= 200:
-        raise InvalidSimulateOptions("--nodes is from 1 to 200")
+        raise InvalidSimulateOptions("--nodes must be between 1 and 200")
     if not 0 < wanted.minutes <= MINUTES_MOST:
-        raise InvalidSimulateOptions(f"--minutes is more than 0, and at most {MINUTES_MOST}")
+        raise InvalidSimulateOptions(f"--minutes must be greater than 0 and at most {MINUTES_MOST}")
     if wanted.seeds < 1:
-        raise InvalidSimulateOptions("--seeds is the number of runs, 1 or more")
+        raise InvalidSimulateOptions("--seeds must be at least 1")
     if wanted.calls < 0:
-        raise InvalidSimulateOptions("--calls is the number of calls, 0 or more")
+        raise InvalidSimulateOptions("--calls must not be negative")
     if wanted.history is not None and wanted.seeds > 1:
-        raise InvalidSimulateOptions("--history takes the calls of one run: leave out --seeds")
+        raise InvalidSimulateOptions(
+            "--history records a single run and cannot be used with --seeds"
+        )
 
 
 def _check_picks(settings: SimulationSettings, seeds: range) -> None:
@@ -154,7 +158,7 @@ def _check_picks(settings: SimulationSettings, seeds: range) -> None:
     if beyond:
         there = f"c0-{settings.calls - 1}" if settings.calls else "none"
         raise InvalidSimulateOptions(
-            f"--only: there is no call c{min(beyond)}; calls are {there} (--calls)"
+            f"--only: there is no call c{min(beyond)}; valid calls: {there} (--calls)"
         )
     for seed in seeds if settings.only_faults else ():
         drawn = {fault.number for fault in faults_of(replace(settings, seed=seed))}
@@ -259,7 +263,7 @@ def _timed(
     print_stdout(
         f"seed {settings.seed}: {verdict}: {settings.nodes} nodes, {settings.minutes:g} min, "
         f"{len(outcome.faults)} faults, calls: {calls or 'none'}; {outcome.messages} messages, "
-        f"all well {outcome.healed_ms / 1000:.0f} s after the last fault ({seconds:.1f} s)"
+        f"recovered {outcome.healed_ms / 1000:.0f} s after the last fault ({seconds:.1f} s)"
         if outcome.passed
         else f"seed {settings.seed}: {verdict}: {outcome.failures[0]}"
     )

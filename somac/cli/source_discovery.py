@@ -37,7 +37,7 @@ def stored_program(file: str | None) -> str:
     folder = _project(Path())
     if folder != Path():
         print_error(
-            f"no FILE: the data of a project lie where its {MANIFEST} is; `cd {folder}` first"
+            f"no FILE given, and project data is stored next to {MANIFEST}; `cd {folder}` first"
         )
         raise CliUsageError
     return _entry(folder)
@@ -62,9 +62,7 @@ def _project(start: Path) -> Path:
         if (folder / MANIFEST).is_file():
             return folder
         folder = folder / os.pardir
-    print_error(
-        f"no FILE, and no {MANIFEST} here: name the program, or begin one with `soma new NAME`"
-    )
+    print_error(f"no FILE given and no {MANIFEST} found: pass a file, or run `soma new NAME`")
     raise CliUsageError
 
 
@@ -78,7 +76,7 @@ def _entry(folder: Path) -> str:
     path = folder / manifest.package.entry
     if not path.is_file():
         key = f"[package] entry of {folder / MANIFEST}"
-        print_error(f"no FILE, and '{path}' does not exist: name the program, or fix {key}")
+        print_error(f"no FILE given and '{path}' does not exist: pass a file, or fix {key}")
         raise CliUsageError
     return str(path)
 

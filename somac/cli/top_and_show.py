@@ -83,12 +83,12 @@ def _fetch(address: str, page: str) -> Any:
                 " with its SOMA_DASHBOARD_TOKEN, or start it with --dashboard-everywhere"
             )
         elif error.code == 404:
-            print_error(f"{address} knows no such page: is it a node of this version?")
+            print_error(f"{address} returned 404: is it a Soma node of this version?")
         else:
             print_error(f"{address}: {error.code} {error.reason}")
     except (OSError, ValueError) as error:
         reason = getattr(error, "reason", error)
-        print_error(f"no answer from {address}: {reason} (it takes the HTTP address of a node)")
+        print_error(f"no response from {address}: {reason} (expected a node's HTTP address)")
     return None
 
 

@@ -83,7 +83,7 @@ def built(source: Path) -> ProgramSpec:
         name = f"built_{next(_NUMBERS)}_{start.parent.name}"  # sources may share a name
         found = spec_from_file_location(name, start, submodule_search_locations=[str(start.parent)])
         if found is None or found.loader is None:
-            raise ValueError(f"cannot import what was built of {source}")
+            raise ValueError(f"cannot import the package built from {source}")
         package = sys.modules[name] = module_from_spec(found)
         found.loader.exec_module(package)
     program: ProgramSpec = package.PROGRAM

@@ -100,7 +100,9 @@ def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
     with night.interruptible():
         code = with_deep_stack(partial(_verify, paths, form, wanted, night))
     if night.stopped:
-        print_stderr(f"interrupted after {night.progress_text}: what is said of data holds so far")
+        print_stderr(
+            f"interrupted after {night.progress_text}: results for data properties are partial"
+        )
     return code or INTERRUPTED * night.stopped
 
 
@@ -307,7 +309,7 @@ def _emit(report: VerifyReport, source: Path, folder: Path) -> bool:
         for name, text in files.items():
             path = folder / name
             if path.exists() and MARK not in path.read_text("utf-8", "replace"):
-                report_error(f"cannot write '{path}': it is there, and not one of these tests")
+                report_error(f"cannot write '{path}': the file exists and is not a generated test")
                 return False
             path.write_text(text, "utf-8")
     except OSError as error:

@@ -25,7 +25,7 @@ class DeepExploration:
     def __str__(self) -> str:
         if self._pace is None:
             return "verifying"
-        return f"trying calls (Ctrl-C ends it): {self.progress_text}"
+        return f"exploring (Ctrl-C to stop): {self.progress_text}"
 
     @property
     def progress_text(self) -> str:

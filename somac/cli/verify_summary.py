@@ -154,14 +154,14 @@ class SummaryRenderer:
             yield from self.marked("fail", text, "")
         yield from self.machines(page.machines)
         if not page.machines and not page.entries:
-            yield "There is no state machine and no rule, and so nothing to prove."
+            yield "Nothing to verify: the program has no state machines or rules."
             return
         properties = [entry for entry in page.entries if entry.demand]
         if properties:
             yield from ("", self.paint("Properties", "1"))
             yield from self.properties(properties, "remarks" in details)
         if page.problems:
-            yield from ("", self.paint("What can go wrong", "1"))
+            yield from ("", self.paint("Problems", "1"))
             for entry in page.problems[:count]:
                 yield from self.problem(entry)
                 if entry.status in details:
@@ -174,7 +174,7 @@ class SummaryRenderer:
         yield ""
         if page.fine:
             yield self.fine(
-                "All else is well" if properties or page.problems else "All is well", page.fine
+                "Other checks passed" if properties or page.problems else "Checks passed", page.fine
             )
         yield from self.verdict(page, properties)
 
@@ -287,8 +287,8 @@ def print_summary(page: VerifySummary, explain: int | None) -> bool:
     if explain is not None:
         asked = [entry for entry in page.problems if entry.number == explain]
         if not asked:
-            there = f"there are {len(page.problems)}" if page.problems else "nothing goes wrong"
-            print_error(f"--explain {explain}: no problem has that number, {there}")
+            there = f"there are {len(page.problems)}" if page.problems else "there are none"
+            print_error(f"--explain {explain}: no such problem; {there}")
             return False
         lines = layout.render_problem(asked[0])
     sys.stdout.write("".join(f"{line}\n" for line in lines))

@@ -52,7 +52,7 @@ def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> 
 # The last line of each file is a comment with a digest of the content above it.
 
 _MARK = re.compile(r"# soma deploy ([0-9a-f]{16}): [^\n]*\n\Z")
-_ADVICE = "as written; edit what you like"
+_ADVICE = "checksum; edited files are not overwritten"
 
 
 class WriteOutcome(Enum):

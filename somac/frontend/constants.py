@@ -180,7 +180,7 @@ class ConstantScope:
         return None
 
     def _invalid(self, const: n.Const, node: n.Node, reason: str) -> n.Expr:
-        fix = "compute the value in a handler, and call that"
+        fix = "compute the value in a handler, and call the handler"
         self.constants.report("E026", f"constant '{const.name}' {reason}", node, fix)
         return n.Unit(span=const.span)
 

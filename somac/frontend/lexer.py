@@ -259,7 +259,7 @@ class _Scanner:
 
 _HINTS = {
     "\ufeff": "the file begins with a byte-order mark: save it as UTF-8 without one",
-    "~": "there is no `~`: use bnot(a)",
+    "~": "Soma has no `~` operator: use bnot(a)",
 }
 
 

@@ -173,7 +173,7 @@ def resolve(folder: Path, use: n.Use) -> Path:
     """Resolve an import in a file of `folder` to a file or directory."""
     if use.text is not None:
         if not use.text or "\0" in use.text:
-            raise _ImportFailed("E032", f"cannot import '{use.text}': this names no file")
+            raise _ImportFailed("E032", f"cannot import '{use.text}': not a valid file name")
         return _file_or_folder(folder / use.text)
     head, *rest = use.parts
     tail = "/".join(rest)

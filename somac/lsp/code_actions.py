@@ -63,7 +63,7 @@ def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
     if not word or place < 0:
         return None
     edit = Edit(place, place + len(word), meant[1])
-    return QuickFix(f"write '{meant[1]}' for '{word}'", (edit,))
+    return QuickFix(f"replace '{word}' with '{meant[1]}'", (edit,))
 
 
 class CannotRename(Exception):
@@ -73,10 +73,10 @@ class CannotRename(Exception):
 def rename(symbol_index: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Occurrence, str]]:
     """Return each occurrence to change, with its new text. Raises CannotRename."""
     if not NAME.match(new):
-        raise CannotRename(f"'{new}' is no name: letters, digits and _")
+        raise CannotRename(f"'{new}' is not a valid name: use letters, digits and _")
     taken = [s for s in symbol_index.named(new, [symbol.kind]) if s.owner == symbol.owner]
     if taken:
-        raise CannotRename(f"{symbol.owner} has a {symbol.kind.value} '{new}' already")
+        raise CannotRename(f"{symbol.owner} already has a {symbol.kind.value} '{new}'")
     mentions = symbol_index.mentions[symbol]
     changes = [(one, f"{symbol.name}: {new}" if one.is_key else new) for one in mentions]
     if symbol.kind is SymbolKind.HANDLER:  # Job callbacks are named after the handler.

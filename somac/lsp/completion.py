@@ -23,14 +23,14 @@ LOOK_BACK = 4000
 TYPES = ("Int", "Float", "Decimal", "String", "Bool", "Map", "List", "Any", "Bytes", "Request")
 SECTIONS = {
     "on": "a handler: one transaction",
-    "memory": "what the cell remembers",
-    "state": "the life that its entities lead",
-    "face": "what it promises to callers",
-    "scale": "how it spreads over nodes",
-    "every": "what runs again and again",
-    "after": "what runs once, or for each entity that stays in a state",
+    "memory": "the cell's slots",
+    "state": "a state machine",
+    "face": "the cell's public interface",
+    "scale": "replication and sharding settings",
+    "every": "a periodic timer",
+    "after": "a one-time timer or a state timeout",
     "migrate": "a numbered migration of its slots",
-    "interior": "cells within this one",
+    "interior": "nested cells",
     "rule": "a property of its data, which `soma verify` checks",
     "rules": "the assertions of a test cell",
 }

@@ -96,7 +96,7 @@ def _state_transitions(program: Program, symbol: Symbol) -> list[str]:
                 arrows = machine.transitions
                 into = [arrow.source for arrow in arrows if arrow.target == symbol.name]
                 out = [a.target for a in arrows if a.source in (symbol.name, "*")]
-                start = ["the beginning"] if machine.initial == symbol.name else []
+                start = ["(initial state)"] if machine.initial == symbol.name else []
                 return [
                     f"- from {_format_states([*start, *into])}",
                     f"- to {_format_states([name for name in out if name != symbol.name])}",
@@ -106,7 +106,7 @@ def _state_transitions(program: Program, symbol: Symbol) -> list[str]:
 
 def _format_states(names: list[str]) -> str:
     shown = ["any state" if name == "*" else name for name in dict.fromkeys(names)]
-    return ", ".join(shown) or "nowhere: it ends here"
+    return ", ".join(shown) or "(none)"
 
 
 def _verification_results(symbol: Symbol, proofs: VerifyReport | None) -> list[str]:

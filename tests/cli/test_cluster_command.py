@@ -25,7 +25,7 @@ PROGRAM = "cell Hello { on greet() { 1 } }"
 @pytest.mark.parametrize("words", [("status", "nowhere"), ("leave", "h:99999")])
 def test_usage_errors(words: tuple[str, ...], capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["cluster", *words]) == 2
-    assert "is no address: HOST:PORT" in capsys.readouterr().err
+    assert "is not a valid address: expected HOST:PORT" in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -42,7 +42,7 @@ def test_a_secret_that_cannot_be_read_is_a_usage_error(
     assert run_command([*words, "--secret-file", str(file)]) == 2
     assert capsys.readouterr().err == (
         f"error: --secret-file: cannot read '{file}': No such file or directory"
-        " (give the file that the nodes have as --cluster-secret-file)\n"
+        " (pass the same file as the nodes' --cluster-secret-file)\n"
     )
 
 
@@ -113,11 +113,11 @@ def seen(alive: int, voters: int, leader: str | None = "n1") -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("status", "said"),
     [
-        (seen(1, 3), "1 of 3: writes are refused, a majority is missing"),
-        (seen(2, 3), "2 of 3: writes are taken, no more may fail"),
-        (seen(3, 3, None), "3 of 3: writes are refused until there is a leader"),
-        (seen(5, 5), "5 of 5: writes are taken, 2 more may fail"),
-        (seen(2, 0), "2 of 3: writes are taken, and reach the others later"),
+        (seen(1, 3), "1 of 3: rejecting writes, no quorum"),
+        (seen(2, 3), "2 of 3: accepting writes, no more may fail"),
+        (seen(3, 3, None), "3 of 3: rejecting writes until a leader is elected"),
+        (seen(5, 5), "5 of 5: accepting writes, 2 more may fail"),
+        (seen(2, 0), "2 of 3: accepting writes; unavailable nodes will catch up"),
     ],
 )
 def test_the_verdict_comes_first(status: dict[str, Any], said: str) -> None:

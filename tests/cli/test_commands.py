@@ -310,11 +310,11 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
         lines_until(process.stderr, "---")
         words.write_text('cell Words { on told() { "second }', "utf-8")
         heard = lines_until(process.stderr, "lib/words.cell changed")
-        assert heard[-1].endswith("the version before goes on serving")
+        assert heard[-1].endswith("still serving the previous version")
         words.write_text("cell Words { on told() { secnod } }", "utf-8")
         heard = lines_until(process.stderr, "lib/words.cell changed")
         assert "error: undefined variable: secnod" in heard
-        assert heard[-1].endswith("the version before goes on serving")
+        assert heard[-1].endswith("still serving the previous version")
         words.write_text('cell Words { on told() { "third" } }', "utf-8")
         assert lines_until(process.stderr, "lib/words.cell changed")[-1].endswith("starting again")
         heard = lines_until(process.stderr, "---")
@@ -445,7 +445,7 @@ def test_explain_tells_about_a_code(soma) -> None:
 
 def test_explain_of_an_unknown_code(soma) -> None:
     done = soma("explain", "E999")
-    assert (done.out, done.err, done.code) == ("", "error: there is no diagnostic 'E999'\n", 1)
+    assert (done.out, done.err, done.code) == ("", "error: unknown diagnostic 'E999'\n", 1)
     assert soma("explain", "E0101").err.endswith("'E0101' (did you mean 'E101'?)\n")
 
 
@@ -463,7 +463,7 @@ def test_init_rejects_what_exists(soma, cell) -> None:
     assert soma("init", "shop").code == 0
     done = soma("init", "shop")
     assert (done.err, done.code) == ("error: directory 'shop' already exists\n", 1)
-    assert soma("init", "").err == "error: a project needs a name\n"
+    assert soma("init", "").err == "error: the project name must not be empty\n"
     cell("", "soma.toml")
     assert soma("init").err == "error: soma.toml already exists\n"
 
@@ -492,7 +492,7 @@ def test_repl_takes_several_lines_and_whole_programs(soma, cell) -> None:
     errors = [line for line in done.err.splitlines() if line.startswith("error: ")]
     assert errors[0].startswith("error: expected ")
     assert errors[1].startswith("error: cannot read 'gone.cell'")
-    assert errors[2] == "error: no command ':hlep' (did you mean ':help'?)"
+    assert errors[2] == "error: unknown command ':hlep' (did you mean ':help'?)"
     assert done.code == 0
 
 

@@ -110,5 +110,5 @@ def test_causal_delivery_is_not_overtaken(tmp_path: Path) -> None:
     settled = ("acknowledges", 1, "settled", 0, [])
     events = [("acknowledges", 1, "executed", 0, EXECUTE), settled, ("hears", 2, 2)]
     assert settle(source, "trade", "e", 2, STEM, events)[-1] == ["settled", "settled"]
-    with pytest.raises(ValueError, match="replica 2 must not be told of a write of 1 yet"):
+    with pytest.raises(ValueError, match="replica 2 received a write from 1 too early"):
         settle(source, "trade", "e", 2, STEM, events, causal=True)

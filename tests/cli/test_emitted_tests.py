@@ -233,7 +233,7 @@ def test_files_of_others_are_untouched(soma, cell, tmp_path: Path) -> None:
     mine.write_text("mine")
     done = soma("verify", path, "--emit-tests", ".")
     assert (done.code, mine.read_text()) == (1, "mine")
-    assert "it is there, and not one of these tests" in done.err
+    assert "the file exists and is not a generated test" in done.err
 
 
 @pytest.mark.slow

@@ -82,7 +82,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
 
 
 LISTED = "  = hint: cell 'Shop' handles clear(), cancel(id), add(id), orders_of(id), names()"
-NAMELESS = "error: which handler? Without a name only `run` is called, or one that changes nothing"
+NAMELESS = "error: specify a handler: only `run` or a read-only handler is called by default"
 
 
 @pytest.mark.parametrize(
@@ -245,7 +245,10 @@ def test_json_that_is_cut_short_is_rejected(run) -> None:
     run.write(KINDS)
     code, out, err = run("maps", '{"a": 1,')
     assert (code, out) == (2, "")
-    assert err[0] == """error: maps() takes a Map as 'a', and this is no JSON: {"a": 1,"""
+    assert (
+        err[0]
+        == """error: maps() takes a Map as 'a', but the argument is not valid JSON: {"a": 1,"""
+    )
     assert "column" in err[1]
     assert run.files() == ["app.cell"]
 

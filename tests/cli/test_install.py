@@ -126,7 +126,7 @@ def test_pip_installs_exactly_the_last_build(files_of, tmp_path: Path, capsys) -
     assert files == built.keys() - {"pyproject.toml", "README.md"}
     served = {name.removeprefix("app/static/") for name in files if "/static/" in name}
     assert served == {*public, "latest/.hidden/[a]*.txt"}
-    assert f"warning: '{static}/.env' is left out of the package" in capsys.readouterr().err
+    assert f"warning: '{static}/.env' is excluded from the package" in capsys.readouterr().err
 
 
 def test_built_packages_have_the_same_bounds_as_soma() -> None:

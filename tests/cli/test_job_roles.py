@@ -99,11 +99,11 @@ def test_a_web_node_only_enqueues_and_a_job_node_only_runs(serve):
     server.call("/submit/a", method="POST")
     assert "no node runs the jobs that 'Desk' enqueues" in "".join(server.log)
     assert calls("resume")[0] == 1
-    assert "1 on their way\nthis node runs no jobs" in calls("list")[1]
+    assert "1 pending\nthis node runs no jobs" in calls("list")[1]
     assert server.stop() == 0
 
     server, calls = serve("--role", "jobs")
-    wait_for(lambda: "0 on their way" in calls("list")[1])
+    wait_for(lambda: "0 pending" in calls("list")[1])
     for path in ("/noted", "/noted", "/openapi.json", "/__somata"):
         status, body = server.call(path)
         assert (status, "only runs jobs" in body["error"]) == (503, True)

@@ -152,7 +152,7 @@ def test_an_operator_retries_a_dead_letter_job(
         code = run_command(["calls", words[0], address, *words[1:]])
         return f"{code} {capsys.readouterr().out}"
 
-    wait_for(lambda: calls("list").startswith("0 2 for a person, 0 on their way"))
+    wait_for(lambda: calls("list").startswith("0 2 in the dead-letter queue, 0 pending"))
     found = {call["call"]: call for call in json.loads(calls("list", "--json")[2:])["calls"]}
     call = found["Shop.charge(a)"]
     assert (call["state"], call["tried"]) == ("stopped", 1)
@@ -161,7 +161,7 @@ def test_an_operator_retries_a_dead_letter_job(
     wait_for(lambda: server.call("/order/a")["status"] == "paid")
     assert server.call("/order/b")["status"] == "paying"
     assert calls("drop", "--all") == "0 1 call dropped\n"
-    assert calls("list") == "0 0 for a person, 0 on their way\n"
+    assert calls("list") == "0 0 in the dead-letter queue, 0 pending\n"
     assert calls("retry") == "2 "
 
 

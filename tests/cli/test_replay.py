@@ -111,7 +111,7 @@ def test_a_divergence_names_what_came_from_outside(
     capsys.readouterr()
     assert run_command(["replay", "app.cell", "--log", "old.log"]) == 1
     out = capsys.readouterr().out
-    assert "  from outside: now now_ms random today\n" in out
+    assert "  external inputs: now now_ms random today\n" in out
     assert out.endswith("replayed 1 entries: 0 ok, 1 diverged\n")
 
 
@@ -131,10 +131,10 @@ def test_at_stops_at_a_time(project: Path, capsys: pytest.CaptureFixture[str]) -
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"{}\n", "app.somalog:1 is no recorded call: 'v'"),
-        (b"\n[1\n", "app.somalog:2 is no recorded call: "),
+        (b"{}\n", "app.somalog:1 is not a valid log entry: 'v'"),
+        (b"\n[1\n", "app.somalog:2 is not a valid log entry: "),
         (b"\xff", "'app.somalog' is not UTF-8 (byte 0)"),
-        (b'{"v": 2}', "app.somalog:1 is no recorded call: version 2, this is version 1"),
+        (b'{"v": 2}', "app.somalog:1 is not a valid log entry: version 2, this is version 1"),
         (None, "cannot read 'app.somalog': No such file or directory (os error 2)"),
     ],
 )

@@ -60,7 +60,7 @@ def test_without_a_project_a_word_is_a_file(
     for ask in (program_path, stored_program):
         with pytest.raises(CliUsageError):
             ask(None)
-        assert "name the program, or begin one with `soma new NAME`" in capsys.readouterr().err
+        assert "pass a file, or run `soma new NAME`" in capsys.readouterr().err
 
 
 def test_an_entry_that_is_not_there(project: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -98,4 +98,4 @@ def test_an_entity_with_its_history() -> None:
 
 def test_an_unreachable_node(capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["top", "localhost:1"]) == 1
-    assert "no answer from localhost:1" in capsys.readouterr().err
+    assert "no response from localhost:1" in capsys.readouterr().err

@@ -57,7 +57,7 @@ def test_one_run_serves_the_whole_page(program, runs, capsys) -> None:
     assert verify_files(["app.cell"], Wanted(explain=1, strict=True)) == 1
     assert verify_files(["app.cell"], Wanted(explain=9)) == 1
     assert len(runs) == 1
-    assert "--explain 9: no problem has that number" in capsys.readouterr().err
+    assert "--explain 9: no such problem" in capsys.readouterr().err
 
 
 def test_another_runtime_invalidates_the_cache(program, runs, monkeypatch) -> None:

@@ -41,10 +41,10 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
         shown += os.read(ours, 4096).decode()
     process.send_signal(signal.SIGINT)
     out, _ = process.communicate(timeout=120)
-    while "holds so far" not in shown:
+    while "are partial" not in shown:
         shown += os.read(ours, 4096).decode()
     os.close(ours)
-    assert "trying calls (Ctrl-C ends it): " in shown
+    assert "exploring (Ctrl-C to stop): " in shown
     assert "interrupted after " in shown
     assert "no more than 1000000 — holds in all " in out.decode()
     assert process.returncode == 130

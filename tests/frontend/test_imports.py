@@ -112,7 +112,7 @@ def test_an_import_that_names_no_file(tmp_path: Path, monkeypatch: pytest.Monkey
     monkeypatch.chdir(tmp_path)
     for name in ("", "a\0b"):
         write(tmp_path, {"app.cell": f'use "{name}" cell A {{ }}'})
-        assert messages(load("app.cell")) == [f"cannot import '{name}': this names no file"]
+        assert messages(load("app.cell")) == [f"cannot import '{name}': not a valid file name"]
     write(tmp_path, {"app.cell": 'use "." cell A { }', "b.cell": "cell B { }"})
     assert names(load("app.cell")) == ["A", "B"]
 

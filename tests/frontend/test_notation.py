@@ -37,5 +37,5 @@ def test_rules_are_those_of_parsimonious(text: str) -> None:
 
 @pytest.mark.parametrize("text", ["a = b", "a = (b", "a = ", "= b", "a = 'x'", 'a = "x" / )'])
 def test_other_notations_are_rejected(text: str) -> None:
-    with pytest.raises(ValueError, match=r"not a grammar|another name"):
+    with pytest.raises(ValueError, match=r"invalid grammar|only an alias"):
         read_grammar(text)

@@ -68,11 +68,11 @@ def test_contextual_keywords_are_shown_as_words() -> None:
         ("cell A { on f() { return } }", "`return` needs a value: `return ()`"),
         ("cell A { on f() { a < b < c } }", "comparisons cannot be chained: use `&&`"),
         ("cell A {\n on f() {\n 1 }", "the `{` in line 1 is not closed"),
-        ("cell A { on f() { print(7%3) } }", "a `%` glued to a number is a percentage: "
+        ("cell A { on f() { print(7%3) } }", "a `%` directly after a number is a percentage: "
          "write `7 % 3`"),
         ("cell A { on f() { a; } }", "statements need no semicolon"),
-        ("cell A { on f() { each x in xs { } } }", "`each` begins with the number of items in one "
-         "transaction: `each 1000 row in rows`"),
+        ("cell A { on f() { each x in xs { } } }", "`each` needs a batch size (items per "
+         "transaction): `each 1000 row in rows`"),
     ],
 )  # fmt: skip
 def test_hints(text: str, hint: str) -> None:

@@ -104,7 +104,7 @@ def test_an_error_among_a_hundred_thousand_states_is_one_message(tmp_path: Path)
         "      |",
         "90002 | s90000 => s90001",
         "      |        ^",
-        "      = hint: an arrow between states, or of a `match`, is written `->`",
+        "      = hint: transitions and match arms use `->`",
     ]
 
 

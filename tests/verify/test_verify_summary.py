@@ -84,14 +84,14 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
         "  ✗ refunds fit (violated, see 1)",
         "  ✓ one leader, in all 9 states that two steps reach (tested)",
         "",
-        "What can go wrong",
+        "Problems",
         "  1 ✗ `refund` breaks it",
         "      app.cell:2  rule x",
         '      refund("a", 1)',
         "  2 ⚠ no handler performs the transition a → b for an entity",
         "      app.cell:2  a -> b",
         "",
-        "All else is well: there are no deadlocks.",
+        "Other checks passed: there are no deadlocks.",
         "✗ 1 tested, 1 violated; 1 warning, 1 failure (more: --explain 1, --full)",
     ]
 

@@ -124,7 +124,7 @@ class AstBuilder:
         words = [one.kids[0] if one.name == "python_word" else one for p in lists for one in p.kids]
         found = [one for one in words if one.name == "was"]
         if found[1:]:
-            message = "a declaration has one `was`: the name under which it was first stored"
+            message = "only one `was` is allowed: use the name under which it was first stored"
             raise self.reject("E028", message, found[1])
         return n.Was(word(found[0].kids[0]), span=self.span(found[0])) if found else None
 
@@ -580,7 +580,7 @@ class AstBuilder:
         same_line = "\n" not in self.text[before.end : statement.start]
         if same_line and _BLOCK_LIKE.match(self.text, statement.start):
             brace = ParseTree("", statement.start, statement.start + 1, [], self.text)
-            hint = "a record with only one field names it twice: `{ name: name }`"
+            hint = "a record with one field cannot use the shorthand: `{ name: name }`"
             raise self.reject("E011", f"expected {STATEMENT}, found '{{'", brace, hint)
 
     def _in_steps(self, tree: ParseTree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
@@ -706,7 +706,7 @@ class AstBuilder:
     # --- properties of slots, state machines and loops --------------------------------------------
 
     def visit_was(self, tree: ParseTree) -> NoReturn:
-        raise self.reject("E028", "a loop stores nothing, so it has no `was`", tree)
+        raise self.reject("E028", "`was` is not allowed on a loop", tree)
 
     def visit_properties(self, tree: ParseTree) -> tuple[n.Property, ...]:
         return self.all(tree.kids)

@@ -44,7 +44,7 @@ _NAME_RULES = frozenset(
     ("name", "lower", "plain_lower", "param", "params", "any_name", "cell_name")
 )
 _WORDS = {
-    "else": "`else` belongs directly behind the `}` of an `if`",
+    "else": "`else` must directly follow the `}` of an `if`",
     "catch": "errors are caught by `try { … }`, which yields a map with `value` and `error`",
     "return": "`return` is a statement: write it on its own, in `{ }`",
     "if": "an `if` inside an expression needs an `else`",
@@ -75,17 +75,17 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     if rule == "item":
         return _closest(word, ["cell", "protocol"]) or _MISPLACED.get(word)
     if rule == "ARROW" and word == "=>":
-        return "an arrow between states, or of a `match`, is written `->`"
+        return "transitions and match arms use `->`"
     if word == "{" and index and scan.word(index - 1)[:1].isupper():
-        return "a `{` behind a capitalised name opens a record: put the name in parentheses"
+        return "a `{` after a capitalized name starts a record: put the name in parentheses"
     if word in COMPARISONS:
         return "comparisons cannot be chained: use `&&`"
     if rule == "BLOCK_END" and index and (near := _closest(scan.word(index - 1), _STATEMENTS)):
         return near
     if scan.tokens[index].kind == "percent":
-        return "a `%` glued to a number is a percentage: write `7 % 3`"
+        return "a `%` directly after a number is a percentage: write `7 % 3`"
     if word == "in" and "each" in (scan.word(index - 2), scan.word(index - 3)):
-        return "`each` begins with the number of items in one transaction: `each 1000 row in rows`"
+        return "`each` needs a batch size (items per transaction): `each 1000 row in rows`"
     if word == "," and "=>" in (scan.word(i) for i in range(index, index + 6)):
         return _SIGNS["=>"]
     if word == "=" and rule != "BLOCK_END":

@@ -110,7 +110,7 @@ class _GrammarParser:
             name = self._take("rule")
             expression = self._choice()
             if isinstance(expression, str):
-                raise ValueError(f"rule {name} is only another name")
+                raise ValueError(f"rule {name} is only an alias")
             expression.name = name
             rules[name] = expression
         for expression in rules.values():
@@ -123,7 +123,7 @@ class _GrammarParser:
             return
         found = _TOKEN.match(self._text, self._end)
         if found is None:
-            raise ValueError(f"not a grammar: {self._text[self._end :][:40]!r}")
+            raise ValueError(f"invalid grammar: {self._text[self._end :][:40]!r}")
         self._flags = found["flags"] or ""
         self._kind = "regex" if found["regex"] else str(found.lastgroup)
         self._value = found[self._kind]
@@ -131,7 +131,7 @@ class _GrammarParser:
 
     def _take(self, kind: str, value: str | None = None) -> str:
         if self._kind != kind or value not in (None, self._value):
-            raise ValueError(f"not a grammar: {value or kind} expected, got {self._value!r}")
+            raise ValueError(f"invalid grammar: {value or kind} expected, got {self._value!r}")
         taken = self._value
         self._advance()
         return taken
