@@ -298,8 +298,8 @@ def parse_manifest(text: str, path: Path, stem: str) -> tuple[Manifest, tuple[Di
     except tomllib.TOMLDecodeError as error:
         found = re.search(r" \(at (?:line (\d+), column (\d+)|end of document)\)$", str(error))
         message = str(error)[: found.start()] if found else str(error)
-        place = _offset(source, found)
-        span = Span(source, place, place + 1)
+        offset = _offset(source, found)
+        span = Span(source, offset, offset + 1)
         return Manifest(path, PackageSection(stem)), (
             Diagnostic("E270", Severity.ERROR, f"soma.toml: {message}", span),
         )

@@ -43,12 +43,12 @@ def find_fixes(program: Program) -> tuple[Fix, ...]:
 
 
 def _misspelt_types(program: Program) -> Iterator[Fix]:
-    for ref, meant in misspellings(program):
+    for ref, suggestion in misspellings(program):
         # A `number` may be an Int, a Float or a Decimal, so the author has to choose.
         if ref.span.source is program.source and ref.name.lower() != "number":
             start = ref.span.start
-            message = f"corrected type: {ref.name} to {meant}"
-            edit = Edit(start, start + len(ref.name), meant)
+            message = f"corrected type: {ref.name} to {suggestion}"
+            edit = Edit(start, start + len(ref.name), suggestion)
             yield Fix("misspelt_type", message, ref.span.line, (edit,))
 
 
@@ -109,9 +109,9 @@ def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> 
     for memory in sections(cell, n.Memory):
         for slot in memory.slots:
             dropped = _to_drop(slot, table)
-            kept = next((p for p in slot.properties if all(p is not d for d in dropped)), None)
+            remaining = next((p for p in slot.properties if all(p is not d for d in dropped)), None)
             for prop in dropped:
-                leading = kept is not None and prop.span.start < kept.span.start
+                leading = remaining is not None and prop.span.start < remaining.span.start
                 yield Fix(
                     "property_contradiction",
                     f"removed property: {prop.name} from slot '{slot.name}'",
@@ -122,11 +122,11 @@ def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> 
 
 def _to_drop(slot: n.Slot, table: PropertyTable) -> list[n.Property]:
     """Return the properties to drop: of each conflicting pair, `ephemeral` or else the second."""
-    kept = list(slot.properties)
+    remaining = list(slot.properties)
     dropped = []
-    while pair := _first_pair(kept, table):
+    while pair := _first_pair(remaining, table):
         loser = next((p for p in pair if p.name == "ephemeral"), pair[1])
-        kept = [p for p in kept if p is not loser]
+        remaining = [p for p in remaining if p is not loser]
         dropped.append(loser)
     return dropped
 

@@ -101,17 +101,17 @@ def _copy_node(endpoint: NodeEndpoint, write: Callable[[bytes], None]) -> int:
 
     writer = _BackupWriter(write, endpoint.address)
     code = with_bus(endpoint, "admin", writer.use)
-    if not code and writer.refused:
-        raise BackupError(writer.refused)
+    if not code and writer.failure:
+        raise BackupError(writer.failure)
     return code
 
 
 class _BackupWriter:
-    """Writes backup chunks as they arrive. `refused` holds the reason for a failure."""
+    """Writes backup chunks as they arrive. `failure` holds the reason for a failure."""
 
     def __init__(self, write: Callable[[bytes], None], address: str) -> None:
         self._write = write
-        self.refused = f"{address} closed the connection"
+        self.failure = f"{address} closed the connection"
 
     async def use(self, channel: Channel) -> None:
         from somart.protocols.wire.messages import BACKUP, Chunk, Command, Done
@@ -119,14 +119,14 @@ class _BackupWriter:
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
             for message, _ in batch:
                 if isinstance(message, Done):
-                    self.refused = message.text
+                    self.failure = message.text
                     channel.finish()
                     return  # the replies to later requests would look like the end of a backup
                 if isinstance(message, Chunk) and message.data:
                     self._write(message.data)
                     channel.send(Command(BACKUP))
                 elif isinstance(message, Chunk):
-                    self.refused = ""
+                    self.failure = ""
                     channel.finish()
 
         for _ in range(AHEAD):

@@ -52,8 +52,8 @@ def build_package(
         name, files = _files(unit, findings, verified, package, shared, with_compiler, backend)
         try:
             changed = write_package(files, Path(out), force=force)
-        except UnmanagedFilesError as refusal:
-            print_error(f"{refusal}; choose another folder or use --force")
+        except UnmanagedFilesError as conflicting:
+            print_error(f"{conflicting}; choose another folder or use --force")
             return 1
         except OSError as error:
             print_error(f"cannot write '{error.filename}': {error.strerror}")
@@ -177,7 +177,7 @@ def _formatted(
             (line, (names[span.source.path], span.line, span.column)) for line, span in module.lines
         ]
         if moved := remap_lines(module.text, text, rows):
-            lines[module.filename] = [[line, *place] for line, place in moved]
+            lines[module.filename] = [[line, *location] for line, location in moved]
     return modules, {"lines": lines, "sources": sorted(names.values())}
 
 

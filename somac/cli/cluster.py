@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from somart.cluster.bus.channel import Channel
     from somart.protocols.wire.messages import Command, Message
 
-ANSWER_SECONDS = 10.0
+RESPONSE_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
 """The timeout for `leave` and `recover`. A leaving node resigns as voter, drains its clients and
 hands off its data, each with its own timeout (`somart/cluster/decommission.py`).
@@ -32,14 +32,14 @@ def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the cluster's status as seen by the node at `endpoint`. Return the exit code."""
     from somart.protocols.wire.messages import Status
 
-    answers: list[Status] = []
-    code = ask_node(endpoint, None, Status, answers)
-    if code or not answers:
+    responses: list[Status] = []
+    code = query_node(endpoint, None, Status, responses)
+    if code or not responses:
         return report_no_response(endpoint, code)
     if as_json:
-        print_stdout(answers[0].json)
+        print_stdout(responses[0].json)
     else:
-        _print_status(json.loads(answers[0].json))
+        _print_status(json.loads(responses[0].json))
     return 0
 
 
@@ -47,12 +47,12 @@ def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> in
     """Run an operator command on a node and print its result. Return the exit code."""
     from somart.protocols.wire.messages import Command, Done
 
-    answers: list[Done] = []
-    seconds = LEAVE_SECONDS if name in ("leave", "recover") else ANSWER_SECONDS
-    code = ask_node(endpoint, Command(name, member), Done, answers, seconds)
-    if code or not answers:
+    responses: list[Done] = []
+    seconds = LEAVE_SECONDS if name in ("leave", "recover") else RESPONSE_SECONDS
+    code = query_node(endpoint, Command(name, member), Done, responses, seconds)
+    if code or not responses:
         return report_no_response(endpoint, code)
-    done = answers[0]
+    done = responses[0]
     if done.refused:
         print_error(done.text)
         return 1
@@ -60,20 +60,20 @@ def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> in
     return 0
 
 
-def ask_node(
+def query_node(
     endpoint: NodeEndpoint,
     command: Command | None,
     kind: type[Any] | tuple[type[Any], ...],
-    answers: list[Any],
-    seconds: float = ANSWER_SECONDS,
+    responses: list[Any],
+    seconds: float = RESPONSE_SECONDS,
 ) -> int:
     """Send a command, or None for the status, on the node's bus or else over HTTP.
 
-    Append the response of type `kind` to `answers`, and return the exit code.
+    Append the response of type `kind` to `responses`, and return the exit code.
     """
 
     async def use(channel: Channel) -> None:
-        await send_request(channel, command, kind, answers, seconds)
+        await send_request(channel, command, kind, responses, seconds)
 
     def over_http() -> None:
         from somart.errors import SomaError
@@ -90,31 +90,31 @@ def ask_node(
         response = send_command(endpoint.address, command or Command(STATUS), database, seconds)
         if isinstance(response, Done) and not isinstance(response, kind):
             raise SomaError(response.text)
-        answers.append(response)
+        responses.append(response)
 
     return with_bus(endpoint, "status" if command is None else "admin", use, over_http)
 
 
 async def send_request(
     channel: Channel,
-    question: Message | None,
+    request: Message | None,
     kind: type[Any] | tuple[type[Any], ...],
-    answers: list[Any],
-    seconds: float = ANSWER_SECONDS,
+    responses: list[Any],
+    seconds: float = RESPONSE_SECONDS,
 ) -> None:
-    """Send `question`, if any, and append the responses of type `kind` to `answers`.
+    """Send `request`, if any, and append the responses of type `kind` to `responses`.
 
     Return after the first response, when the link closes, or after `seconds`.
     """
     import trio
 
     async def receive(batch: Sequence[tuple[Message, int]]) -> None:
-        answers.extend(message for message, _ in batch if isinstance(message, kind))
-        if answers:
+        responses.extend(message for message, _ in batch if isinstance(message, kind))
+        if responses:
             channel.finish()
 
-    if question is not None:
-        channel.send(question)
+    if request is not None:
+        channel.send(request)
     with trio.move_on_after(seconds):
         await channel.run(receive)
 

@@ -64,9 +64,9 @@ def _restored(data: Any) -> CompiledProgram | None:
     """Rebuild a program from cached JSON, restoring tuples. Return None if it is malformed."""
     try:
         texts, lines, sources = data["modules"]
-        places = {name: [tuple(place) for place in some] for name, some in lines.items()}
+        locations = {name: [tuple(location) for location in some] for name, some in lines.items()}
         evidence = {name: _evidence(**fields) for name, fields in data["evidence"].items()}
-        return CompiledProgram(CompiledModules(texts, places, sources), evidence, data["static"])
+        return CompiledProgram(CompiledModules(texts, locations, sources), evidence, data["static"])
     except (TypeError, ValueError, KeyError, AttributeError):
         return None
 

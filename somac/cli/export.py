@@ -95,8 +95,8 @@ def _convert(
         copy = None
         if unfinished := decoder.unfinished:
             if program is None:
-                way_out = "pass --program FILE.cell to convert its rows"
-                raise SomaError(f"{unfinished} has not finished: {way_out}")
+                remedy = "pass --program FILE.cell to convert its rows"
+                raise SomaError(f"{unfinished} has not finished: {remedy}")
             spec = _compiled(program)
             if not decoder.ran_last(spec):
                 raise SomaError(f"'{program}' is not the version that last started on this data")

@@ -9,7 +9,7 @@ from pathlib import Path
 from .compile_pipeline import read
 from .terminal import print_error, print_stdout, report_diagnostics
 
-_PLACE = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECASE)
+_LOCATION = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECASE)
 
 
 def show_tree(path: str) -> int:
@@ -51,8 +51,8 @@ def explain_code(code: str, as_json: bool = False) -> int:
     from ..reference.entries import entries
     from ..reference.page import format_entry
 
-    if (place := _PLACE.fullmatch(code)) is not None:
-        return _explain_reads(place["path"], place["line"], as_json)
+    if (location := _LOCATION.fullmatch(code)) is not None:
+        return _explain_reads(location["path"], location["line"], as_json)
     if as_json:
         print_error("--json applies to a file or a line, such as app.cell:41")
         return 1

@@ -10,7 +10,7 @@ from typing import Any
 from somart.base.log_escaping import printable
 
 from .bus_client import MISUSE, NodeEndpoint
-from .cluster import ask_node, report_no_response, run_admin_command
+from .cluster import query_node, report_no_response, run_admin_command
 from .terminal import print_error, print_stdout
 
 
@@ -20,14 +20,14 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     from somart.jobs.job_commands import LIST
     from somart.protocols.wire.messages import Command, Status
 
-    answers: list[Status] = []
-    code = ask_node(endpoint, Command(LIST), Status, answers)
-    if code or not answers:
+    responses: list[Status] = []
+    code = query_node(endpoint, Command(LIST), Status, responses)
+    if code or not responses:
         return report_no_response(endpoint, code)
     if as_json:
-        print_stdout(answers[0].json)
+        print_stdout(responses[0].json)
         return 0
-    found = json.loads(answers[0].json)
+    found = json.loads(responses[0].json)
     print_stdout(f"{found['stopped']} in the dead-letter queue, {found['waiting']} pending")
     if reason := JobSwitch(found.get("role", ALL), found.get("paused", False)).idle_reason:
         print_stdout(reason)
@@ -36,11 +36,11 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     return 0
 
 
-def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_of_them: bool) -> int:
+def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_jobs: bool) -> int:
     """Retry or drop one job, or all jobs in the dead-letter queue."""
     from somart.jobs.job_commands import DROP, RETRY
 
-    if (key is None) != all_of_them:
+    if (key is None) != all_jobs:
         print_error("specify either a KEY from `soma calls list` or --all")
         return MISUSE
     return run_admin_command(endpoint, RETRY if action == "retry" else DROP, key or "")

@@ -10,7 +10,7 @@ from somart.base import limits
 from somart.errors import SomaError
 
 from .bus_client import NodeEndpoint
-from .cluster import ask_node, report_no_response
+from .cluster import query_node, report_no_response
 from .terminal import print_error, print_stdout, progress
 
 _SECONDS = 6 * limits.PURGE_SECONDS
@@ -22,7 +22,7 @@ def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
     from somart.protocols.wire.messages import PURGE_STEPS, Status
 
     found: list[Status] = []
-    code = ask_node(endpoint, None, Status, found)
+    code = query_node(endpoint, None, Status, found)
     if code or not found:
         return report_no_response(endpoint, code)
     status = json.loads(found[0].json)
@@ -61,7 +61,7 @@ def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
     from somart.protocols.wire.messages import Command, Done
 
     results: list[Done] = []
-    if ask_node(node, Command(step), Done, results, _SECONDS) or not results:
+    if query_node(node, Command(step), Done, results, _SECONDS) or not results:
         raise SomaError(f"no result from node '{name}'")
     if results[0].refused:
         raise SomaError(f"node '{name}': {results[0].text}")

@@ -13,7 +13,7 @@ from somart.base.log_escaping import printable
 from somart.base.system import optional_module, user_id
 
 from .bus_client import NodeEndpoint
-from .cluster import ask_node, report_no_response
+from .cluster import query_node, report_no_response
 from .terminal import print_error, print_stderr, print_stdout
 
 _SECONDS = limits.EVAL_COMPILE_SECONDS + 3 * limits.EVAL_SECONDS
@@ -39,7 +39,7 @@ class RemoteSession:
         request = {"code": code, "by": _operator(), "cell": self.cell, "write": self.write}
         payload = json.dumps({**request, "json": self.as_json, "variables": self.variables})
         found: list[Done | Status] = []
-        failed = ask_node(
+        failed = query_node(
             self.endpoint, Command(EVAL, "", payload), (Done, Status), found, _SECONDS
         )
         if failed or not found:

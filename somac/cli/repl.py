@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
 HANDLER = re.compile(r"\s*(?:on|def|function)\s+(\w+)\(")
-MEANT = {"help": ":help", "exit": ":quit", "quit": ":quit"}
+BARE_COMMANDS = {"help": ":help", "exit": ":quit", "quit": ":quit"}
 PROMPT = "soma> "
 MORE = "  ... "
 HELP = """\
@@ -62,8 +62,10 @@ class InteractiveSession:
             self._define(match[1], text)
         elif match := HANDLER.match(text):
             self._define(f"Typed_{match[1]}", text, f"cell Typed_{match[1]} {{\n{text}\n}}")
-        elif text.strip().removesuffix("()") in MEANT.keys() - self.names():
-            print_error(f"commands begin with a colon: {MEANT[text.strip().removesuffix('()')]}")
+        elif text.strip().removesuffix("()") in BARE_COMMANDS.keys() - self.names():
+            print_error(
+                f"commands begin with a colon: {BARE_COMMANDS[text.strip().removesuffix('()')]}"
+            )
         else:
             self._evaluate(text)
 
@@ -84,11 +86,11 @@ class InteractiveSession:
             print_stdout(HELP)
         else:
             near = nearest(command, (":help", ":load", ":quit"))
-            meant = f" (did you mean '{near}'?)" if near and near != command else ""
+            suggestion = f" (did you mean '{near}'?)" if near and near != command else ""
             print_error(
                 f"{command} takes a FILE"
                 if near == command
-                else f"unknown command '{command}'{meant}"
+                else f"unknown command '{command}'{suggestion}"
             )
 
     def _load(self, path: str) -> None:
@@ -97,10 +99,10 @@ class InteractiveSession:
         if loaded.program is None:
             report_diagnostics(loaded.diagnostics[:1])
             return
-        kept = [cell for cell in loaded.program.cells if cell.kind != "test"]
-        for cell in kept:
+        loaded_cells = [cell for cell in loaded.program.cells if cell.kind != "test"]
+        for cell in loaded_cells:
             self.cells[cell.name] = cell.span.source.text[cell.span.start : cell.span.end]
-        print_stdout(f"loaded {path}: {', '.join(cell.name for cell in kept)}")
+        print_stdout(f"loaded {path}: {', '.join(cell.name for cell in loaded_cells)}")
 
     def _define(self, name: str, text: str, cell: str = "") -> None:
         before = dict(self.cells)
@@ -118,8 +120,8 @@ class InteractiveSession:
         body = text if binding else f"let _result = match () {{ _ -> {{\n{text}\n }} }}"
         result = "()" if binding else "_result"
         params = ", ".join(f"{name}: Any" for name in (END, *self.variables))
-        answer = ", ".join([END, result, *names])
-        handler = f"on _line({params}) {{\n{body}\n [{answer}] }}"
+        outputs = ", ".join([END, result, *names])
+        handler = f"on _line({params}) {{\n{body}\n [{outputs}] }}"
         spec = self._compile(handler, text)
         if spec is not None:
             self._call(spec, names)
@@ -166,13 +168,15 @@ def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
     if found.span is None:
         return found
     shown = line.rstrip()
-    place = found.span.start - found.span.source.text.rindex(line)
+    offset = found.span.start - found.span.source.text.rindex(line)
     message = found.message
-    if place >= len(shown):
+    if offset >= len(shown):
         message = re.sub(r"found '.'$", "found end of line", message)
-    place = min(max(place, 0), len(shown))
+    offset = min(max(offset, 0), len(shown))
     fix = None if AROUND.search(found.fix or "") else found.fix
-    return replace(found, message=message, fix=fix, span=Span(Source("line", shown), place, place))
+    return replace(
+        found, message=message, fix=fix, span=Span(Source("line", shown), offset, offset)
+    )
 
 
 def repl() -> int:

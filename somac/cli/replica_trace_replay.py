@@ -125,10 +125,10 @@ class _ReplayReplica:
         if causal and not deliverable(self.delivered, write.node, write.seen):
             raise ValueError(f"replica {self.name} received a write from {write.node} too early")
         self.delivered[write.node] = self.delivered.get(write.node, 0) + 1
-        kept = latest(LwwRegister(self.status, self.stamp), write.register)
-        if kept is write.register:
-            self._put(kept.value)
-            self.stamp = kept.stamp
+        winner = latest(LwwRegister(self.status, self.stamp), write.register)
+        if winner is write.register:
+            self._put(winner.value)
+            self.stamp = winner.stamp
 
     def _put(self, state: str) -> None:
         """Store a replicated state directly, without requiring a transition to it."""

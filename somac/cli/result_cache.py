@@ -143,9 +143,9 @@ def load_model_results() -> dict[str, Any]:
         return {}
 
 
-def store_model_results(answers: dict[str, Any]) -> None:
+def store_model_results(results: dict[str, Any]) -> None:
     """Save results for `load_model_results`, keeping the ENTRIES_MAX most recently used."""
-    items = list(answers.items())[-ENTRIES_MAX:]
+    items = list(results.items())[-ENTRIES_MAX:]
     text = json.dumps(dict(items))
     try:
         if len(text) < ENTRY_BYTES_MAX:

@@ -95,7 +95,7 @@ def _run(path: str, args: list[str], signal: str | None, record: bool, fresh: bo
         for hint in call.hints:
             print_stderr(f"  = hint: {hint}")
         return call.code
-    if fresh and not _set_data_aside():
+    if fresh and not _archive_data():
         return 1
     if isinstance(call, InteriorRun):
         return _run_interior(spec, call)
@@ -103,7 +103,7 @@ def _run(path: str, args: list[str], signal: str | None, record: bool, fresh: bo
     return _call(unit.program, spec, call, log_path_of(path) if recorded else None)
 
 
-def _set_data_aside() -> bool:
+def _archive_data() -> bool:
     from somart.errors import SomaError
     from somart.node.fresh_start import set_aside
 
@@ -188,15 +188,18 @@ def _each_progress(app: App) -> str:
     return "" if counts is None else "each: {:,} of {:,} items stored".format(*counts)
 
 
-def _report_foreign_syntax(program: Program, place: Location | None) -> None:
+def _report_foreign_syntax(program: Program, failure_location: Location | None) -> None:
     """Print the hints that `check` has for the failing line.
 
     Foreign words such as `None` and `and` parse as undefined names, so they fail only at run time.
     """
-    if place is None or Path(place.file).name != Path(program.source.path).name:
+    if (
+        failure_location is None
+        or Path(failure_location.file).name != Path(program.source.path).name
+    ):
         return
     for found in foreign_syntax_warnings(program):
-        if found.span is not None and found.span.line == place.line:
+        if found.span is not None and found.span.line == failure_location.line:
             print_hint(found)
 
 

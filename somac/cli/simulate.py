@@ -156,9 +156,9 @@ def _check_picks(settings: SimulationSettings, seeds: range) -> None:
 
     beyond = [number for number in settings.only_calls or () if number >= settings.calls]
     if beyond:
-        there = f"c0-{settings.calls - 1}" if settings.calls else "none"
+        valid = f"c0-{settings.calls - 1}" if settings.calls else "none"
         raise InvalidSimulateOptions(
-            f"--only: there is no call c{min(beyond)}; valid calls: {there} (--calls)"
+            f"--only: there is no call c{min(beyond)}; valid calls: {valid} (--calls)"
         )
     for seed in seeds if settings.only_faults else ():
         drawn = {fault.number for fault in faults_of(replace(settings, seed=seed))}
@@ -219,7 +219,7 @@ def _rules(section: Any) -> StateMachineRules:
     after = section.get("after", {})
     return StateMachineRules(
         frozenset(section.get("never", ())),
-        {state: frozenset(demands.get("never", ())) for state, demands in after.items()},
+        {state: frozenset(properties.get("never", ())) for state, properties in after.items()},
     )
 
 
@@ -279,9 +279,9 @@ def _explain(
     with progress(lambda: f"minimising: run {minimiser.runs}"):
         least = minimiser.minimise()
     calls = least.settings.only_calls
-    kept = least.settings.calls if calls is None else len(calls)
+    call_count = least.settings.calls if calls is None else len(calls)
     print_stderr(
-        f"minimised in {minimiser.runs} runs to {len(least.faults)} faults and {kept} calls:"
+        f"minimised in {minimiser.runs} runs to {len(least.faults)} faults and {call_count} calls:"
     )
     for fault in least.faults:
         print_stdout(f"  {fault.at / 1000:.3f} s: {fault}")

@@ -19,7 +19,7 @@ from .process_setup import INTERRUPTED
 from .terminal import print_error, print_stdout
 
 REFRESH_SECONDS = 2.0
-_ANSWER_SECONDS = 10.0
+_RESPONSE_SECONDS = 10.0
 _CLEAR = "\x1b[H\x1b[J"
 _SHOWN = 15
 
@@ -47,12 +47,12 @@ def top(address: str, as_json: bool) -> int:
 
 def show(address: str, entity: str, as_json: bool) -> int:
     """Run `soma show HOST:PORT ENTITY`: print an entity's state, history and transitions."""
-    answer = _fetch(address, f"entity/{quote(entity, safe='')}")
-    if answer is None:
+    reply = _fetch(address, f"entity/{quote(entity, safe='')}")
+    if reply is None:
         return 1
-    found = answer["found"]
+    found = reply["found"]
     if as_json:
-        print_stdout(json.dumps(answer, ensure_ascii=False))
+        print_stdout(json.dumps(reply, ensure_ascii=False))
     elif found:
         print_stdout("\n\n".join("\n".join(entity_lines(one)) for one in found))
     else:
@@ -73,8 +73,8 @@ def _fetch(address: str, page: str) -> Any:
     """Return the JSON of a `/__soma/` endpoint. Print an error and return None on failure."""
     opener = node_opener(address)
     try:
-        with opener.open(f"http://{address}/__soma/{page}", timeout=_ANSWER_SECONDS) as answer:
-            return json.load(answer)
+        with opener.open(f"http://{address}/__soma/{page}", timeout=_RESPONSE_SECONDS) as reply:
+            return json.load(reply)
     except urllib.error.HTTPError as error:
         error.close()
         if error.code == 403:
@@ -113,9 +113,9 @@ def state_lines(state: Json) -> Iterator[str]:
     yield from _table(rows)
     if state["lifecycles"]:
         yield ""
-    for life in state["lifecycles"]:
-        counts = ", ".join(f"{one['name']} {one['count']:,}" for one in life["states"])
-        yield f"{life['cell']}.{life['name']}: {counts}"
+    for machine in state["lifecycles"]:
+        counts = ", ".join(f"{one['name']} {one['count']:,}" for one in machine["states"])
+        yield f"{machine['cell']}.{machine['name']}: {counts}"
     if len(state["nodes"]) > 1:
         yield "\nnodes: " + ", ".join(f"{one['id']} {one['status']}" for one in state["nodes"])
 

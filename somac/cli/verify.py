@@ -78,76 +78,76 @@ class VerifyOutput(NamedTuple):
         return int(self.failed or (strict and self.is_inconclusive))
 
 
-def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
+def verify_files(paths: Sequence[str], options: Wanted) -> int:
     """Run `soma verify` on `paths` and return the exit code.
 
     Return 1 if a property fails, if one is inconclusive under `--strict`, or if the requested tests
     cannot be written.
     """
-    if wanted.tests is not None and len(paths) > 1:
+    if options.tests is not None and len(paths) > 1:
         report_error("--emit-tests takes one file at a time")
         return 1
-    form = wanted.form(paths[0])
-    if len(paths) == 1 and wanted.tests is None:
-        found = load_cached(paths[0], _key(form, wanted), whole=True)
+    form = options.form(paths[0])
+    if len(paths) == 1 and options.tests is None:
+        found = load_cached(paths[0], _key(form, options), whole=True)
         if isinstance(found, list) and len(found) == 3:
-            return _show(VerifyOutput(*found), form, wanted)
-    if not wanted.deep:
-        return with_deep_stack(partial(_verify, paths, form, wanted))
+            return _show(VerifyOutput(*found), form, options)
+    if not options.deep:
+        return with_deep_stack(partial(_verify, paths, form, options))
     from .verify_deep import DeepExploration
 
-    night = DeepExploration()
-    with night.interruptible():
-        code = with_deep_stack(partial(_verify, paths, form, wanted, night))
-    if night.stopped:
+    exploration = DeepExploration()
+    with exploration.interruptible():
+        code = with_deep_stack(partial(_verify, paths, form, options, exploration))
+    if exploration.stopped:
         print_stderr(
-            f"interrupted after {night.progress_text}: results for data properties are partial"
+            f"interrupted after {exploration.progress_text}: data property results are partial"
         )
-    return code or INTERRUPTED * night.stopped
+    return code or INTERRUPTED * exploration.stopped
 
 
-def _key(form: str, wanted: Wanted) -> str:
+def _key(form: str, options: Wanted) -> str:
     """Return the cache key. The summary page does not depend on `--strict` or terminal colors."""
-    words = ["verify", form, "deep" * wanted.deep, solver_fingerprint()]
+    words = ["verify", form, "deep" * options.deep, solver_fingerprint()]
     if form != PAGE:
-        words += ["strict" * wanted.strict, "colour" * use_colour(), "tty" * sys.stdout.isatty()]
+        words += ["strict" * options.strict, "colour" * use_colour(), "tty" * sys.stdout.isatty()]
     return " ".join([*words, "plain" * ("NO_COLOR" in os.environ)])
 
 
 def _verify(
-    paths: Sequence[str], form: str, wanted: Wanted, night: DeepExploration | None = None
+    paths: Sequence[str], form: str, options: Wanted, exploration: DeepExploration | None = None
 ) -> int:
-    if night is None:
+    if exploration is None:
         gc.disable()  # nothing is freed before exit; saves 25% of the time on large state machines
     try:
-        with progress(night or "verifying"):
-            run = _VerifyRun(paths, quiet=form == PAGE, night=night)
-            report = run.report(wanted)
+        with progress(exploration or "verifying"):
+            run = _VerifyRun(paths, quiet=form == PAGE, exploration=exploration)
+            report = run.report(options)
     finally:
         gc.freeze()  # otherwise the next allocation would trigger a full collection
         gc.enable()
     if report is None:
         return 1
     found = VerifyOutput(not report.passed, report.has_warnings, run.shown(report, form))
-    if len(paths) == 1 and run.sources is not None and not (night and night.stopped):
+    if len(paths) == 1 and run.sources is not None and not (exploration and exploration.stopped):
         store_cached(
             paths[0],
-            _key(form, wanted),
+            _key(form, options),
             run.sources,
             [found.failed, found.is_inconclusive, found.shown],
             True,
         )
-    code = _show(found, form, wanted)
-    if wanted.tests is not None and not _emit(report, Path(paths[0]), Path(wanted.tests)):
+    code = _show(found, form, options)
+    if options.tests is not None and not _emit(report, Path(paths[0]), Path(options.tests)):
         return 1
     return code
 
 
-def _show(found: VerifyOutput, form: str, wanted: Wanted) -> int:
+def _show(found: VerifyOutput, form: str, options: Wanted) -> int:
     if form == PAGE:
         from .verify_summary import print_summary, summary_from_json
 
-        if not print_summary(summary_from_json(found.shown), wanted.explain):
+        if not print_summary(summary_from_json(found.shown), options.explain):
             return 1
     else:
         for out, err in found.shown:
@@ -155,23 +155,23 @@ def _show(found: VerifyOutput, form: str, wanted: Wanted) -> int:
             sys.stdout.flush()
             sys.stderr.write(err)
             sys.stderr.flush()
-    return found.code(wanted.strict)
+    return found.code(options.strict)
 
 
 class _VerifyRun:
     """One verification of a set of files. If `quiet`, only errors are printed."""
 
     def __init__(
-        self, paths: Sequence[str], quiet: bool, night: DeepExploration | None = None
+        self, paths: Sequence[str], quiet: bool, exploration: DeepExploration | None = None
     ) -> None:
         self.paths = paths
         self.quiet = quiet
-        self.night = night
-        self.said: list[str] = []  # printed on stderr before the report
+        self.exploration = exploration
+        self.preamble: list[str] = []  # printed on stderr before the report
         self.mistakes: list[str] = []
         self.sources: list[str] | None = None  # input files; None if the result is uncacheable
 
-    def report(self, wanted: Wanted) -> VerifyReport | None:
+    def report(self, options: Wanted) -> VerifyReport | None:
         """Return the report on the files, or None if one of them or the manifest cannot be read."""
         from dataclasses import replace  # slow to import, and not needed on a cache hit
 
@@ -186,13 +186,13 @@ class _VerifyRun:
 
         programs = []
         for path in self.paths:
-            self.say(f"Verifying {path}...")
+            self.log(f"Verifying {path}...")
             loaded = load(path)
-            if self.wrong(loaded.diagnostics) or loaded.program is None:
+            if self.has_errors(loaded.diagnostics) or loaded.program is None:
                 return None
             programs.append(loaded.program)
         manifest, about_manifest = load_manifest(self.paths[0])
-        if self.wrong([_as_error(found) for found in about_manifest]):
+        if self.has_errors([_as_error(found) for found in about_manifest]):
             return None
         runnable: list[Program] = []
         broken: list[Program] = []  # have check errors, so cannot be explored
@@ -200,40 +200,40 @@ class _VerifyRun:
             errors = [d for d in check(program, manifest) if d.severity is Severity.ERROR]
             if errors:  # verification continues, since it does not compile the program
                 text = f"`soma check` finds {len(errors)} error{'s' if len(errors) > 1 else ''}"
-                self.say(f"{text} in {path}")
+                self.log(f"{text} in {path}")
                 self.mistakes.append(f"{text} in {path}: {errors[0].message}")
             (broken if errors else runnable).append(program)
         with model_cache() as memory:
             report = verify(programs, manifest, _runtime_supports, memory)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
             # `quiet` keeps the numbering of the summary the same when it is piped
-            calls = wanted.strict or wanted.deep or self.quiet
+            calls = options.strict or options.deep or self.quiet
             calls = calls or _reports_as_on_terminal(self.paths[0])
-            budget = self.night.begin() if self.night and runnable else None
+            budget = self.exploration.begin() if self.exploration and runnable else None
             with model_cache() as memory:
                 for program in runnable:
                     report = with_verdicts(report, program, manifest, budget, calls, memory)
             for program in broken:
                 report = without_verdicts(report, program, manifest)
-        if self.wrong(report.diagnostics):
+        if self.has_errors(report.diagnostics):
             return None
         self.sources = _sources(programs)
-        if len(programs) == len(runnable) == 1 and not self.night:
+        if len(programs) == len(runnable) == 1 and not self.exploration:
             store_verdicts(self.paths[0], programs[0], manifest, summary(report))
         return replace(report, diagnostics=(*about_manifest, *report.diagnostics))
 
-    def say(self, text: str) -> None:
-        self.said.append(f"{text}\n")
+    def log(self, text: str) -> None:
+        self.preamble.append(f"{text}\n")
 
-    def wrong(self, diagnostics: Sequence[Diagnostic]) -> bool:
+    def has_errors(self, diagnostics: Sequence[Diagnostic]) -> bool:
         """Return whether there is an error. If so, print the diagnostics; else queue them."""
         from ..frontend.diagnostic_renderer import render
         from ..frontend.diagnostics import Severity
 
         if any(found.severity is Severity.ERROR for found in diagnostics):
-            sys.stderr.write("" if self.quiet else "".join(self.said))
+            sys.stderr.write("" if self.quiet else "".join(self.preamble))
             return report_diagnostics(diagnostics)
-        self.said += [f"{render(found, colour=use_colour())}\n" for found in diagnostics]
+        self.preamble += [f"{render(found, colour=use_colour())}\n" for found in diagnostics]
         return False
 
     def shown(self, report: VerifyReport, form: str) -> Any:
@@ -243,13 +243,13 @@ class _VerifyRun:
             from .verify_summary import summary_from_report
 
             return summary_from_report(summarize_report(report), self.mistakes)
-        return _parts(report, "".join(self.said), form == JSON)
+        return _parts(report, "".join(self.preamble), form == JSON)
 
 
-def _parts(report: VerifyReport, said: str, as_json: bool) -> list[list[str]]:
+def _parts(report: VerifyReport, preamble: str, as_json: bool) -> list[list[str]]:
     from ..verify import json_report, text_report
 
-    before = said + "".join(f"{line}\n" for line in text_report.headlines(report))
+    before = preamble + "".join(f"{line}\n" for line in text_report.headlines(report))
     text = json_report.json_report(report) if as_json else ""
     if report.is_empty:
         return [["", before], [text, "No state machines found.\n"]]

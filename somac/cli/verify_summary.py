@@ -71,17 +71,17 @@ def summary_from_json(data: list[Any]) -> VerifySummary:
     return VerifySummary(machines, [SummaryEntry(*entry) for entry in entries], *others)
 
 
-def summary_from_report(told: ReportSummary, mistakes: Sequence[str] = ()) -> VerifySummary:
+def summary_from_report(summary: ReportSummary, mistakes: Sequence[str] = ()) -> VerifySummary:
     """Build the summary of a report.
 
     Equal problems are listed once. A property refers to the problem that describes it.
     """
-    spoken = {f.sentence for f in told.findings if f.status != "pass" and not f.demand}
+    reported = {f.sentence for f in summary.findings if f.status != "pass" and not f.demand}
     numbers: dict[tuple[object, ...], int] = {}
     entries = []
-    for entry in map(_entry, told.findings):
+    for entry in map(_entry, summary.findings):
         problem = entry.status, entry.sentence, entry.place, *entry.calls
-        if entry.status == "pass" or (entry.demand and entry.sentence in spoken):
+        if entry.status == "pass" or (entry.demand and entry.sentence in reported):
             entries.append(entry)
         elif problem not in numbers:
             numbers[problem] = len(numbers) + 1
@@ -93,7 +93,7 @@ def summary_from_report(told: ReportSummary, mistakes: Sequence[str] = ()) -> Ve
         entry if entry.number or entry.see else entry._replace(see=separate.get(entry.sentence, 0))
         for entry in entries
     ]
-    return VerifySummary(told.machines, entries, told.hints, told.fine, mistakes)
+    return VerifySummary(summary.machines, entries, summary.hints, summary.fine, mistakes)
 
 
 def _entry(finding: Finding) -> SummaryEntry:
@@ -185,10 +185,10 @@ class SummaryRenderer:
             yield f"… and {len(machines) - MACHINES_MAX} more state machines"
 
     def properties(self, properties: Sequence[SummaryEntry], with_remarks: bool) -> Iterator[str]:
-        kept = [entry for entry in properties if entry.status == "pass"]
-        silent = {id(entry) for entry in kept[PROPERTIES_MAX:]}
+        passed = [entry for entry in properties if entry.status == "pass"]
+        hidden = {id(entry) for entry in passed[PROPERTIES_MAX:]}
         for entry in properties:
-            if id(entry) not in silent:
+            if id(entry) not in hidden:
                 number = entry.number or entry.see
                 notes = filter(None, [entry.verdict, f"see{HARD}{number}" * bool(number)])
                 extent = f", {entry.extent}" if entry.extent else ""
@@ -198,8 +198,8 @@ class SummaryRenderer:
                 for label, text in entry.remarks if with_remarks else ():
                     if label in BRIEF_REMARKS:
                         yield from self.wrapped(f"{label}: {text}", "      ")
-        if silent:
-            yield from self.marked("pass", f"and {len(silent)} more", "")
+        if hidden:
+            yield from self.marked("pass", f"and {len(hidden)} more", "")
 
     def problem(self, entry: SummaryEntry) -> Iterator[str]:
         """Yield a problem's number, description and source line."""
@@ -285,12 +285,12 @@ def print_summary(page: VerifySummary, explain: int | None) -> bool:
     layout = SummaryRenderer(width, sys.stdout.isatty() and "NO_COLOR" not in os.environ)
     lines: Iterable[str] = layout.lines(page)
     if explain is not None:
-        asked = [entry for entry in page.problems if entry.number == explain]
-        if not asked:
-            there = f"there are {len(page.problems)}" if page.problems else "there are none"
-            print_error(f"--explain {explain}: no such problem; {there}")
+        selected = [entry for entry in page.problems if entry.number == explain]
+        if not selected:
+            available = f"there are {len(page.problems)}" if page.problems else "there are none"
+            print_error(f"--explain {explain}: no such problem; {available}")
             return False
-        lines = layout.render_problem(asked[0])
+        lines = layout.render_problem(selected[0])
     sys.stdout.write("".join(f"{line}\n" for line in lines))
     return True
 
@@ -299,8 +299,8 @@ def truncate_line(text: str, room: int) -> str:
     """Truncate a source line at a space if it is longer than `room`."""
     if len(text) <= room:
         return text
-    kept = text[: max(room - 1, 0)].rpartition(" ")[0]
-    return f"{kept}…" if kept else ""
+    passed = text[: max(room - 1, 0)].rpartition(" ")[0]
+    return f"{passed}…" if passed else ""
 
 
 def pluralize(number: int, what: str) -> str:

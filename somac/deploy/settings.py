@@ -162,10 +162,10 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
             if is_replicated(cell, names):
                 encrypted |= "encrypted" in names
             elif "persistent" in names:
-                way_out = "remove `local`" if "local" in names else "give its cell `scale`"
+                remedy = "remove `local`" if "local" in names else "give its cell `scale`"
                 raise ValueError(
                     f"slot '{cell.name}.{slot.name}' is stored on a node's disk, and stateless "
-                    f"nodes have none: {way_out}, or make it [ephemeral]"
+                    f"nodes have none: {remedy}, or make it [ephemeral]"
                 )
     facts = replace(facts, postgres=True, encrypted=encrypted)
     return replace(facts, memory_bytes=facts.workers * facts.memory_bytes)

@@ -52,9 +52,9 @@ def _format(source: Source) -> FormatResult:
         parsed = parse(source, scanned)
         if parsed.module is None or scanned is None:
             return FormatResult(None, parsed.diagnostics)
-        pieces = split_tokens(parsed.module, scanned)
+        tokens = split_tokens(parsed.module, scanned)
         try:
-            text, settled = lay_out(pieces, assign_roles(parsed.module, pieces))
+            text, settled = lay_out(tokens, assign_roles(parsed.module, tokens))
         except UncoveredToken:
             return FormatResult(source.text)
         if settled or text == source.text:

@@ -28,11 +28,11 @@ _OPEN = OPENERS.keys() | {"|>"}  # Tokens that may have to stay expanded.
 _FEW = 2  # Maximum number of items before a last item that expands on their line.
 
 
-def lay_out(pieces: FormatTokens, marks: TokenRoles) -> tuple[str, bool]:
+def lay_out(tokens: FormatTokens, marks: TokenRoles) -> tuple[str, bool]:
     """Return the formatted source, and whether formatting it again would change nothing."""
-    layout = _LineBreaker(pieces, marks, Spacing(pieces, marks))
+    layout = _LineBreaker(tokens, marks, Spacing(tokens, marks))
     layout.program()
-    return pieces.newline.join(layout.out.lines), layout.out.settled
+    return tokens.newline.join(layout.out.lines), layout.out.settled
 
 
 class _LineBreaker:
@@ -42,28 +42,28 @@ class _LineBreaker:
     to reserve after it, and `depth` is the base indentation of new lines.
     """
 
-    def __init__(self, pieces: FormatTokens, marks: TokenRoles, spacing: Spacing) -> None:
-        self.pieces, self.marks, self.spacing = pieces, marks, spacing
-        self.words, self.partner = pieces.words, pieces.partner
-        self.blank, self.comma = spacing.blank, pieces.comma
+    def __init__(self, tokens: FormatTokens, marks: TokenRoles, spacing: Spacing) -> None:
+        self.tokens, self.marks, self.spacing = tokens, marks, spacing
+        self.words, self.partner = tokens.words, tokens.partner
+        self.blank, self.comma = spacing.blank, tokens.comma
         self.out = LineWriter()
         self.texts = [
             f"{' ' * blank}{word}{',' * comma}"
-            for blank, word, comma in zip(self.blank, pieces.words, self.comma, strict=True)
+            for blank, word, comma in zip(self.blank, tokens.words, self.comma, strict=True)
         ]
-        self.remarked = [
-            i for i, words in enumerate(zip(pieces.lead, pieces.rear, strict=True)) if any(words)
+        self.commented = [
+            i for i, words in enumerate(zip(tokens.lead, tokens.rear, strict=True)) if any(words)
         ]
-        if any(index and pieces.rear[index - 1] and pieces.lead[index] for index in self.remarked):
+        if any(index and tokens.rear[index - 1] and tokens.lead[index] for index in self.commented):
             self.out.settled = False  # Adjacent comments are read back as one.
-        for index in self.remarked:
-            lead, rear, comma = pieces.lead[index], pieces.rear[index], "," * self.comma[index]
+        for index in self.commented:
+            lead, rear, comma = tokens.lead[index], tokens.rear[index], "," * self.comma[index]
             self.texts[index] = f"{' ' * self.blank[index]}{lead}{self.words[index]}{rear}{comma}"
         self.width = [0, *accumulate(map(len, self.texts))]
         # Prefix sums, by token, of forced line breaks and of brackets that stay expanded.
-        ended = ["", *pieces.trails]
+        ended = ["", *tokens.trails]
         begins = [
-            trail != "" or above != () for trail, above in zip(ended, pieces.above, strict=False)
+            trail != "" or above != () for trail, above in zip(ended, tokens.above, strict=False)
         ]
         stays = [word in _OPEN and self._stays_open(i) for i, word in enumerate(self.words)]
         self.breaks = [0, *accumulate(begins)]
@@ -72,7 +72,7 @@ class _LineBreaker:
     def _stays_open(self, index: int) -> bool:
         word = self.words[index]
         if word == "|>":
-            return self.pieces.fresh[index]
+            return self.tokens.fresh[index]
         if index in self.spacing.opened:
             return True
         several = word == "{" and index not in self.marks.lists and index not in self.marks.rows
@@ -117,9 +117,9 @@ class _LineBreaker:
         """Write a range without breaking it, deferring its comments to the end of the line."""
         if first >= end:
             return
-        for comment in self.pieces.above[first]:
+        for comment in self.tokens.above[first]:
             self.out.above(comment.text)
-        self.pieces.above[first] = ()
+        self.tokens.above[first] = ()
         if end - first > 1 and not (self.joined(first, end) and self.in_order(first, end)):
             for index in range(first, end):
                 self.plain(index, index + 1)
@@ -128,33 +128,33 @@ class _LineBreaker:
                 self._postpone(first)
             text = "".join(self.texts[first:end])
             self.out.add(text[1:] if self.out.at_start and self.blank[first] else text)
-            if trail := self.pieces.trails[end - 1]:
+            if trail := self.tokens.trails[end - 1]:
                 self.out.remark(trail)
 
     def in_order(self, first: int, end: int) -> bool:
         """Return whether no comment in the range would overtake a deferred comment."""
-        if not (self.out.waiting and self.remarked):
+        if not (self.out.waiting and self.commented):
             return True
-        place = bisect_left(self.remarked, first)
-        return place == len(self.remarked) or self.remarked[place] >= end
+        position = bisect_left(self.commented, first)
+        return position == len(self.commented) or self.commented[position] >= end
 
     def _postpone(self, index: int) -> None:
         """Defer a token's block comments to the end of the line."""
-        lead, rear = self.pieces.lead[index].rstrip(), self.pieces.rear[index].lstrip()
+        lead, rear = self.tokens.lead[index].rstrip(), self.tokens.rear[index].lstrip()
         for comment in filter(None, (lead, rear)):
             self.out.remark(comment)
         self.texts[index] = f"{' ' * self.blank[index]}{self.words[index]}{',' * self.comma[index]}"
 
     def lead(self, index: int, depth: int, *, first: bool) -> None:
         """Start a line for a token, after writing the comments and blank lines above it."""
-        above = self.pieces.above[index]
-        self.pieces.above[index] = ()
+        above = self.tokens.above[index]
+        self.tokens.above[index] = ()
         self.out.start_line(depth)
-        for place, comment in enumerate(above):
-            if comment.apart and (place or not first):
+        for position, comment in enumerate(above):
+            if comment.apart and (position or not first):
                 self.out.blank_line()
             self.out.above(comment.text)
-        if self.pieces.apart[index] and (above or not first):
+        if self.tokens.apart[index] and (above or not first):
             self.out.blank_line()
 
     # --- Declarations and statements --------------------------------------------------------------
@@ -221,8 +221,8 @@ class _LineBreaker:
         word = self.words[start]
         if word in _LEADING and not self.spacing.opens_arguments(start + 1):
             return start + 1
-        place = start + (2 if word in ("let", "const") else 1)
-        return place + 1 if place < end and self.words[place] in _ASSIGNING else start
+        position = start + (2 if word in ("let", "const") else 1)
+        return position + 1 if position < end and self.words[position] in _ASSIGNING else start
 
     # --- Expressions ------------------------------------------------------------------------------
 
@@ -288,7 +288,7 @@ class _LineBreaker:
     def _opens_last(self, first: int, operators: list[int], end: int, tail: int) -> bool:
         """Return whether to expand the last operand's brackets instead of breaking the chain."""
         last = operators[-1]
-        if self.pieces.fresh[last] and self.words[last] == "|>":
+        if self.tokens.fresh[last] and self.words[last] == "|>":
             return False
         level = _LEVELS[self.words[last]]
         if level > _TIGHTER + 1 or 0 < level < _TIGHTER or level < 0 or len(operators) > 1:
@@ -389,8 +389,8 @@ class _LineBreaker:
 
     def close(self, closer: int, depth: int) -> None:
         """Write a closing bracket on its own line, indenting comments above it as contents."""
-        if self.pieces.above[closer]:
-            self.pieces.apart[closer] = False
+        if self.tokens.above[closer]:
+            self.tokens.apart[closer] = False
             self.lead(closer, depth + 1, first=closer == self.partner[closer] + 1)
         self.out.start_line(depth)
         self.plain(closer, closer + 1)

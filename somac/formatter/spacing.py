@@ -17,12 +17,12 @@ _CLOSE_AFTER = frozenset(["(", "[", ".", "..", "..."])
 class Spacing:
     """The spaces and commas between a program's tokens when they share a line."""
 
-    def __init__(self, pieces: FormatTokens, marks: TokenRoles) -> None:
-        self.words, self.marks = pieces.words, marks
-        self.rear, self.lead = pieces.rear, pieces.lead
-        self.parent = pieces.parent
-        self.opened = _expanded_brackets(pieces) - marks.parameters
-        self.comma = pieces.comma
+    def __init__(self, tokens: FormatTokens, marks: TokenRoles) -> None:
+        self.words, self.marks = tokens.words, marks
+        self.rear, self.lead = tokens.rear, tokens.lead
+        self.parent = tokens.parent
+        self.opened = _expanded_brackets(tokens) - marks.parameters
+        self.comma = tokens.comma
         self._put_commas()
         self.blank = [self._space_before(i) for i in range(len(self.words))]
 
@@ -118,15 +118,15 @@ class Spacing:
 _NOT_IN_NAMES = frozenset('"0123456789)]}?>')
 
 
-def _expanded_brackets(pieces: FormatTokens) -> set[int]:
+def _expanded_brackets(tokens: FormatTokens) -> set[int]:
     """Return the brackets that the author expanded with a newline after `{` or a trailing comma."""
     found = set()
-    for index, word in enumerate(pieces.words):
-        size = pieces.partner[index] - index - 1
+    for index, word in enumerate(tokens.words):
+        size = tokens.partner[index] - index - 1
         if word == "{":
-            opened = size > 0 and pieces.fresh[index + 1]
+            opened = size > 0 and tokens.fresh[index + 1]
         else:
-            opened = word in OPENERS and size > 1 and pieces.comma[index + size]
+            opened = word in OPENERS and size > 1 and tokens.comma[index + size]
         if opened:
             found.add(index)
     return found

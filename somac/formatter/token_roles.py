@@ -37,20 +37,20 @@ class UncoveredToken(Exception):
     """Part of the source is not represented in the syntax tree."""
 
 
-def assign_roles(module: n.Module, pieces: FormatTokens) -> TokenRoles:
+def assign_roles(module: n.Module, tokens: FormatTokens) -> TokenRoles:
     """Return the roles of the tokens that `module` was parsed from. Raises UncoveredToken."""
-    marker = _RoleAssigner(pieces)
+    marker = _RoleAssigner(tokens)
     marker.module(module)
     return marker.marks
 
 
 class _RoleAssigner:
-    def __init__(self, pieces: FormatTokens) -> None:
-        self.pieces = pieces
-        self.words = pieces.words
+    def __init__(self, tokens: FormatTokens) -> None:
+        self.tokens = tokens
+        self.words = tokens.words
         self.marks = TokenRoles()
-        self.at = {start: index for index, start in enumerate(pieces.starts)}
-        self.after = {end: index + 1 for index, end in enumerate(pieces.ends)}
+        self.at = {start: index for index, start in enumerate(tokens.starts)}
+        self.after = {end: index + 1 for index, end in enumerate(tokens.ends)}
         self.visitors = {
             n.Block: self.block,
             n.IfExpr: self.construct,
@@ -134,10 +134,10 @@ class _RoleAssigner:
 
     def inside(self, opener: int) -> list[int]:
         """Return the tokens directly inside a bracket."""
-        found, index, end = [], opener + 1, self.pieces.partner[opener]
+        found, index, end = [], opener + 1, self.tokens.partner[opener]
         while index < end:
             found.append(index)
-            index = max(index, self.pieces.partner[index]) + 1
+            index = max(index, self.tokens.partner[index]) + 1
         return found
 
     def route(self, node: n.Route) -> None:
@@ -175,7 +175,7 @@ class _RoleAssigner:
     def record(self, node: n.Node) -> None:
         end = self.after[node.span.end] - 1
         if self.words[end] == "}":
-            self.marks.lists.add(self.pieces.partner[end])
+            self.marks.lists.add(self.tokens.partner[end])
 
     def call(self, node: n.Call) -> None:
         if node.sugar:
@@ -183,7 +183,7 @@ class _RoleAssigner:
 
     def method(self, node: n.Method) -> None:
         if node.name == n.INDEX:
-            opener = self.pieces.partner[self.after[node.span.end] - 1]
+            opener = self.tokens.partner[self.after[node.span.end] - 1]
             self.marks.indexes.add(opener)
 
     def lambda_body(self, node: n.Lambda) -> n.Node:
@@ -258,7 +258,7 @@ class _RoleAssigner:
     def data_rule(self, node: n.DataRule) -> None:
         if node.annotations:  # other rules keep their released layout
             start = self.at[node.span.start]
-            self.marks.conditions[start] = self.pieces.partner[start + 2] + 1
+            self.marks.conditions[start] = self.tokens.partner[start + 2] + 1
 
     def migration(self, node: n.Migration) -> None:
         self.marks.bodies.add(self.brace(node))
@@ -280,7 +280,7 @@ class _RoleAssigner:
     def given(self, node: n.Given) -> None:
         end = self.after[node.span.end] - 1
         if self.words[end] == "}":
-            self.marks.lists.add(self.pieces.partner[end])
+            self.marks.lists.add(self.tokens.partner[end])
 
     def every(self, node: n.Every) -> None:
         if node.calendar is not None:
@@ -290,7 +290,7 @@ class _RoleAssigner:
     def glued(self, index: int) -> bool:
         """Return whether the token continues a single grammar token, such as `8Gi` or `02:30`."""
         before = self.words[index - 1][-1:]
-        touches = self.pieces.ends[index - 1] == self.pieces.starts[index]
+        touches = self.tokens.ends[index - 1] == self.tokens.starts[index]
         return touches and (before.isdigit() or before == ":") and self.words[index][0].isalnum()
 
     def property_test(self, node: n.PropertyTest) -> None:

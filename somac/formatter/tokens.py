@@ -51,10 +51,10 @@ class FormatTokens:
 
 def split_tokens(module: n.Module, scanned: ScanResult) -> FormatTokens:
     """Return the formatter's tokens for the scanned source of `module`."""
-    pieces = FormatTokens(scanned.text)
-    _TokenSplitter(pieces).run(_with_options(module, scanned))
-    _pair_brackets(pieces)
-    return pieces
+    output = FormatTokens(scanned.text)
+    _TokenSplitter(output).run(_with_options(module, scanned))
+    _pair_brackets(output)
+    return output
 
 
 _OPTION = re.compile(
@@ -73,26 +73,26 @@ def _with_options(module: n.Module, scanned: ScanResult) -> list[Token]:
                 ends[option.start(1)] = option.end(1)
     if not ends:
         return scanned.tokens
-    kept, end = [], 0
+    retained, end = [], 0
     for token in scanned.tokens:
         if token.start >= end:
             end = ends.get(token.start, token.end)
-            kept.append(Token(token.kind, token.start, end))
-    return kept
+            retained.append(Token(token.kind, token.start, end))
+    return retained
 
 
 class _TokenSplitter:
-    def __init__(self, pieces: FormatTokens) -> None:
-        self.pieces = pieces
+    def __init__(self, output: FormatTokens) -> None:
+        self.output = output
         self.lead = ""  # inline block comments before the next token
         self.above: tuple[Comment, ...] = ()
 
     def run(self, tokens: list[Token]) -> None:
-        pieces, text, end = self.pieces, self.pieces.text, 0
+        output, text, end = self.output, self.output.text, 0
         size = len(tokens) + 1
-        pieces.lead, pieces.rear, pieces.trails = [""] * size, [""] * size, [""] * size
-        pieces.comma, pieces.above = [False] * size, [()] * size
-        words, starts, ends = pieces.words, pieces.starts, pieces.ends
+        output.lead, output.rear, output.trails = [""] * size, [""] * size, [""] * size
+        output.comma, output.above = [False] * size, [()] * size
+        words, starts, ends = output.words, output.starts, output.ends
         fresh = apart = False
         for _, start, stop in tokens:
             if start != end and (gap := text[end:start]) != " ":
@@ -102,52 +102,52 @@ class _TokenSplitter:
                     apart = self.comments(end, start)
             end, word = stop, text[start:stop]
             if word == "," and words:
-                pieces.comma[len(words) - 1] = True
+                output.comma[len(words) - 1] = True
                 continue
             if self.lead or self.above:
                 self.attach_comments()
             words.append(word)
             starts.append(start)
             ends.append(stop)
-            pieces.fresh.append(fresh)
-            pieces.apart.append(apart)
+            output.fresh.append(fresh)
+            output.apart.append(apart)
             fresh = apart = False
         self.comments(end, len(text))
         self.attach_comments()
         words.append("")
         starts.append(len(text))
         ends.append(len(text))
-        pieces.fresh.append(True)
-        pieces.apart.append(False)
-        kept = len(words)  # Commas have no entries.
-        pieces.lead, pieces.rear = pieces.lead[:kept], pieces.rear[:kept]
-        pieces.trails, pieces.above = pieces.trails[:kept], pieces.above[:kept]
-        pieces.comma = pieces.comma[:kept]
+        output.fresh.append(True)
+        output.apart.append(False)
+        retained = len(words)  # Commas have no entries.
+        output.lead, output.rear = output.lead[:retained], output.rear[:retained]
+        output.trails, output.above = output.trails[:retained], output.above[:retained]
+        output.comma = output.comma[:retained]
 
     def attach_comments(self) -> None:
         """Attach the pending comments to the next token."""
-        place = len(self.pieces.words)
-        self.pieces.lead[place], self.pieces.above[place] = self.lead, self.above
+        place = len(self.output.words)
+        self.output.lead[place], self.output.above[place] = self.lead, self.above
         self.lead, self.above = "", ()
 
     def comments(self, start: int, stop: int) -> bool:
         """Assign the comments between two tokens, and return whether a blank line follows."""
-        text, pieces = self.pieces.text, self.pieces
-        place = len(pieces.words) - 1
+        text, output = self.output.text, self.output
+        place = len(output.words) - 1
         following = text[stop : stop + 1]
         runs = list(_comment_runs(text, start, stop))
         for index, run in enumerate(runs):
             last = index == len(runs) - 1
-            if run.lines == 0 and pieces.words and not (pieces.trails[place] or self.above):
-                opened = pieces.words[-1] in ("(", "[")
-                closes = following in CLOSERS and pieces.words[-1] not in OPENERS
+            if run.lines == 0 and output.words and not (output.trails[place] or self.above):
+                opened = output.words[-1] in ("(", "[")
+                closes = following in CLOSERS and output.words[-1] not in OPENERS
                 if run.to_end:
-                    pieces.trails[place] = f"{pieces.rear[place]} {run.text}".lstrip()
-                    pieces.rear[place] = ""
+                    output.trails[place] = f"{output.rear[place]} {run.text}".lstrip()
+                    output.rear[place] = ""
                 elif opened and last and following not in (",", ""):
                     self.lead += f"{run.text} "
                 elif not last or run.lines_after or closes or following in (",", ""):
-                    pieces.rear[place] += f" {run.text}"
+                    output.rear[place] += f" {run.text}"
                 else:
                     self.lead += f"{run.text} "
             elif last and not run.to_end and not run.lines_after and following not in _NO_LEAD:
@@ -203,12 +203,12 @@ def _comment_end(text: str, start: int) -> int:
     return position
 
 
-def _pair_brackets(pieces: FormatTokens) -> None:
+def _pair_brackets(output: FormatTokens) -> None:
     """Record each bracket's partner and each token's innermost enclosing bracket."""
     around = -1
     stack: list[int] = []
-    partner, parent = [-1] * len(pieces.words), pieces.parent
-    for index, word in enumerate(pieces.words):
+    partner, parent = [-1] * len(output.words), output.parent
+    for index, word in enumerate(output.words):
         if word in CLOSERS:
             partner[around], partner[index] = index, around
             around = stack.pop()
@@ -216,4 +216,4 @@ def _pair_brackets(pieces: FormatTokens) -> None:
         if word in OPENERS:
             stack.append(around)
             around = index
-    pieces.partner = partner
+    output.partner = partner

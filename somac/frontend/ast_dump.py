@@ -29,9 +29,9 @@ def _node(node: Node, label: str, depth: int, lines: list[str]) -> None:
             nested.append((attribute.name, value))
         else:
             plain.append(f"{attribute.name}={value!r}")
-    place = f" @{node.span.line}:{node.span.column}" if node.span.source.path else ""
+    location = f" @{node.span.line}:{node.span.column}" if node.span.source.path else ""
     head = f"{label}: " if label else ""
-    text = f"{head}{type(node).__name__}{place} {' '.join(plain)}".rstrip()
+    text = f"{head}{type(node).__name__}{location} {' '.join(plain)}".rstrip()
     lines.append("  " * depth + text)
     for name, value in nested:
         _value(value, name, depth + 1, lines)

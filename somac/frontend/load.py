@@ -196,16 +196,20 @@ def _file_or_folder(path: Path) -> Path:
 
 def _standard(folder: Path, name: str) -> Path:
     file = f"{name}.cell"
-    places = (folder / ".soma_env" / "stdlib", folder / "stdlib", Path("stdlib"))
-    for place in places:
-        if (place / file).exists():
-            return place / file
+    directories = (folder / ".soma_env" / "stdlib", folder / "stdlib", Path("stdlib"))
+    for directory in directories:
+        if (directory / file).exists():
+            return directory / file
     raise _ImportFailed("E033", f"stdlib module '{name}' not found")
 
 
 def _package(folder: Path, name: str) -> Path:
-    places = (folder / ".soma_env" / "packages", Path(".soma_env/packages"), folder / "packages")
-    for place in places:
-        if (place / name).exists():
-            return place / name
+    directories = (
+        folder / ".soma_env" / "packages",
+        Path(".soma_env/packages"),
+        folder / "packages",
+    )
+    for directory in directories:
+        if (directory / name).exists():
+            return directory / name
     raise _ImportFailed("E034", f"package '{name}' not installed (run `soma install`)")

@@ -17,7 +17,7 @@ from .projects import load_importers
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 
 NAME = re.compile(r"[A-Za-z_]\w*\Z", re.ASCII)
-_MEANT = re.compile(r"did you mean '([^']+)'")
+_SUGGESTION = re.compile(r"did you mean '([^']+)'")
 
 
 @dataclass(frozen=True)
@@ -53,17 +53,17 @@ def _token_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
 def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
     """Return a fix that applies the diagnostic's "did you mean" suggestion, if it has one."""
     text = " ".join(filter(None, (diagnostic.message, diagnostic.hint, diagnostic.fix)))
-    meant = _MEANT.search(text)
-    if meant is None or diagnostic.span is None or diagnostic.kind == "misspelt_type":
+    suggestion = _SUGGESTION.search(text)
+    if suggestion is None or diagnostic.span is None or diagnostic.kind == "misspelt_type":
         return None
     source, start = diagnostic.span.source.text, diagnostic.span.start
     wrong = re.search(r"'([^']+)'|: (\w+)", diagnostic.message)
     word = (wrong[1] or wrong[2]) if wrong else word_at(source, start)
-    place = source.find(word, start, max(diagnostic.span.end, start + 200))
-    if not word or place < 0:
+    offset = source.find(word, start, max(diagnostic.span.end, start + 200))
+    if not word or offset < 0:
         return None
-    edit = Edit(place, place + len(word), meant[1])
-    return QuickFix(f"replace '{word}' with '{meant[1]}'", (edit,))
+    edit = Edit(offset, offset + len(word), suggestion[1])
+    return QuickFix(f"replace '{word}' with '{suggestion[1]}'", (edit,))
 
 
 class CannotRename(Exception):

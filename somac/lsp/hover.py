@@ -93,9 +93,9 @@ def _state_transitions(program: Program, symbol: Symbol) -> list[str]:
     for cell in program.all_cells:
         for machine in sections(cell, n.Machine):
             if machine.name == symbol.owner:
-                arrows = machine.transitions
-                into = [arrow.source for arrow in arrows if arrow.target == symbol.name]
-                out = [a.target for a in arrows if a.source in (symbol.name, "*")]
+                edges = machine.transitions
+                into = [edge.source for edge in edges if edge.target == symbol.name]
+                out = [a.target for a in edges if a.source in (symbol.name, "*")]
                 start = ["(initial state)"] if machine.initial == symbol.name else []
                 return [
                     f"- from {_format_states([*start, *into])}",

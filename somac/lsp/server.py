@@ -83,8 +83,8 @@ class SomaServer(LanguageServer):
         self.proofs = VerificationCache()
         self.tidying = IdleGcScheduler()
         before = threading.stack_size(stack_bytes())  # deep nesting needs deep recursion
-        self.scholar = ThreadPoolExecutor(1, "soma-study", _start_thread)
-        self.scholar.submit(int).result()  # Start the thread while the stack size applies.
+        self.executor = ThreadPoolExecutor(1, "soma-study", _start_thread)
+        self.executor.submit(int).result()  # Start the thread while the stack size applies.
         threading.stack_size(before)
 
     # --- Documents --------------------------------------------------------------------------------
@@ -105,7 +105,7 @@ class SomaServer(LanguageServer):
         await asyncio.sleep(PAUSE_SECONDS)
         work = partial(analyze_document, document.path, document.text, self.unsaved())
         try:
-            found = await asyncio.get_running_loop().run_in_executor(self.scholar, work)
+            found = await asyncio.get_running_loop().run_in_executor(self.executor, work)
         finally:  # A cancelled analysis leaves garbage too.
             self.tidying.analyzed()
         document.take(found)
@@ -136,8 +136,8 @@ class SomaServer(LanguageServer):
     def offset(self, uri: str, position: lsp.Position) -> int:
         """Convert an LSP position to a character offset."""
         lines = _LINE.findall(self.documents[uri].text)
-        place = self.workspace.position_codec.position_from_client_units(lines, position)
-        return sum(map(len, lines[: place.line])) + place.character
+        converted = self.workspace.position_codec.position_from_client_units(lines, position)
+        return sum(map(len, lines[: converted.line])) + converted.character
 
     def range(self, source: Source, start: int, end: int) -> lsp.Range:
         """Convert offsets to an LSP range, in UTF-16 units unless the client chose otherwise."""
@@ -209,7 +209,7 @@ async def did_save(ls: SomaServer, params: lsp.DidSaveTextDocumentParams) -> Non
     document = await ls.analyzed(params.text_document.uri)
     if document.exact is not None:
         loop = asyncio.get_running_loop()
-        await loop.run_in_executor(ls.scholar, ls.proofs.renew, document.path, document.exact)
+        await loop.run_in_executor(ls.executor, ls.proofs.renew, document.path, document.exact)
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DID_CLOSE)
@@ -287,13 +287,13 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
         )
     try:
         work = partial(code_actions.rename_everywhere, *found, params.new_name, ls.unsaved())
-        places = await asyncio.get_running_loop().run_in_executor(ls.scholar, work)
+        occurrences = await asyncio.get_running_loop().run_in_executor(ls.executor, work)
     except code_actions.CannotRename as error:
         raise JsonRpcInvalidParams(str(error)) from error
     changes: dict[str, list[lsp.TextEdit]] = {}
-    for mention, text in places:
-        place = ls.location(mention)
-        changes.setdefault(place.uri, []).append(lsp.TextEdit(place.range, text))
+    for mention, text in occurrences:
+        converted = ls.location(mention)
+        changes.setdefault(converted.uri, []).append(lsp.TextEdit(converted.range, text))
     return lsp.WorkspaceEdit(changes=changes)
 
 
@@ -328,10 +328,12 @@ async def on_document_symbol(
     found = document.understood
 
     def shown(entry: OutlineEntry) -> lsp.DocumentSymbol:
-        place = ls.range(entry.span.source, entry.span.start, entry.span.end)
+        converted = ls.range(entry.span.source, entry.span.start, entry.span.end)
         kind = OUTLINE[entry.kind]
         below = [shown(child) for child in entry.below]
-        return lsp.DocumentSymbol(entry.name, kind, place, place, entry.detail, children=below)
+        return lsp.DocumentSymbol(
+            entry.name, kind, converted, converted, entry.detail, children=below
+        )
 
     return [] if found is None or found.program is None else [*map(shown, outline(found.program))]
 
@@ -342,10 +344,10 @@ async def on_code_lens(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.C
     program = document.exact.program if document.exact else None
     if program is None:
         return []
-    told = await asyncio.get_running_loop().run_in_executor(ls.scholar, code_lenses, program)
+    outcome = await asyncio.get_running_loop().run_in_executor(ls.executor, code_lenses, program)
     return [
         lsp.CodeLens(ls.range(span.source, span.start, span.start), lsp.Command(text, ""))
-        for span, text in told
+        for span, text in outcome
         if text and span.source.path == document.path
     ]
 

@@ -57,26 +57,26 @@ class SymbolIndex:
     """All occurrences of a program's symbols."""
 
     mentions: dict[Symbol, list[Occurrence]] = field(default_factory=lambda: defaultdict(list))
-    _places: dict[str, list[Occurrence]] = field(default_factory=lambda: defaultdict(list))
+    _by_path: dict[str, list[Occurrence]] = field(default_factory=lambda: defaultdict(list))
     _sorted: bool = False
 
     def note(self, mention: Occurrence) -> None:
         """Add an occurrence."""
         self.mentions[mention.symbol].append(mention)
-        self._places[mention.source.path].append(mention)
+        self._by_path[mention.source.path].append(mention)
         self._sorted = False
 
     def at(self, path: str, offset: int) -> Occurrence | None:
         """Return the occurrence that contains `offset` or ends there."""
         if not self._sorted:
-            for found in self._places.values():
+            for found in self._by_path.values():
                 found.sort(key=lambda mention: mention.start)
             self._sorted = True
-        places = self._places.get(path, [])
-        index = bisect_right(places, offset, key=lambda mention: mention.start) - 1
-        if index < 0 or places[index].end < offset:
+        occurrences = self._by_path.get(path, [])
+        index = bisect_right(occurrences, offset, key=lambda mention: mention.start) - 1
+        if index < 0 or occurrences[index].end < offset:
             return None
-        return places[index]
+        return occurrences[index]
 
     def named(self, name: str, kinds: Iterable[SymbolKind] = tuple(SymbolKind)) -> list[Symbol]:
         """Return the symbols with this name and one of `kinds`, in the order of indexing."""

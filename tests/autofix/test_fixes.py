@@ -49,13 +49,13 @@ def test_a_missing_handler_is_added_as_the_last_section() -> None:
     )
 
 
-def test_a_cell_on_one_line_stays_on_it() -> None:
+def test_single_line_cell_keeps_its_layout() -> None:
     text = "cell A { face { signal f() } } // after"
     wanted = 'cell A { face { signal f() } on f() { return map("status", "ok") } } // after'
     assert fixed(text) == wanted
 
 
-def test_line_ends_and_indentation_are_the_files_own() -> None:
+def test_line_endings_and_indentation_are_preserved() -> None:
     text = "cell A {\r\n\tface {\r\n\t\tsignal f()\r\n\t}\r\n}\r\n"
     added = '\r\n\ton f() {\r\n\t\treturn map("status", "ok")\r\n\t}\r\n}\r\n'
     assert fixed(text) == text.removesuffix("}\r\n") + added
@@ -80,13 +80,13 @@ def test_an_await_needs_no_handler_and_a_tool_does() -> None:
         ("[ephemeral, capacity(9)]", "[ephemeral, capacity(9)]"),
     ],
 )
-def test_the_contradicting_property_goes(before: str, after: str) -> None:
+def test_conflicting_property_is_removed(before: str, after: str) -> None:
     text = "cell A { memory { s: Map<String, Int> %s } on f() { 1 } }"
     assert fixed(text % before) == text % after
     assert "E101" not in codes(text % after)
 
 
-def test_a_duplicate_signal_goes_with_its_line_and_leaves_comments() -> None:
+def test_duplicate_signal_is_removed_and_comments_are_preserved() -> None:
     face = "cell A {\n    face {\n        signal f(a: Int)\n%s    }\n    on f(a: Int) { a }\n}\n"
     assert fixed(face % "        signal f(a: Int)\n") == face % ""
     assert fixed(face % "        signal f(a: Int) // once more\n") == face % (
@@ -105,7 +105,7 @@ def test_cells_of_an_interior_are_repaired_too() -> None:
     assert '\n\n            on f() {\n                return map("status", "ok")\n' in fixed(text)
 
 
-def test_fixing_twice_changes_nothing_more() -> None:
+def test_fix_is_idempotent() -> None:
     text = (
         "cell A { face { signal f() signal f() }"
         " memory { s: Map [ephemeral, persistent, retain(5d)] } }"
@@ -128,7 +128,7 @@ PROPERTIES = st.lists(NAMES | st.sampled_from(["versioned", "capacity(3)"]), min
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(PROPERTIES, st.sampled_from([", ", " ", ",\n  // why\n  "]), st.lists(NAMES, max_size=4))
-def test_every_list_of_properties_ends_without_contradiction(
+def test_all_property_conflicts_are_resolved(
     properties: list[str], separator: str, signals: list[str]
 ) -> None:
     face = " ".join(f"signal {name}_x(a: Int)" for name in signals)
@@ -155,7 +155,7 @@ def wrong(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.slow
-def test_the_command_says_what_it_did_and_checks_again(
+def test_fix_reports_its_changes_and_rechecks(
     wrong: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert invoke(["fix", "app.cell"]) == 0
@@ -172,7 +172,9 @@ def test_the_command_says_what_it_did_and_checks_again(
     assert not list(wrong.parent.glob(".*.part"))
 
 
-def test_json_lists_fixes_and_what_remains(wrong: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_json_lists_fixes_and_remaining_errors(
+    wrong: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert invoke(["fix", "app.cell", "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     assert report["applied"] == 2
@@ -183,7 +185,9 @@ def test_json_lists_fixes_and_what_remains(wrong: Path, capsys: pytest.CaptureFi
     assert report["remaining"]["passed"] is True
 
 
-def test_errors_that_remain_do_not_fail_it(wrong: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_remaining_errors_do_not_change_the_exit_code(
+    wrong: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     wrong.write_text("cell A { memory { s: Map s: Map } on f() { 1 } }", "utf-8")
     assert invoke(["fix", "app.cell"]) == 0
     assert "error: duplicate memory slot 's' in cell 'A'" in capsys.readouterr().out
@@ -196,7 +200,7 @@ def test_an_invalid_program_is_untouched(wrong: Path) -> None:
     assert invoke(["fix", "missing.cell"]) == 1
 
 
-def test_permissions_and_links_stay(wrong: Path) -> None:
+def test_permissions_and_symlinks_are_preserved(wrong: Path) -> None:
     wrong.chmod(0o640)
     link = wrong.parent / "link.cell"
     link.symlink_to(wrong)

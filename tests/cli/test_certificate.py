@@ -59,7 +59,7 @@ CHANGES: list[tuple[str, Callable[[Path], object], str]] = [
 
 
 @pytest.mark.parametrize(("what", "alter", "message"), CHANGES, ids=[c[0] for c in CHANGES])
-def test_each_change_is_named(
+def test_each_modification_is_reported(
     package: Path, what: str, alter: Callable[[Path], object], message: str
 ) -> None:
     assert mismatch(package) is None
@@ -69,14 +69,14 @@ def test_each_change_is_named(
     assert message in found
 
 
-def test_files_to_serve_and_the_layout_of_the_certificate_may_change(package: Path) -> None:
+def test_static_files_and_certificate_formatting_may_change(package: Path) -> None:
     change(package, "static/page.html")
     path = package / "certificate.json"
     path.write_text(json.dumps(json.loads(path.read_text("utf-8")), sort_keys=True), "utf-8")
     assert mismatch(package) is None
 
 
-def test_the_seal_covers_what_json_cannot_tell_apart() -> None:
+def test_seal_distinguishes_values_that_json_conflates() -> None:
     whole = seal_certificate({"pair": (1, "é"), "ways": {1: None}}, {"a.py": b"x"})
     assert json.loads(json.dumps(whole))["files"] == {"a.py": digest(b"x")}
     assert seal(json.loads(json.dumps(whole))) == whole["seal"]

@@ -90,7 +90,7 @@ def test_values_round_trip(package: tuple[ModuleType, Server]) -> None:
 
 
 @pytest.mark.slow
-def test_rejections_say_what_is_wrong(package: tuple[ModuleType, Server]) -> None:
+def test_rejections_include_the_reason(package: tuple[ModuleType, Server]) -> None:
     client, server = package
     with client.Client(server.url) as shop:
         with pytest.raises(client.ServiceError, match="404: no order x") as missing:
@@ -112,7 +112,7 @@ def test_rejections_say_what_is_wrong(package: tuple[ModuleType, Server]) -> Non
 
 
 @pytest.mark.slow
-def test_a_key_says_who_calls(package: tuple[ModuleType, Server]) -> None:
+def test_api_key_identifies_the_caller(package: tuple[ModuleType, Server]) -> None:
     client, server = package
     shown, key = new_key("till", ["clerk"])
     add_to_file(Path(str(client.__file__)).parents[1] / "api.keys", key)
@@ -152,9 +152,7 @@ def test_threads_asyncio_and_trio(package: tuple[ModuleType, Server]) -> None:
 
 
 @pytest.mark.slow
-def test_a_type_checker_sees_a_wrong_call(
-    package: tuple[ModuleType, Server], tmp_path: Path
-) -> None:
+def test_mypy_detects_an_invalid_call(package: tuple[ModuleType, Server], tmp_path: Path) -> None:
     client, _ = package
     script = tmp_path / "use.py"
     script.write_text(

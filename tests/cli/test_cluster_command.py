@@ -29,7 +29,7 @@ def test_usage_errors(words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
 
 
 @pytest.mark.slow
-def test_half_of_the_tls_files_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
+def test_incomplete_tls_options_are_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["cluster", "status", "localhost:9", "--tls-cert", "x.pem"]) == 2
     assert "TLS needs all of" in capsys.readouterr().err
 
@@ -53,7 +53,7 @@ class Readerless(io.StringIO):
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
 
-def test_a_tail_ends_silently_when_nobody_reads_it(
+def test_tail_exits_silently_on_a_broken_pipe(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     class Chatty:
@@ -120,5 +120,5 @@ def seen(alive: int, voters: int, leader: str | None = "n1") -> dict[str, Any]:
         (seen(2, 0), "2 of 3: accepting writes; unavailable nodes will catch up"),
     ],
 )
-def test_the_verdict_comes_first(status: dict[str, Any], said: str) -> None:
+def test_status_starts_with_a_health_summary(status: dict[str, Any], said: str) -> None:
     assert health_summary(status) == said

@@ -39,7 +39,7 @@ def test_run_takes_arguments_and_a_handler(soma, cell) -> None:
     assert soma("run", path, "--jit").out == "hello\n42\n"
 
 
-def test_run_wants_a_double_dash_before_negative_arguments(soma, cell) -> None:
+def test_run_requires_a_double_dash_before_negative_arguments(soma, cell) -> None:
     assert soma("run", cell(HELLO), "-4").code == 2
 
 
@@ -53,7 +53,7 @@ def test_run_reports_an_error_with_its_location(soma, cell) -> None:
     assert lines[3] == "3 |         1 / 0"
 
 
-def test_run_of_nothing_runnable(soma, cell) -> None:
+def test_run_without_a_runnable_cell(soma, cell) -> None:
     done = soma("run", cell("cell type T { variants { A } }"))
     assert (done.err, done.code) == ("error: no runnable cell found\n", 1)
 
@@ -64,7 +64,7 @@ def test_an_unknown_signal(soma, cell) -> None:
     assert done.code == 1
 
 
-def test_a_wrong_call_from_the_command_line_says_what_can_be_called(soma, cell) -> None:
+def test_invalid_call_lists_the_available_handlers(soma, cell) -> None:
     path = cell(HELLO)
     known = "  = hint: cell 'Main' handles run(), twice(n)"
     for args in (["nope"], ["twice"], ["twice", "1", "2"], ["--signal", "nope"]):
@@ -83,7 +83,7 @@ def test_slots_survive_between_runs(soma, cell) -> None:
     assert [soma("run", path).out for _ in range(3)] == ["1\n", "2\n", "3\n"]
 
 
-def test_deep_recursion_is_an_error_of_the_program_not_of_the_process(soma, cell) -> None:
+def test_deep_recursion_raises_a_program_error(soma, cell) -> None:
     done = soma(
         "run", cell("cell Main { on run() { down(0) } on down(n: Int) { 1 + down(n + 1) } }")
     )
@@ -105,7 +105,7 @@ def test_at_least_512_activations_work(soma, cell) -> None:
     assert soma("run", cell(source)).out == "510\n"
 
 
-def test_native_recursion_goes_deep(soma, cell) -> None:
+def test_native_handlers_support_deep_recursion(soma, cell) -> None:
     source = (
         "cell Main { on run() { sum(20000) }"
         " on sum(n: Int) [native] { if n == 0 { return 0 } return n + sum(n - 1) } }"
@@ -118,7 +118,7 @@ def test_huge_integers_print(soma, cell) -> None:
     assert len(soma("run", cell(source)).out) == 20_002
 
 
-def test_a_reader_that_goes_away_is_no_traceback(tmp_path: Path, cell) -> None:
+def test_broken_pipe_prints_no_traceback(tmp_path: Path, cell) -> None:
     path = cell('cell Main { on run() { for i in range(0, 200000) { print("line {i}") } } }')
     command = f"{sys.executable} -m somac run {path} | head -1"
     done = subprocess.run(
@@ -149,7 +149,7 @@ def test_ctrl_c_ends_quietly(tmp_path: Path, cell) -> None:
 # --- check and parse -----------------------------------------------------------------------------
 
 
-def test_check_of_a_good_program(soma, cell) -> None:
+def test_check_accepts_a_valid_program(soma, cell) -> None:
     done = soma("check", cell(HELLO))
     assert (done.out, done.err, done.code) == ("✓ All checks passed.\n", "", 0)
 
@@ -163,7 +163,7 @@ def test_check_of_an_invalid_program(soma, cell) -> None:
     assert done.code == 1
 
 
-def test_check_shows_the_place_of_each_finding_on_stderr(soma, cell) -> None:
+def test_check_prints_complete_diagnostics_on_stderr(soma, cell) -> None:
     path = cell('cell Main {\n    face { promise "kind" }\n    on run() { nope(1) }\n}\n')
     done = soma("check", path)
     assert done.out.splitlines() == [
@@ -174,11 +174,13 @@ def test_check_shows_the_place_of_each_finding_on_stderr(soma, cell) -> None:
     places = [line for line in done.err.splitlines() if "-->" in line]
     assert places == ["  --> app.cell:2:12", "  --> app.cell:3:16"]
     assert "  = fix: " in done.err
-    assert "error" not in done.err
+    assert "error: undefined function: nope\n  --> app.cell:3:16" in done.err
     assert soma("check", path) == done  # cached
 
 
-def test_places_stand_below_their_findings_on_a_terminal(tmp_path: Path, cache: Path, cell) -> None:
+def test_locations_follow_their_messages_in_merged_output(
+    tmp_path: Path, cache: Path, cell
+) -> None:
     path = cell("cell Main {\n    on run() { nope(1) }\n}\n")
     done = subprocess.run(
         [sys.executable, "-m", "somac", "check", path],
@@ -195,7 +197,7 @@ def test_places_stand_below_their_findings_on_a_terminal(tmp_path: Path, cache: 
     assert lines[-2:] == ["✗ 1 error(s), 0 warning(s).", "more: soma explain E202"]
 
 
-def test_check_counts_what_is_wrong_with_the_manifest(soma, cell) -> None:
+def test_check_counts_manifest_errors(soma, cell) -> None:
     path = cell(HELLO)
     cell("[package\n", "soma.toml")
     done = soma("check", path)
@@ -216,7 +218,7 @@ def test_check_as_json(soma, cell) -> None:
     assert done.code == 1
 
 
-def test_a_syntax_error_ends_every_command(soma, cell) -> None:
+def test_syntax_error_fails_every_command(soma, cell) -> None:
     path = cell(BROKEN)
     commands = [["check"], ["check", "--json"], ["run"], ["test"], ["describe"], ["ast"], ["build"]]
     for command in commands:
@@ -233,7 +235,7 @@ def test_an_unreadable_file(soma) -> None:
 
 
 @pytest.mark.parametrize("command", ["check", "run", "test", "serve", "ast", "tokens", "describe"])
-def test_every_command_tells_what_it_cannot_read(soma, tmp_path: Path, command: str) -> None:
+def test_every_command_reports_an_unreadable_file(soma, tmp_path: Path, command: str) -> None:
     (tmp_path / "folder.cell").mkdir()
     (tmp_path / "bytes.cell").write_bytes(b"\x00\xff\xfe")
     expected = {
@@ -334,11 +336,11 @@ def lines_until(stream: TextIO, wanted: str) -> list[str]:
     return lines
 
 
-def test_watching_does_not_wait_for_a_wrong_command_line(soma, cell) -> None:
+def test_watch_mode_exits_on_a_usage_error(soma, cell) -> None:
     assert soma("serve", cell(HELLO), "--watch", "--join", "nowhere").code == 2
 
 
-def test_parse_says_one_line_per_file(soma, cell) -> None:
+def test_parse_prints_one_line_per_file(soma, cell) -> None:
     good, bad = cell(HELLO, "good.cell"), cell(BROKEN, "bad.cell")
     done = soma("parse", good, bad, "gone.cell")
     lines = done.out.splitlines()
@@ -398,7 +400,7 @@ def test_run_records_calls(soma, cell, tmp_path: Path) -> None:
 # --- test ----------------------------------------------------------------------------------------
 
 
-def test_test_says_what_holds(soma, cell) -> None:
+def test_test_command_reports_assertions(soma, cell) -> None:
     done = soma("test", cell(TESTED))
     assert done.out == (
         "test T ...\n  ✓ assert one() == 1\n  ✗ assert one() == 2 — FAILED\n"
@@ -436,7 +438,7 @@ def test_ast_shows_the_tree(soma, cell) -> None:
     assert "twice" in done.out
 
 
-def test_explain_tells_about_a_code(soma) -> None:
+def test_explain_describes_a_code(soma) -> None:
     done = soma("explain", "e001")
     assert done.out.startswith("E001: ")
     assert "Wrong:" in done.out
@@ -459,7 +461,7 @@ def test_init_makes_a_project_that_passes_its_tests(soma, tmp_path: Path) -> Non
     assert (tmp_path / "shop/.soma_env/packages").is_dir()
 
 
-def test_init_rejects_what_exists(soma, cell) -> None:
+def test_init_rejects_existing_files(soma, cell) -> None:
     assert soma("init", "shop").code == 0
     done = soma("init", "shop")
     assert (done.err, done.code) == ("error: directory 'shop' already exists\n", 1)
@@ -478,7 +480,7 @@ def test_repl_keeps_earlier_definitions(soma) -> None:
     assert "99" not in done.out
 
 
-def test_repl_takes_several_lines_and_whole_programs(soma, cell) -> None:
+def test_repl_accepts_multiline_input_and_programs(soma, cell) -> None:
     """Incomplete input continues on the next line, and an empty line discards it."""
     cell("cell Told {\n    on word() { half() }\n}\n", "told.cell")
     cell("use lib::half\ncell Main { on word() { half() } }", "main.cell")
@@ -552,7 +554,7 @@ def test_a_run_that_fails_on_foreign_syntax_reports_it(soma, cell) -> None:
         ("new shop -t q", "queue"),
     ],
 )
-def test_the_shell_is_told_how_a_line_continues(
+def test_shell_completion(
     typed: str, proposed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys
 ) -> None:
     from somac.cli.commands import invoke
@@ -567,7 +569,7 @@ def test_the_shell_is_told_how_a_line_continues(
     assert capsys.readouterr().out.split() == [proposed]
 
 
-def test_a_file_name_that_is_not_text(soma, tmp_path: Path) -> None:
+def test_non_utf8_file_name(soma, tmp_path: Path) -> None:
     odd = os.fsdecode(b"b\xffd.cell")
     (tmp_path / odd).write_text(HELLO, "utf-8")
     assert soma("run", odd).out == "hello\n42\n"

@@ -124,7 +124,7 @@ def test_a_program_from_a_pipe_is_not_cached() -> None:
 
 
 @pytest.mark.slow
-def test_a_node_alone_starts_again_without_the_compiler_and_the_cluster() -> None:
+def test_standalone_restart_imports_neither_compiler_nor_cluster() -> None:
     served()
     command = [sys.executable, "-c", STARTING]
     loaded = subprocess.run(command, capture_output=True, text=True, timeout=60).stdout.split()

@@ -112,7 +112,7 @@ def test_the_dashboard_is_accessible(page: Page, place: Place) -> None:
             assert page.evaluate(wider) == 0
 
 
-def test_a_marked_text_stays_marked(page: Page) -> None:
+def test_text_selection_survives_a_refresh(page: Page) -> None:
     timer = page.locator("#todo li").filter(has_text="every 1 s")
     page.evaluate("getSelection().selectAllChildren(document.querySelector('#todo li'))")
     marked, counted = page.evaluate("getSelection().toString()"), timer.inner_text()
@@ -160,7 +160,7 @@ def test_operators_move_entities_and_pause_timers(page: Page, server: Server, pl
     expect(page.locator("#changes")).to_contain_text("paused by ann")
 
 
-def test_the_page_survives_the_node(browser: Browser, place: Place) -> None:
+def test_dashboard_survives_a_node_outage(browser: Browser, place: Place) -> None:
     first = Server(SERVE, place.folder, place.folder / "other")
     port = int(first.url.rpartition(":")[2])
     page = browser.new_page()

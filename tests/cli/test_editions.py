@@ -131,7 +131,7 @@ def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(soma):
     ],
     ids=["loops", "try", "fields", "guards"],
 )
-def test_code_that_python_cannot_nest_names_the_limit(soma, body, limit):
+def test_python_nesting_limit_is_reported(soma, body, limit):
     code, _, errors = soma("run", handler(body))
     assert code == 1
     assert limit in errors

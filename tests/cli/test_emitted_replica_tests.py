@@ -77,7 +77,7 @@ def test_strong_consistency_has_no_counterexample(soma, cell, tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_the_latest_write_wins_whatever_arrives_when(tmp_path: Path) -> None:
+def test_last_write_wins_in_any_delivery_order(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     source.write_text(TRADE.format(level="eventual"), "utf-8")
     begin = ("acknowledges", 1, "executed", 1, EXECUTE), ("acknowledges", 2, "cancelled", 0, CANCEL)
@@ -91,7 +91,7 @@ def test_the_latest_write_wins_whatever_arrives_when(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_replica_that_is_away_keeps_what_it_has(tmp_path: Path) -> None:
+def test_disconnected_replica_keeps_its_state(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     source.write_text(TRADE.format(level="eventual"), "utf-8")
     events = [("acknowledges", 1, "executed", 0, EXECUTE), ("crashes", 1), ("rejoins", 1)]
@@ -104,7 +104,7 @@ def test_a_replica_that_is_away_keeps_what_it_has(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_causal_delivery_is_not_overtaken(tmp_path: Path) -> None:
+def test_causal_delivery_preserves_order(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     source.write_text(TRADE.format(level="causal"), "utf-8")
     settled = ("acknowledges", 1, "settled", 0, [])

@@ -47,7 +47,7 @@ def passes(folder: Path) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.slow
-def test_the_papers_bug_happens_in_the_running_program(soma, tmp_path: Path) -> None:
+def test_bug_from_the_paper_reproduces_at_run_time(soma, tmp_path: Path) -> None:
     done = soma("verify", EXAMPLES / "pricing-paper" / "app.cell", "--emit-tests", "found")
     assert done.code == 1
     assert done.err.endswith("tests: 1 written to found\n")
@@ -62,7 +62,7 @@ def test_the_papers_bug_happens_in_the_running_program(soma, tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_lassos_and_formulas_are_walked_too_and_fail_once_fixed(soma, cell, tmp_path: Path) -> None:
+def test_lasso_and_formula_traces_replay_and_fail_once_fixed(soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     formulas = 'ctl = { safe = "AG !done", "sa fe" = "AG !failed" }\n'
     cell(f'{PACKAGE}eventually = ["done"]\nnever = ["done"]\n{formulas}', "soma.toml")
@@ -81,7 +81,7 @@ def test_lassos_and_formulas_are_walked_too_and_fail_once_fixed(soma, cell, tmp_
 
 
 @pytest.mark.slow
-def test_handlers_take_the_steps_that_they_can(tmp_path: Path) -> None:
+def test_trace_steps_call_handlers_where_possible(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     counting = QUEUE.replace(
         "failed -> running\n", "failed -> running { guard { tries.len == 1 } }\n"
@@ -174,9 +174,7 @@ cell Vault {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
-def test_handlers_are_called_with_arguments_that_they_take(
-    soma, cell, tmp_path: Path, name: str
-) -> None:
+def test_handlers_are_called_with_valid_arguments(soma, cell, tmp_path: Path, name: str) -> None:
     text, forbidden, takers = CASES[name]
     path = cell(text)
     cell(f'{PACKAGE}never = ["{forbidden}"]\n', "soma.toml")
@@ -190,7 +188,7 @@ def test_handlers_are_called_with_arguments_that_they_take(
     assert [visit.by for visit in visits[1:]] == takers
 
 
-def test_the_package_is_built_and_what_cannot_be_built_is_told(tmp_path: Path) -> None:
+def test_replay_builds_the_package_and_reports_build_errors(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     source.write_text(QUEUE, "utf-8")
     program = built(source)
@@ -216,7 +214,7 @@ def test_a_failure_without_a_trace_emits_no_test_and_reports_it(soma, cell) -> N
 
 
 @pytest.mark.slow
-def test_a_directory_that_is_none_is_an_error(soma, cell, tmp_path: Path) -> None:
+def test_output_path_must_be_a_directory(soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     cell(f'{PACKAGE}never = ["done"]\n', "soma.toml")
     (tmp_path / "taken").write_text("x")
@@ -226,7 +224,7 @@ def test_a_directory_that_is_none_is_an_error(soma, cell, tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
-def test_files_of_others_are_untouched(soma, cell, tmp_path: Path) -> None:
+def test_unrelated_files_are_untouched(soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     cell(f'{PACKAGE}never = ["done"]\n', "soma.toml")
     mine = tmp_path / "test_job_never_state_done.py"

@@ -114,7 +114,7 @@ def test_the_named_handler_is_called(run) -> None:
     assert run("clear") == (0, "all gone\n", [])
 
 
-def test_wrong_calls_open_nothing_either(run) -> None:
+def test_invalid_calls_do_not_open_the_database(run) -> None:
     run.write(SHOP)
     arity = "error: clear() expected 0 arguments, got 1"
     assert run("clear", "now") == (1, "", [arity, LISTED])
@@ -124,7 +124,7 @@ def test_wrong_calls_open_nothing_either(run) -> None:
     assert run.files() == ["app.cell"]
 
 
-def test_without_a_handler_for_so_many_arguments_the_call_fails(run) -> None:
+def test_call_fails_if_no_handler_matches_the_argument_count(run) -> None:
     run.write("cell Shop { on add(id: String) { next_id() } }")
     listed = "  = hint: cell 'Shop' handles add(id)"
     assert run() == run("1", "2") == (1, "", [NAMELESS, listed])
@@ -132,13 +132,13 @@ def test_without_a_handler_for_so_many_arguments_the_call_fails(run) -> None:
     assert run("one", "2") == (2, "", ["error: no handler 'one'", listed])
 
 
-def test_run_is_called_whatever_it_does(run) -> None:
+def test_run_is_the_default_even_if_it_writes(run) -> None:
     run.write(SHOP.replace("on add(", "on run("))
     assert run("K1") == (0, "null\n", [])  # and not `cancel`, which is declared first
     assert run("names")[1] == '["K1"]\n'
 
 
-def test_a_word_that_run_does_not_take_may_be_a_typo(run) -> None:
+def test_unexpected_argument_suggests_a_handler(run) -> None:
     run.write("cell Main { on run() { 1 } on total(n: Int) { n } }")
     code, out, err = run("totl")
     assert (code, out) == (1, "")
@@ -149,7 +149,7 @@ def test_a_word_that_run_does_not_take_may_be_a_typo(run) -> None:
     ]
 
 
-def test_a_handler_that_changes_nothing_may_be_guessed(run) -> None:
+def test_read_only_handler_can_be_the_default(run) -> None:
     run.write(SHOP.replace("on clear()", "on count_all() { orders.len } on clear()"))
     assert run() == (0, "0\n", [])
     run.write("cell Main { on greet(name: String) { print(name) now() > 0 } }")
@@ -201,7 +201,7 @@ def test_a_typo_in_a_program_with_an_interior(run) -> None:
 
 
 @pytest.mark.slow
-def test_calls_inside_are_recorded_and_replayed(run, capsys: pytest.CaptureFixture[str]) -> None:
+def test_interior_calls_are_recorded_and_replayed(run, capsys: pytest.CaptureFixture[str]) -> None:
     run.write(INTERIOR)
     assert run("sell", "tea", "2", "--record")[0] == 0
     assert run("rolls", "--record")[0] == 0
@@ -241,7 +241,7 @@ def test_arguments_have_the_declared_types(run, handler, word, said) -> None:
     assert run(handler, word) == (0, f"{said}\n", [])
 
 
-def test_json_that_is_cut_short_is_rejected(run) -> None:
+def test_truncated_json_is_rejected(run) -> None:
     run.write(KINDS)
     code, out, err = run("maps", '{"a": 1,')
     assert (code, out) == (2, "")

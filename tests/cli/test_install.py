@@ -60,7 +60,7 @@ def serves(command: list[str], folder: Path, path: str) -> None:
 
 
 @pytest.mark.slow
-def test_two_packages_live_side_by_side(environment: Path, tmp_path: Path) -> None:
+def test_two_packages_can_be_installed_together(environment: Path, tmp_path: Path) -> None:
     pricing = build("pricing", tmp_path / "pricing-dist")
     chat = build("chat", tmp_path / "chat-dist", "--package", "talk")
     programs = environment / ("Scripts" if sys.platform == "win32" else "bin")

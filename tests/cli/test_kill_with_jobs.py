@@ -87,7 +87,7 @@ def test_a_job_interrupted_by_a_crash_is_retried_with_the_same_key(
 
 
 @pytest.mark.slow
-def test_each_order_ends_once_whatever_kills_the_process(
+def test_each_order_completes_once_despite_crashes(
     start: Callable[[], Server], provider: Provider
 ) -> None:
     """The provider is slow and loses each first response, whether or not it charged."""
@@ -111,7 +111,7 @@ def test_each_order_ends_once_whatever_kills_the_process(
 
 
 @pytest.mark.slow
-def test_two_hundred_wait_for_a_provider_at_once_and_the_cell_answers(
+def test_cell_responds_while_200_jobs_wait_for_a_provider(
     start: Callable[[], Server], provider: Provider
 ) -> None:
     provider.open.clear()

@@ -25,7 +25,7 @@ def test_a_wrapped_line_keeps_its_source_location() -> None:
     assert len(lines) > 3
 
 
-def test_lines_before_the_first_row_have_no_place() -> None:
+def test_lines_before_the_first_mapping_have_no_location() -> None:
     assert remap_lines("import a\nimport b\n", "import a\nimport b\n", [(2, "b")]) == [(2, "b")]
 
 
@@ -43,7 +43,7 @@ expressions = st.recursive(
 @pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.lists(expressions, min_size=1, max_size=6))
-def test_each_statement_finds_its_line_again(values: list[str]) -> None:
+def test_every_statement_is_remapped(values: list[str]) -> None:
     before = "".join(f"x{i} = {value}\n" for i, value in enumerate(values))
     after = format_module(before)
     rows = remap_lines(before, after, [(i + 1, i) for i in range(len(values))])

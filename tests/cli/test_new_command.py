@@ -22,7 +22,7 @@ def _here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("template", starters())
-def test_a_starter_is_right(template: str) -> None:
+def test_starter_passes_its_checks(template: str) -> None:
     assert new_project('my "shop"', template) == 0
     folder = Path('my "shop"')
     assert tomllib.loads((folder / "soma.toml").read_text())["package"]["name"] == 'my "shop"'

@@ -116,7 +116,7 @@ def test_eval_is_bounded_in_size(evaluate):
 
 
 @pytest.mark.soak
-def test_endless_code_is_stopped_while_the_node_serves(evaluate, shop):
+def test_infinite_loop_is_stopped_while_the_node_serves(evaluate, shop):
     with ThreadPoolExecutor() as pool:
         endless = pool.submit(
             evaluate, "let n = 0\nwhile true { let r = try { range(0, 9) |> map(x => x + n) } }"
@@ -151,7 +151,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
         ("1\n) 2", "line 2"),
     ],
 )
-def test_code_cannot_reach_beyond_the_memory(code, reason):
+def test_eval_can_access_only_memory(code, reason):
     request = {"code": code, "cell": "", "write": False, "variables": [], "edition": "2027"}
     with pytest.raises(Rejected, match=reason.replace("()", r"\(\)")):
         compile_code({**request, "sources": {"a.cell": PROGRAM}, "cells": [], "runtime": "somart"})
@@ -205,7 +205,7 @@ def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup", "out"]
 
 
-def test_a_dry_run_asks_for_the_key_of_encrypted_slots(shop, capsys):
+def test_dry_run_requires_the_key_of_encrypted_slots(shop, capsys):
     assert run_command(["migrate", shop.address, str(shop.folder / "shop.cell")]) == 1
     assert "pass their key as --key-file" in capsys.readouterr().err
 

@@ -88,14 +88,14 @@ def test_the_package_is_data_and_plain_python(built: Path) -> None:
         assert not called & {"__import__", "exec", "eval", "os.system", "system"}
 
 
-def test_the_strings_come_out_as_they_went_in(soma, cell, tmp_path: Path) -> None:
+def test_hostile_strings_round_trip(soma, cell, tmp_path: Path) -> None:
     done = soma("run", cell(nasty_program()))
     assert done.code == 0, done.err
     assert json.loads(done.out) == sorted(STRINGS, key=lambda s: s.encode())
     assert not (tmp_path / "PWNED").exists()
 
 
-def test_the_database_holds_them_as_data(soma, cell, tmp_path: Path) -> None:
+def test_hostile_strings_are_stored_verbatim(soma, cell, tmp_path: Path) -> None:
     assert soma("run", cell(nasty_program())).code == 0
     (database,) = (tmp_path / ".soma_data").glob("*.db")
     with sqlite3.connect(database) as connection:
@@ -106,7 +106,7 @@ def test_the_database_holds_them_as_data(soma, cell, tmp_path: Path) -> None:
     assert len([name for name in tables if "hold" in name]) >= 1
 
 
-def test_importing_the_package_runs_nothing_of_it(built: Path, tmp_path: Path) -> None:
+def test_import_does_not_execute_injected_code(built: Path, tmp_path: Path) -> None:
     (package,) = packages(built)
     script = f"import {package.name}; print([c.soma_name for c in {package.name}.PROGRAM.cells])"
     done = subprocess.run(
@@ -117,7 +117,7 @@ def test_importing_the_package_runs_nothing_of_it(built: Path, tmp_path: Path) -
     assert not (tmp_path / "PWNED").exists()
 
 
-def test_imports_stay_text_in_messages(soma, cell) -> None:
+def test_import_paths_are_quoted_in_messages(soma, cell) -> None:
     done = soma("check", cell('use "../../../../etc/passwd\\n"\ncell A { on a() { 1 } }'))
     assert done.code == 1
     assert "\x1b" not in done.err

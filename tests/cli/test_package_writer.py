@@ -26,7 +26,7 @@ from somac.codegen.package import (
 MODULES = {"program.py": "PROGRAM = None\n"}
 
 
-def test_files_arrive_with_a_list_of_what_was_written(tmp_path: Path) -> None:
+def test_written_files_are_recorded_in_a_listing(tmp_path: Path) -> None:
     out = tmp_path / "dist"
     assert write_package({"app/a.py": "x = 1\n", "b.bin": b"\x00"}, out) == 2
     assert (out / "app/a.py").read_text() == "x = 1\n"
@@ -38,7 +38,7 @@ def test_a_second_build_writes_only_what_changed(tmp_path: Path) -> None:
     assert write_package({"a.py": "1", "b.py": "3"}, tmp_path) == 1
 
 
-def test_files_of_an_earlier_build_go_and_foreign_ones_stay(tmp_path: Path) -> None:
+def test_rebuild_deletes_stale_files_and_keeps_unmanaged_ones(tmp_path: Path) -> None:
     write_package({"app/old.py": "1", "app/deep/gone.py": "1"}, tmp_path)
     (tmp_path / "app" / "mine.txt").write_text("keep")
     write_package({"app/new.py": "2"}, tmp_path)
@@ -53,20 +53,20 @@ def test_a_file_and_a_folder_can_replace_each_other(tmp_path: Path) -> None:
         assert (tmp_path / path).read_text() == "text"
 
 
-def test_a_foreign_directory_is_rejected_whole(tmp_path: Path) -> None:
+def test_unmanaged_directory_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "thesis.tex").write_text("years")
     with pytest.raises(UnmanagedFilesError, match="contains files that somac did not write"):
         write_package({"a.py": "1"}, tmp_path)
     assert [p.name for p in tmp_path.iterdir()] == ["thesis.tex"]
 
 
-def test_force_writes_beside_foreign_files(tmp_path: Path) -> None:
+def test_force_preserves_unmanaged_files(tmp_path: Path) -> None:
     (tmp_path / "thesis.tex").write_text("years")
     write_package({"a.py": "1"}, tmp_path, force=True)
     assert (tmp_path / "thesis.tex").read_text() == "years"
 
 
-def test_a_foreign_file_in_the_way_is_rejected(tmp_path: Path) -> None:
+def test_conflicting_unmanaged_file_is_rejected(tmp_path: Path) -> None:
     write_package({"a.py": "1"}, tmp_path)
     (tmp_path / "b.py").write_text("mine")
     with pytest.raises(UnmanagedFilesError, match=r"b\.py was not written by somac"):
@@ -82,7 +82,7 @@ def test_a_file_as_target_is_rejected(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", ["../evil.py", "/etc/evil", "a/../../evil", "a\\..\\b", ""])
-def test_no_path_leaves_the_directory(path: str, tmp_path: Path) -> None:
+def test_paths_cannot_escape_the_directory(path: str, tmp_path: Path) -> None:
     out = tmp_path / "dist"
     with pytest.raises(ValueError, match="inside it"):
         write_package({path: "1"}, out)
@@ -99,7 +99,7 @@ def test_a_forged_list_deletes_nothing_outside(tmp_path: Path) -> None:
     assert victim.read_text() == "precious"
 
 
-def test_a_link_in_the_way_deletes_nothing_behind_it(tmp_path: Path) -> None:
+def test_cleanup_does_not_follow_symlinks(tmp_path: Path) -> None:
     out, elsewhere = tmp_path / "dist", tmp_path / "elsewhere"
     write_package({"sub/a.py": "1", "b.py": "1"}, out)
     (out / "sub/a.py").unlink()

@@ -44,12 +44,12 @@ def record(*words: str) -> None:
     assert run_command(["run", "app.cell", *words, "--record"]) == 0
 
 
-def test_a_log_is_for_its_owner_only(project: Path) -> None:
+def test_log_is_readable_only_by_its_owner(project: Path) -> None:
     record("roll", "ann")
     assert (project / "app.somalog").stat().st_mode & 0o777 == 0o600
 
 
-def test_a_record_has_all_that_a_replay_needs(
+def test_log_entry_contains_all_replay_inputs(
     project: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     record("roll", "ann")
@@ -86,7 +86,9 @@ def test_a_call_that_fails_is_not_recorded(project: Path) -> None:
 
 
 @pytest.mark.slow
-def test_another_result_is_a_divergence(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_different_result_is_a_divergence(
+    project: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     record("fast", "1")
     record("roll", "ann")
     (project / "app.cell").write_text(SOURCE.replace("n + 1", "n + 2"), encoding="utf-8")
@@ -101,7 +103,7 @@ def test_another_result_is_a_divergence(project: Path, capsys: pytest.CaptureFix
     ]
 
 
-def test_a_divergence_names_what_came_from_outside(
+def test_divergence_lists_external_inputs(
     project: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     record("roll", "ann")
@@ -116,7 +118,7 @@ def test_a_divergence_names_what_came_from_outside(
 
 
 @pytest.mark.slow
-def test_at_stops_at_a_time(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_at_option_stops_at_a_timestamp(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     record("fast", "1")
     record("fast", "2")
     first, second = (line["ts"] for line in records(project))

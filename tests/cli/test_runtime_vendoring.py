@@ -107,7 +107,7 @@ def test_a_program_that_uses_everything_lacks_only_the_toolchain():
     assert not [path for path in files if "/sim/" in path or "cell_test_runner" in path]
 
 
-def test_an_alias_of_a_builtin_brings_its_module():
+def test_builtin_alias_vendors_its_module():
     assert "_somart.std.numeric" in placeholders(vendor_runtime([""]).files)
     assert "_somart.std.numeric" not in placeholders(vendor_runtime(["std.ln(2)"]).files)
 
@@ -136,7 +136,7 @@ def test_pip_installs_every_vendored_file(dist):
     assert listed == {path for path in (dist / "app").rglob("*") if path.is_file()}
 
 
-def test_the_smallest_runtime_serves_operators(dist, soma, tmp_path):
+def test_minimal_runtime_supports_admin_commands(dist, soma, tmp_path):
     server = Server(python_module("app"), dist, tmp_path / "data")
     try:
         assert server.call("/bump", {"key": "a"}) == {"result": 1}
@@ -157,7 +157,7 @@ def test_the_smallest_runtime_serves_operators(dist, soma, tmp_path):
         server.stop()
 
 
-def test_a_package_with_an_edition_migrates_the_data_of_another(dist, soma, cell, tmp_path):
+def test_package_with_an_edition_migrates_older_data(dist, soma, cell, tmp_path):
     def bump():
         server = Server(python_module("app"), dist, tmp_path / "data")
         try:

@@ -54,14 +54,14 @@ def test_the_manifest_gives_the_defaults_of_the_options(project: Path) -> None:
     assert (options.limits.request_seconds, options.limits.send_seconds) == (1.5, 1.5)
 
 
-def test_the_command_line_goes_before_the_manifest(project: Path) -> None:
+def test_command_line_overrides_the_manifest(project: Path) -> None:
     parser = make_parser()
     words = ["-p", "0", "--host", "localhost"]
     options = options_of(parser, parser.parse_args(words), manifest=manifest_spec(project))
     assert (options.host, options.port) == ("localhost", 0)
 
 
-def test_without_a_manifest_all_is_as_usual(project: Path) -> None:
+def test_defaults_without_a_manifest(project: Path) -> None:
     (project / "soma.toml").unlink()
     parser = make_parser()
     options = options_of(parser, parser.parse_args([]), manifest=manifest_spec(project))
@@ -106,18 +106,18 @@ def probe(command: list[str], folder: Path, data: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_program_served_from_source_obeys(project: Path, tmp_path: Path) -> None:
+def test_serve_applies_the_manifest(project: Path, tmp_path: Path) -> None:
     probe([*python_module("somac"), "serve", "app.cell"], project, tmp_path / "data")
 
 
 @pytest.mark.slow
-def test_a_built_package_obeys(project: Path, tmp_path: Path) -> None:
+def test_built_package_applies_the_manifest(project: Path, tmp_path: Path) -> None:
     assert run_command(["build", str(project / "app.cell"), "-o", str(tmp_path / "dist")]) == 0
     assert (tmp_path / "dist" / "app" / "static" / "hello.html").read_bytes() == b"hello"
     probe(python_module("dist.app"), tmp_path, tmp_path / "data")
 
 
-def test_the_intervals_of_a_cluster_are_fields_of_its_configuration(project: Path) -> None:
+def test_cluster_intervals_match_the_config_fields(project: Path) -> None:
     lines = "".join(f"{key} = {number}\n" for number, key in enumerate(INTERVALS, 1))
     (project / "soma.toml").write_text(f'[package]\nname = "srv"\n[cluster]\n{lines}')
     parser = make_parser()
@@ -136,7 +136,7 @@ def test_an_option_sets_when_a_dead_member_is_removed(project: Path) -> None:
     assert with_default.forget_ms == 600_000
 
 
-def test_an_interval_of_no_time_is_an_error() -> None:
+def test_zero_interval_is_an_error() -> None:
     text = '[package]\nname = "a"\n[cluster]\ndead_ms = 0\n'
     _, found = parse_manifest(text, Path("soma.toml"), "a")
     message = "soma.toml: `dead_ms` in [cluster] must be at least 1 millisecond"
@@ -144,7 +144,7 @@ def test_an_interval_of_no_time_is_an_error() -> None:
 
 
 @pytest.mark.parametrize(("lines", "wanted"), [("", 120), ("election_ms = 400\n", 400)])
-def test_a_fast_cluster_elects_soon_unless_it_is_told_when(
+def test_fast_profile_shortens_elections_unless_overridden(
     project: Path, lines: str, wanted: int
 ) -> None:
     text = f'[package]\nname = "srv"\n[cluster]\nprofile = "fast"\n{lines}'
@@ -162,7 +162,7 @@ def test_a_profile_that_is_unknown_is_an_error() -> None:
     assert [(d.code, d.message) for d in found] == [("E271", message)]
 
 
-def test_the_memory_for_persistent_slots(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_cache_size_setting(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     parser = make_parser()
     (project / "soma.toml").write_text('[storage]\ncache = "1.5 GiB"\n', encoding="utf-8")
     declared = manifest_spec(project)
@@ -175,7 +175,7 @@ def test_the_memory_for_persistent_slots(project: Path, capsys: pytest.CaptureFi
 
 
 @pytest.mark.parametrize("given", ['"much"', '"12 KiB"', '""', "256", '"-5MiB"'])
-def test_a_cache_that_is_no_size_is_an_error(given: str) -> None:
+def test_invalid_cache_size_is_an_error(given: str) -> None:
     _, found = parse_manifest(f"[storage]\ncache = {given}\n", Path("soma.toml"), "app")
     (wrong,) = [one.message for one in found if one.code == "E271"]
     assert "cache" in wrong

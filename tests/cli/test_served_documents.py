@@ -97,13 +97,13 @@ def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ())
 @pytest.mark.parametrize(
     "name", ci_keeps([name for name in EXAMPLES if name != "agent"], "orders", "kv")
 )
-def test_examples_answer_as_documented(name: str, tmp_path: Path) -> None:
+def test_example_responses_match_openapi(name: str, tmp_path: Path) -> None:
     headers = make_secrets(ROOT / "examples" / name / "soma.toml", tmp_path)
     tried(ROOT / "examples" / name / "app.cell", tmp_path, *CHECKS, headers=headers)
 
 
 @pytest.mark.slow
-def test_each_kind_of_type_is_taken_as_documented(tmp_path: Path) -> None:
+def test_parameter_types_match_openapi(tmp_path: Path) -> None:
     source = tmp_path / "typed.cell"
     source.write_text(TYPED, "utf-8")
     tried(source, tmp_path, *CHECKS, "positive_data_acceptance")

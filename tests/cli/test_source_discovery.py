@@ -22,7 +22,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_a_project_has_its_program(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_project_entry_is_the_default_file(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert program_path(None) == stored_program(None) == "src/shop.cell"
     assert program_path("other.cell") == stored_program("other.cell") == "other.cell"
     monkeypatch.chdir(project / "src")
@@ -48,11 +48,13 @@ def test_data_is_stored_in_the_project_directory(
         (["gone.cell", "greet"], ("gone.cell", ["greet"])),
     ],
 )
-def test_the_first_word_of_run(project: Path, words: list[str], wanted: object) -> None:
+def test_run_distinguishes_a_file_from_a_handler_name(
+    project: Path, words: list[str], wanted: object
+) -> None:
     assert split_words(words) == wanted
 
 
-def test_without_a_project_a_word_is_a_file(
+def test_first_argument_is_a_file_outside_a_project(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -63,7 +65,7 @@ def test_without_a_project_a_word_is_a_file(
         assert "pass a file, or run `soma new NAME`" in capsys.readouterr().err
 
 
-def test_an_entry_that_is_not_there(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_entry_file(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (project / "src" / "shop.cell").unlink()
     with pytest.raises(CliUsageError):
         program_path(None)

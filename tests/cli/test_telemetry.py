@@ -184,7 +184,7 @@ def test_spans_follow_the_http_conventions(collector, tmp_path, monkeypatch) -> 
 
 
 @pytest.mark.slow
-def test_metrics_keep_their_names_and_wrong_variables_warn(collector, tmp_path, monkeypatch):
+def test_metric_names_are_stable_and_invalid_variables_warn(collector, tmp_path, monkeypatch):
     wrong = {
         "OTEL_METRIC_EXPORT_INTERVAL": "30s",
         "OTEL_BSP_MAX_QUEUE_SIZE": "0",

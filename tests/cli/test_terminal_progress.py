@@ -143,7 +143,7 @@ def test_deep_verification_is_quiet_in_a_pipe(soma, cell):
     assert "\r" not in done.err + done.out
 
 
-def test_output_and_inner_blocks_take_turns_with_the_line():
+def test_output_and_nested_blocks_share_the_status_line():
     with on_terminal(columns=20) as shown, terminal.progress("outer"):
         shown.wait_for("outer …")
         with terminal.progress("a text that is wider than the terminal"):
@@ -154,7 +154,7 @@ def test_output_and_inner_blocks_take_turns_with_the_line():
     assert shown.screen() == "a result\nerror: a reason\n"
 
 
-def test_a_dumb_terminal_gets_no_line(monkeypatch):
+def test_dumb_terminal_gets_no_status_line(monkeypatch):
     monkeypatch.setenv("TERM", "dumb")
     with on_terminal():
         before = sys.stderr

@@ -39,7 +39,7 @@ def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return "app.cell"
 
 
-def test_a_failure_reports_where_it_stands(path: str, capfd: pytest.CaptureFixture[str]) -> None:
+def test_failure_reports_its_location(path: str, capfd: pytest.CaptureFixture[str]) -> None:
     assert run.test_program(CellTestOptions(path, only="numb")) == 1
     out, err = capfd.readouterr()
     assert out.endswith("3 tests: 1 passed, 2 failed\n")
@@ -51,12 +51,12 @@ def test_a_failure_reports_where_it_stands(path: str, capfd: pytest.CaptureFixtu
     ]
 
 
-def test_no_cell_of_that_name(path: str, capfd: pytest.CaptureFixture[str]) -> None:
+def test_filter_without_a_matching_cell(path: str, capfd: pytest.CaptureFixture[str]) -> None:
     assert run.test_program(CellTestOptions(path, only="orders")) == 1
     assert "there are Numbers, Others" in capfd.readouterr().err
 
 
-def test_results_for_a_ci_system(path: str, tmp_path: Path) -> None:
+def test_junit_report(path: str, tmp_path: Path) -> None:
     """Characters that XML cannot hold must not make the file unreadable."""
     assert run.test_program(CellTestOptions(path, junit=tmp_path / "out" / "results.xml")) == 1
     root = ElementTree.parse(tmp_path / "out" / "results.xml").getroot()
@@ -76,7 +76,7 @@ def test_results_for_a_ci_system(path: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_watching_is_retried_after_a_change(path: str, tmp_path: Path) -> None:
+def test_watch_reruns_after_a_change(path: str, tmp_path: Path) -> None:
     process = subprocess.Popen(
         [sys.executable, "-m", "somac", "test", path, "--watch", "--filter", "Numbers"],
         cwd=tmp_path,

@@ -54,7 +54,7 @@ def test_control_characters_are_escaped():
     assert list(entity_lines(found)) == ["\\x1b[31mred in A", "  note = a\\nb\\x9b"]
 
 
-def test_top_begins_with_what_matters() -> None:
+def test_top_shows_health_and_alerts_first() -> None:
     _, verdict, *lines = "\n".join(state_lines(STATE)).split("\n")
     assert verdict == "Degraded: 1 thing needs attention."
     assert lines == [

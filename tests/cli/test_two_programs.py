@@ -89,7 +89,7 @@ def test_events_of_one_program_reach_the_other(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_stream_has_only_the_events_it_asked_for(tmp_path: Path) -> None:
+def test_stream_delivers_only_subscribed_events(tmp_path: Path) -> None:
     with (
         serving(tmp_path, "up", UP) as up,
         urllib.request.urlopen(up.url + "/stream", timeout=WAIT_SECONDS) as stream,

@@ -51,7 +51,7 @@ def test_results_are_cached_until_an_input_changes(program, runs, capsys) -> Non
     assert len(runs) == 3
 
 
-def test_one_run_serves_the_whole_page(program, runs, capsys) -> None:
+def test_summary_options_share_one_cache_entry(program, runs, capsys) -> None:
     program.write_text(PROGRAM.replace("a -> b", "a -> b -> c"), "utf-8")
     assert verify_files(["app.cell"], Wanted(explain=1)) == 0
     assert verify_files(["app.cell"], Wanted(explain=1, strict=True)) == 1

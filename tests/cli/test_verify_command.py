@@ -56,7 +56,7 @@ def test_strict_rejects_warnings(soma, cell) -> None:
 
 
 @pytest.mark.slow
-def test_json_is_all_of_stdout(soma, cell) -> None:
+def test_stdout_contains_only_json(soma, cell) -> None:
     done = soma("verify", cell(MACHINE), "--json")
     assert json.loads(done.out)["passed"] is True
     empty = soma("verify", cell("cell A { on f() { 1 } }"), "--json")
@@ -76,9 +76,7 @@ def test_json_is_all_of_stdout(soma, cell) -> None:
         (f'{PACKAGE}[verify]\nctl = {{ x = "AG(a" }}\n', "soma.toml:4:18", "expected ')'"),
     ],
 )
-def test_a_manifest_with_an_error_is_an_error_with_its_location(
-    soma, cell, manifest: str, place: str, message: str
-) -> None:
+def test_manifest_error_has_a_location(soma, cell, manifest: str, place: str, message: str) -> None:
     path = cell(MACHINE)
     cell(manifest, "soma.toml")
     done = soma("verify", path)

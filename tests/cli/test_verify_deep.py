@@ -67,7 +67,7 @@ def test_at_the_memory_limit_it_switches_to_random_search() -> None:
     assert steps >= 31
 
 
-def test_a_stopped_exploration_ends_with_what_it_has() -> None:
+def test_interrupted_exploration_returns_partial_results() -> None:
     pace = ExplorationMonitor(stopped=True)
     assert broken(0, pace) == [1]
     assert broken(30, pace) == []

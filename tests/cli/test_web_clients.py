@@ -56,7 +56,7 @@ class TestCurl:
             ("-X", "PUT", "-d", json.dumps(NOTE)),
         ],
     )
-    def test_ways_to_send_a_record(self, server: Server, options: tuple[str, ...]) -> None:
+    def test_record_encodings(self, server: Server, options: tuple[str, ...]) -> None:
         before = len(json.loads(self.ask(server, "/all")))
         assert json.loads(self.ask(server, "/note", *options)) == {"result": before + 1}
         assert json.loads(self.ask(server, "/all"))[-1] == NOTE["text"]
@@ -81,7 +81,7 @@ class TestCurl:
         page = self.ask(server, "/static/index.html", "--compressed")
         assert page.startswith("<!doctype html>")
 
-    def test_what_is_wrong_fails_with_f(self, server: Server) -> None:
+    def test_errors_fail_with_the_fail_option(self, server: Server) -> None:
         command = ["curl", "-sS", "-f", "--json", '{"text": "x", "stars": "many"}']
         done = subprocess.run([*command, f"{server.url}/note"], capture_output=True, text=True)
         assert done.returncode == 22
@@ -107,7 +107,7 @@ def test_requests(server: Server, picture: Path) -> None:
         assert client.get(f"{server.url}/mine", timeout=TIMEOUT).status_code == 401
 
 
-def test_requests_hears_events(server: Server) -> None:
+def test_requests_receives_events(server: Server) -> None:
     with requests.get(f"{server.url}/news", stream=True, timeout=TIMEOUT) as stream:
         stream.encoding = "utf-8"  # event streams are always UTF-8
         lines = stream.iter_lines(decode_unicode=True)
@@ -127,7 +127,7 @@ def test_httpx(server: Server, picture: Path) -> None:
         assert (wrong.status_code, wrong.json()["fields"][0]["field"]) == (422, "note.stars")
 
 
-def test_httpx_sends_many_at_once(server: Server) -> None:
+def test_httpx_sends_concurrent_requests(server: Server) -> None:
     async def all_of_them() -> list[int]:
         async with httpx.AsyncClient(base_url=server.url, timeout=TIMEOUT) as client:
             answers = await asyncio.gather(*(client.post("/note", json=NOTE) for _ in range(100)))

@@ -127,7 +127,7 @@ def systemd(folder: Path, *options: str) -> dict[str, str]:
 
 
 @pytest.mark.slow
-def test_compose_takes_its_file(folder: Path, flags: tuple[str, ...]) -> None:
+def test_compose_file_is_valid(folder: Path, flags: tuple[str, ...]) -> None:
     nodes = [service for service in compose(folder, *flags).values() if "build" in service]
     assert {node["image"] for node in nodes} == {"corner-shop"}
     assert {port["target"] for node in nodes for port in node["ports"]} == {8080}
@@ -135,7 +135,7 @@ def test_compose_takes_its_file(folder: Path, flags: tuple[str, ...]) -> None:
 
 
 @pytest.mark.slow
-def test_kubernetes_takes_its_file(folder: Path, flags: tuple[str, ...]) -> None:
+def test_kubernetes_manifest_is_valid(folder: Path, flags: tuple[str, ...]) -> None:
     for written in kubernetes(folder, *flags).values():
         group, _, version = written["apiVersion"].rpartition("/")
         name = f"io.k8s.api.{group or 'core'}.{version}.{written['kind']}"
@@ -143,14 +143,14 @@ def test_kubernetes_takes_its_file(folder: Path, flags: tuple[str, ...]) -> None
 
 
 @pytest.mark.slow
-def test_the_schema_rejects_what_kubernetes_does(folder: Path) -> None:
+def test_schema_rejects_invalid_manifests(folder: Path) -> None:
     wrong = kubernetes(folder)["StatefulSet corner-shop"]
     wrong["spec"]["template"]["spec"]["containers"][0]["livenessProb"] = {}
     with pytest.raises(jsonschema.ValidationError, match="livenessProb"):
         validate(wrong, "io.k8s.api.apps.v1.StatefulSet")
 
 
-def test_scale_decides(tmp_path: Path) -> None:
+def test_scale_section_determines_resources(tmp_path: Path) -> None:
     (tmp_path / "app.cell").write_text(CLUSTER, encoding="utf-8")
     found = kubernetes(tmp_path)
     assert "PodDisruptionBudget app" in found
@@ -218,7 +218,7 @@ def test_stateless_nodes_cannot_have_a_disk(
 
 
 @pytest.mark.slow
-def test_systemd_takes_its_unit(folder: Path, flags: tuple[str, ...]) -> None:
+def test_systemd_unit_is_valid(folder: Path, flags: tuple[str, ...]) -> None:
     unit = systemd(folder, *flags)
     assert (unit["KillMode"], unit["KillSignal"]) == ("mixed", "SIGTERM")
     assert unit["TimeoutStopSec"] == "1min"
@@ -243,7 +243,7 @@ def test_all_files_use_the_programs_port(folder: Path, flags: tuple[str, ...], p
     assert not [file.name for file in folder.iterdir() if re.search(r"\b808\d", file.read_text())]
 
 
-def test_a_port_without_room_for_the_others_is_rejected(
+def test_port_too_high_for_the_bus_is_rejected(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "app.cell").write_text(ALONE)
@@ -281,7 +281,7 @@ def test_the_cache_fits_the_memory_limit(scale, options, limit, cache, tmp_path)
         ("64Mi", "2MiB", ["--cache=1MiB"], "may get the node killed"),
     ],
 )
-def test_a_declared_cache_stands_if_it_fits(memory, declared, passed, warning, tmp_path, capsys):
+def test_declared_cache_is_used_if_it_fits(memory, declared, passed, warning, tmp_path, capsys):
     (tmp_path / "app.cell").write_text(CLUSTER.replace("1Gi", memory))
     (tmp_path / "soma.toml").write_text(f'[package]\nname = "a"\n[storage]\ncache = "{declared}"\n')
     (container,) = pod_of(kubernetes(tmp_path))["containers"]
@@ -292,7 +292,9 @@ def test_a_declared_cache_stands_if_it_fits(memory, declared, passed, warning, t
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["no", pytest.param("x-ray", marks=pytest.mark.soak)])
-def test_names_and_descriptions_stay_text(name: str, folder: Path, flags: tuple[str, ...]) -> None:
+def test_names_and_descriptions_are_escaped(
+    name: str, folder: Path, flags: tuple[str, ...]
+) -> None:
     description = "100% of $HOME\tin D:\\"
     about = f"name = '{name}'\ndescription = {json.dumps(description)}"
     (folder / "soma.toml").write_text(f"[package]\n{about}\n")
@@ -330,7 +332,7 @@ def test_user_edits_are_kept(tmp_path: Path, capsys: pytest.CaptureFixture[str])
     assert file.read_text(encoding="utf-8") == written
 
 
-def test_a_file_that_was_not_edited_follows_the_program(tmp_path: Path) -> None:
+def test_unedited_file_is_regenerated(tmp_path: Path) -> None:
     (tmp_path / "app.cell").write_text(CLUSTER, encoding="utf-8")
     kubernetes(tmp_path)
     text = CLUSTER.replace("replicas: 3", "replicas: 5")
@@ -342,10 +344,10 @@ def test_a_file_that_was_not_edited_follows_the_program(tmp_path: Path) -> None:
     ("text", "name"),
     [("Café 24/7", "caf-24-7"), ("7up", "soma-7up"), ("_", "soma"), ("a" * 80, "a" * 40)],
 )
-def test_names_are_those_of_hosts(text: str, name: str) -> None:
+def test_names_are_valid_hostnames(text: str, name: str) -> None:
     assert host_name(text) == name
 
 
-def test_another_platform_is_a_usage_error(tmp_path: Path) -> None:
+def test_unknown_platform_is_a_usage_error(tmp_path: Path) -> None:
     (tmp_path / "app.cell").write_text(ALONE, encoding="utf-8")
     assert deploy("nomad", tmp_path) == 2

@@ -33,7 +33,7 @@ cell Notes {
 ASK = "import urllib.request as r; print(r.urlopen('http://127.0.0.1:8080/f').read().decode())"
 
 
-def test_the_image_is_built_and_runs_as_any_user_with_one_directory_to_write(
+def test_image_runs_as_any_user_with_one_writable_directory(
     tmp_path: Path,
 ) -> None:
     if os.geteuid() != 0 or not all(map(shutil.which, TOOLS)):

@@ -203,7 +203,7 @@ def test_zed(language: Any) -> None:
 
 
 @pytest.mark.slow
-def test_every_program_has_a_tree(language: Any) -> None:
+def test_tree_sitter_parses_every_program(language: Any) -> None:
     from tree_sitter import Parser
 
     parser = Parser(language)

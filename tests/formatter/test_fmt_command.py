@@ -44,7 +44,7 @@ def test_check_names_the_files_and_writes_nothing(
     assert (here / ".hidden/d.cell").read_text("utf-8") == UGLY
 
 
-def test_an_invalid_program_stays_and_reports_why(
+def test_invalid_program_is_reported_and_left_unchanged(
     here: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     wrong = "cell A{on f( {a+1}}"

@@ -27,12 +27,12 @@ def test_all_programs_of_the_repository_satisfy_the_invariants() -> None:
     assert len([text for text in formatted if text is not None]) > 500
 
 
-def test_comments_of_neighbours_that_come_into_one_line() -> None:
+def test_comments_survive_joined_lines() -> None:
     """A comment after the bracket and one before the number are adjacent in the second run."""
     assert assert_formats("cell A { on f() { match 0 % (/* a */\n/* b\n */-2) { _ -> { } } } }")
 
 
-def test_a_pipe_in_a_lambda_behind_a_prefix_keeps_its_line() -> None:
+def test_pipe_in_a_lambda_after_a_prefix_operator_keeps_its_line() -> None:
     assert assert_formats("cell A { on f() { g(1 * !row => 2\n|> h) } }")
 
 
@@ -47,7 +47,7 @@ def test_programs_derived_from_the_grammar_satisfy_the_invariants(comments: floa
 @pytest.mark.parametrize(
     "comment", ["// here\n", "\n// above\n", "/* here */", "\n/*\n above */\n"]
 )
-def test_a_comment_may_stand_behind_every_token(comment: str) -> None:
+def test_comment_is_allowed_after_every_token(comment: str) -> None:
     """All comments at once, then each alone in a file that has every production."""
     text = CORPUS.read_text(encoding="utf-8")
     ends = [token.end for token in scan(text).tokens]

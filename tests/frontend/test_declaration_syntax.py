@@ -18,14 +18,14 @@ CORPUS = Path(__file__).parent / "corpus"
 INT = n.TypeRef("Int")
 
 
-def test_every_production_gives_the_known_tree_and_text() -> None:
+def test_every_production_matches_its_snapshot() -> None:
     module = module_of((CORPUS / "everything.cell").read_text(encoding="utf-8"))
     shown = dump(module).replace("app.cell", "everything.cell")
     assert shown + "\n" == (CORPUS / "everything.dump").read_text(encoding="utf-8")
     assert print_module(module) == (CORPUS / "everything.printed").read_text(encoding="utf-8")
 
 
-def test_a_chain_is_single_transitions_and_its_block_belongs_to_the_first() -> None:
+def test_transition_chain_is_split_and_its_block_attaches_to_the_first() -> None:
     machine = section_of("state m { a -> b { guard { x } } -> c -> d }")
     assert isinstance(machine, n.Machine)
     assert (machine.initial, machine.explicit_initial) == ("a", False)
@@ -50,7 +50,7 @@ BLANKS = st.sampled_from(["", " ", "\n", " // -> { \n", "/* -> */"])
     st.data(),
 )
 @settings(max_examples=60, deadline=None)
-def test_transitions_in_a_row_are_read_one_by_one(
+def test_consecutive_transitions_are_parsed_separately(
     lines: list[tuple[str, list[str]]], data: st.DataObject
 ) -> None:
     """Runs of `a -> b` have their own rule; chains, blocks and comments may interrupt them."""
@@ -83,7 +83,7 @@ def test_transitions_in_a_row_are_read_one_by_one(
         ("a -> b *= c", "expected name, found '*='", "*="),
     ],
 )
-def test_an_error_behind_transitions_is_found_where_it_is(
+def test_error_after_transitions_has_the_right_location(
     text: str, message: str, place: str
 ) -> None:
     program = f"cell A {{ state m {{ {text} }} }}"
@@ -127,7 +127,7 @@ def test_memory_blocks_hold_slots_and_invariants() -> None:
     )
 
 
-def test_scale_takes_commas_and_bare_sizes() -> None:
+def test_scale_accepts_commas_and_unquoted_sizes() -> None:
     assert section_of('scale { replicas: 3, shard: t memory: 8Gi disk: "1Ti", cpu: 2 }') == n.Scale(
         (
             n.ScaleEntry("replicas", 3),
@@ -139,7 +139,7 @@ def test_scale_takes_commas_and_bare_sizes() -> None:
     )
 
 
-def test_a_bare_number_of_a_timer_is_seconds() -> None:
+def test_timer_interval_defaults_to_seconds() -> None:
     assert section_of("every 30 { }") == n.Every(30_000, n.Block(()))
 
 
@@ -167,14 +167,14 @@ def test_an_every_timer_may_use_a_calendar_schedule(rhythm: str, calendar: n.Cal
     assert section_of("after 500ms { }") == n.After(500, n.Block(()))
 
 
-def test_a_handler_may_name_the_type_of_its_result() -> None:
+def test_handler_return_type() -> None:
     handler = section_of("on f(a: Int, state: x.y,) -> Map<Int> [native record] { }")
     params = (n.Param("a", INT), n.Param("state", n.TypeRef("x.y")))
     returns = n.TypeRef("Map", (INT,))
     assert handler == n.Handler("f", params, ("native", "record"), n.Block(()), returns)
 
 
-def test_words_of_handlers_may_take_names() -> None:
+def test_handler_annotations_accept_arguments() -> None:
     module = module_of("cell A { on f() [record, role(admin clerk,), user] { 1 } }")
     handler = module.cells[0].sections[0]
     assert isinstance(handler, n.Handler)
@@ -187,7 +187,7 @@ def test_words_of_handlers_may_take_names() -> None:
         assert errors_of(f"cell A {{ on f() {wrong} {{ 1 }} }}"), wrong
 
 
-def test_the_bang_of_a_constraint_covers_all_that_follows() -> None:
+def test_negation_applies_to_the_whole_constraint() -> None:
     given = section_of("face { given x: Int where { !a && b, c } promise (!a) && b }")
     assert isinstance(given, n.Face)
     a, b, c = (n.Name(x) for x in "abc")
@@ -197,7 +197,7 @@ def test_the_bang_of_a_constraint_covers_all_that_follows() -> None:
     )
 
 
-def test_a_word_in_the_place_of_the_kind_is_the_kind() -> None:
+def test_keyword_after_cell_is_parsed_as_its_kind() -> None:
     assert module_of("cell test T { }").cells[0].kind == "test"
     assert module_of("cell builtin state { }").cells[0].name == "state"
     assert errors_of("cell test { }") == ["expected identifier, found '{'"]

@@ -34,7 +34,7 @@ a, b, c, d = (n.Name(x) for x in "abcd")
         ("a |> f()? + 1", "(a |> f())? + 1"),
     ],
 )
-def test_how_operators_bind(text: str, same: str) -> None:
+def test_operator_precedence(text: str, same: str) -> None:
     assert expr_of(text) == expr_of(same)
 
 
@@ -45,7 +45,7 @@ def test_a_non_call_on_the_right_of_a_pipe_is_unchanged() -> None:
     assert expr_of("a |> x => x") == n.Pipe(a, n.Lambda("x", n.Name("x")))
 
 
-def test_a_lambda_takes_all_that_follows() -> None:
+def test_lambda_body_extends_as_far_as_possible() -> None:
     call = expr_of("map(x => x + 1 |> f())")
     assert isinstance(call, n.Call)
     assert call.args[0] == n.Lambda("x", expr_of("x + 1 |> f()"))
@@ -55,7 +55,7 @@ def test_comparisons_do_not_chain() -> None:
     assert body_errors("let r = 1 < 2 < 3")[0].endswith("found '<'")
 
 
-def test_a_minus_on_the_next_line_continues_but_not_a_plain_call() -> None:
+def test_leading_minus_continues_any_expression_except_a_plain_call() -> None:
     assert body_of("let b = a\n-1") == (n.Let("b", n.Binary("-", a, n.Int(1))),)
     assert body_of("f(a)\n-1") == (n.ExprStmt(n.Call("f", (a,))), n.ExprStmt(n.Int(-1)))
     assert body_of("f(a) -1") == (n.ExprStmt(expr_of("f(a) - 1")),)
@@ -89,13 +89,13 @@ def test_literals_and_primaries() -> None:
     assert body_errors("return -5.abs()")
 
 
-def test_if_is_a_statement_at_the_start_of_one_and_else_is_optional_there() -> None:
+def test_if_statement_needs_no_else() -> None:
     (stmt,) = body_of("if a { b } else if c { d }")
     assert stmt == n.If(a, n.Block((n.ExprStmt(b),)), n.If(c, n.Block((n.ExprStmt(d),)), None))
     assert body_errors("let x = if a { b }")
 
 
-def test_each_begins_a_statement_only_before_a_number_a_name_and_in() -> None:
+def test_each_is_a_keyword_only_in_a_loop_header() -> None:
     (steps,) = body_of("each 1000 row in rows { f(row) } each 1 x in row { } 7")
     assert isinstance(steps, n.Each)
     assert (steps.size, steps.iterable, steps.loop.name) == (1000, n.Name("rows"), "row")
@@ -129,7 +129,7 @@ def test_later_begins_a_statement_only_before_a_call_on_its_line() -> None:
     assert call.options[3].value == n.Binary("+", n.Name("a"), n.Int(1))
 
 
-def test_a_list_on_the_next_line_is_no_options() -> None:
+def test_list_on_the_next_line_is_not_parsed_as_options() -> None:
     assert body_of("later f()\n[tries]") == (
         n.Later("f", ()),
         n.ExprStmt(n.ListLit((n.Name("tries"),))),

@@ -65,7 +65,7 @@ def test_too_many_operators() -> None:
     ],
     ids=lambda value: value[:20],
 )
-def test_nonsense_gives_diagnostics(text: str) -> None:
+def test_garbage_input_produces_diagnostics(text: str) -> None:
     parsed = parse_text(text)
     assert parsed.module is None
     assert 1 <= len(parsed.diagnostics) <= limits.DIAGNOSTICS
@@ -90,14 +90,14 @@ def test_large_inputs_within_the_limits(text: str) -> None:
     assert parse_text(text).module is not None
 
 
-def test_the_recursion_limit_is_put_back() -> None:
+def test_recursion_limit_is_restored() -> None:
     before = sys.getrecursionlimit()
     parse_text(handler("("))
     assert sys.getrecursionlimit() == before
 
 
 @pytest.mark.slow
-def test_the_time_grows_with_the_length() -> None:
+def test_parsing_cost_is_linear() -> None:
     from time import process_time
 
     def cost(cells: int) -> float:

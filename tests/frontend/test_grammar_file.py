@@ -24,7 +24,7 @@ def test_the_grammar_parses_programs_with_their_comments() -> None:
         grammar["program"].parse(text.replace("cell Main {", "cell Main"))
 
 
-def test_the_keywords_of_the_grammar_are_those_of_the_scan() -> None:
+def test_grammar_and_lexer_have_the_same_keywords() -> None:
     lines = {line.split(" ")[0]: line for line in grammar_text().split("\n")}
     for rule in ("name", "variable", "plain_lower", "lambda_param", "any_name", "field_name"):
         listed = [set(part.split("|")) for part in re.findall(r"\(\?:([a-z_|]+)\)", lines[rule])]

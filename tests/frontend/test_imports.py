@@ -48,7 +48,7 @@ def test_import_resolution(tmp_path: Path, use: str, file: str) -> None:
     assert names(load(tmp_path / "app.cell")) == ["Main", "Other"]
 
 
-def test_imported_cells_follow_in_import_order_each_file_once(tmp_path: Path) -> None:
+def test_each_file_is_imported_once_in_order(tmp_path: Path) -> None:
     write(
         tmp_path,
         {
@@ -108,7 +108,7 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     assert messages(load("a\0b"))[0].startswith("cannot read ")
 
 
-def test_an_import_that_names_no_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_import_with_an_invalid_file_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for name in ("", "a\0b"):
         write(tmp_path, {"app.cell": f'use "{name}" cell A {{ }}'})
@@ -117,7 +117,7 @@ def test_an_import_that_names_no_file(tmp_path: Path, monkeypatch: pytest.Monkey
     assert names(load("app.cell")) == ["A", "B"]
 
 
-def test_a_program_from_a_text_has_its_tables() -> None:
+def test_load_text_builds_the_symbol_tables() -> None:
     program = load_text("cell A { on f() { } } cell test T { } protocol p { }").program
     assert program is not None
     assert [c.name for c in program.live] == ["A"]

@@ -10,7 +10,7 @@ from somac.frontend import nodes as n
 from somac.frontend.source import Source, Span
 
 
-def test_equality_and_hash_leave_spans_out() -> None:
+def test_equality_and_hash_ignore_spans() -> None:
     span = Span(Source("a.cell", "f(1)"), 0, 4)
     here, elsewhere = n.Call("f", (n.Int(1),), span=span), n.Call("f", (n.Int(1),))
     assert here == elsewhere
@@ -20,7 +20,7 @@ def test_equality_and_hash_leave_spans_out() -> None:
     assert repr(here) == "Call(name='f', args=(Int(value=1),))"
 
 
-def test_instances_are_frozen_and_slim() -> None:
+def test_instances_are_frozen_and_use_slots() -> None:
     node = n.Int(1)
     with pytest.raises(dataclasses.FrozenInstanceError):
         node.value = 2  # type: ignore[misc]

@@ -62,7 +62,7 @@ def test_a_modulo_right_after_a_digit_needs_a_space() -> None:
     assert message == "expected expression, found number '7%'"
 
 
-def test_a_number_ends_where_its_unit_is_none() -> None:
+def test_unknown_unit_is_a_separate_token() -> None:
     assert body_of("10 m") == body_of("10m")
     assert body_of("1_000") == (n.ExprStmt(n.Int(1)), n.ExprStmt(n.Name("_000")))
 
@@ -78,7 +78,7 @@ def test_contextual_keywords_are_names(word: str) -> None:
 
 
 @pytest.mark.parametrize("word", sorted(SECTION_WORDS))
-def test_words_that_begin_a_section_are_names(word: str) -> None:
+def test_section_keywords_are_valid_names(word: str) -> None:
     body = f"""let {word} = f({word} => -{word})
         {word} += {word} - 1
         for {word} in [{word}] {{ if {word} {{ {word}.{word}({word}) }} }}
@@ -99,7 +99,7 @@ def test_words_that_begin_a_section_are_names(word: str) -> None:
 
 
 @pytest.mark.parametrize("word", sorted(RESERVED))
-def test_words_of_statements_name_fields_alone(word: str) -> None:
+def test_reserved_words_are_valid_only_as_field_names(word: str) -> None:
     assert body_errors(f"let {word} = 1")[0] == f"expected identifier, found '{word}'"
     assert body_of(f"x.{word}") == (n.ExprStmt(n.Field(n.Name("x"), word)),)
     assert module_of(f"cell type P {{ {word}: Int }} cell A {{ on f() {{ P {{ {word}: 1 }} }} }}")
@@ -117,13 +117,13 @@ def test_an_interpolation_of_an_unknown_name_stays_literal() -> None:
     )
 
 
-def test_comments_nest_and_are_not_seen_in_strings() -> None:
+def test_comments_nest_and_are_ignored_in_strings() -> None:
     assert body_of('/* a /* b */ c */ "/* no */ // no" // yes') == (
         n.ExprStmt(n.Str("/* no */ // no", ("/* no */ // no",))),
     )
 
 
-def test_unicode_white_space_separates() -> None:
+def test_unicode_whitespace_separates_tokens() -> None:
     assert body_of("let\u00a0a\u2003=\u3000 1\r\n") == (n.Let("a", n.Int(1)),)
 
 

@@ -28,7 +28,7 @@ def shape(expression: object, below_rule: bool = True) -> object:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", [grammar_text(), fast_text()], ids=["whole", "fast"])
-def test_rules_are_those_of_parsimonious(text: str) -> None:
+def test_rules_match_parsimonious(text: str) -> None:
     wanted, got = Grammar(text), expressions(read_grammar(text))
     assert list(got) == list(wanted)
     for name, expression in got.items():

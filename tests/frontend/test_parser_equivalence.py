@@ -91,11 +91,11 @@ def test_generated_programs() -> None:
         "cell A { on f() { match x { _ -> 1, _a -> 2 } } }",
     ],
 )
-def test_tokens_that_only_their_neighbours_decide(text: str) -> None:
+def test_context_sensitive_tokens(text: str) -> None:
     assert_one_tree(text)
 
 
-def test_calls_in_blocks_in_calls_take_no_longer_than_their_text() -> None:
+def test_nested_calls_and_blocks_parse_in_linear_time() -> None:
     """A call that starts a statement is parsed twice, which must not compound with nesting."""
     depth = 20
     text = "cell A { on f() { " + "g(x => { " * depth + "1" + " })" * depth + " } }"

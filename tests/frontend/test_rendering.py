@@ -16,7 +16,7 @@ def caret_line(text: str) -> str:
     return render(first(text)).split("\n")[4]
 
 
-def test_the_layout() -> None:
+def test_diagnostic_layout() -> None:
     text = "\n" * 11 + "cell A { on f() { let = 1 } }"
     assert render(first(text)) == (
         "error: expected identifier, found '='\n"
@@ -27,7 +27,7 @@ def test_the_layout() -> None:
     )
 
 
-def test_hints_notes_and_fixes_follow() -> None:
+def test_hints_notes_and_fixes_are_rendered() -> None:
     found = first("cell A { a }")
     more = Diagnostic(
         "W001", Severity.WARNING, "so", found.span, hint="h", fix="f", notes=("one", "two")
@@ -46,7 +46,7 @@ def test_tabs_and_wide_characters_do_not_move_the_caret() -> None:
     assert caret_line('cell A { on f() { "漢e\u0301" let = 1 } }') == "  | " + " " * 28 + "^"
 
 
-def test_long_lines_are_cut_around_the_caret() -> None:
+def test_long_lines_are_truncated_around_the_caret() -> None:
     text = "cell A { on f() { " + "let a = 1 " * 100 + "let = 1" + " let a = 1" * 100 + "} }"
     line, caret = render(first(text)).split("\n")[3:5]
     assert len(line) < 200

@@ -84,12 +84,12 @@ def test_an_interpolation_is_a_full_expression(hole: str, expr: n.Expr) -> None:
         ("(" * 200, "nested too deeply: more than 120 open brackets"),
     ],
 )
-def test_what_cannot_be_parsed_stays_literal_and_reports_why(hole: str, error: str) -> None:
+def test_unparsable_interpolation_stays_literal_with_a_reason(hole: str, error: str) -> None:
     (found,) = holes(quoted("{" + hole + "}"))
     assert (found.text, found.expr, found.error) == (hole, None, error)
 
 
-def test_locations_in_interpolations_are_locations_of_the_file() -> None:
+def test_interpolation_spans_are_relative_to_the_file() -> None:
     text = r'cell A { on f() { "\n\"{ab + c.d}" } }'
     from frontend_snippets import module_of
 
@@ -108,7 +108,7 @@ def test_locations_in_interpolations_are_locations_of_the_file() -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(st.text(st.sampled_from('ab {}:;"\\\n\t.(+漢'), max_size=30))
-def test_every_text_can_be_quoted_and_its_parts_join_to_it(text: str) -> None:
+def test_quoted_strings_round_trip(text: str) -> None:
     literal = string(quoted(text))
     assert literal.value == text
     joined = "".join(p if isinstance(p, str) else "{" + p.text + "}" for p in literal.parts)

@@ -51,7 +51,7 @@ SECTION = "face, memory, interior, on, rules, runtime, state, every, scale, or c
         ("cell A { state { a -> } }", "expected name, found '}'"),
     ],
 )  # fmt: skip
-def test_the_text_of_the_first_error(text: str, message: str) -> None:
+def test_first_error_message(text: str, message: str) -> None:
     assert errors_of(text)[0] == message
 
 
@@ -115,7 +115,7 @@ def test_lexical_errors_do_not_hide_syntax_errors_elsewhere() -> None:
     assert found == ["unexpected character ';'", "expected identifier, found '='"]
 
 
-def test_a_missing_brace_does_not_spoil_the_next_cell() -> None:
+def test_missing_brace_does_not_affect_the_next_cell() -> None:
     found = parse_text(
         "cell A { on f() { 1 \n}\ncell B { on f() { 2 } }\ncell C { on f() { let } }"
     )

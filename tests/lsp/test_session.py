@@ -125,7 +125,7 @@ async def editing(path: Path) -> AsyncIterator[Editor]:
     assert client._server.returncode == 0
 
 
-def test_an_hour_in_an_editor(tmp_path: Path) -> None:
+def test_editor_session(tmp_path: Path) -> None:
     """Covers all features in one session, because starting a process for each is slow."""
     path = tmp_path / "shop.cell"
     path.write_text(SHOP, "utf-8")

@@ -63,7 +63,7 @@ class AstBuilder:
             return Span(self.source, tree.start, tree.end)
         return Span(self.source, self.offsets[tree.start], self.offsets[tree.end])
 
-    def place(self, start: int, end: int) -> Span:
+    def span_between(self, start: int, end: int) -> Span:
         if self.offsets is None:
             return Span(self.source, start, end)
         return Span(self.source, self.offsets[start], self.offsets[end])
@@ -107,7 +107,7 @@ class AstBuilder:
 
     def visit_record_type(self, tree: ParseTree) -> n.Cell:
         name, *fields = _without_was(tree)
-        inside = self.place(fields[0].start, fields[-1].end)
+        inside = self.span_between(fields[0].start, fields[-1].end)
         section = n.RecordFields(self.all(fields), span=inside)
         span, name_span = self.span(tree), self.span(name)
         was = self._was(tree)
@@ -310,7 +310,7 @@ class AstBuilder:
     def visit_machine(self, tree: ParseTree) -> n.Machine:
         name, type_, properties = self.cell_name, None, ()
         initial: str | None = None
-        arrows: list[n.Transition] = []
+        transitions: list[n.Transition] = []
         renamed: list[n.RenamedState] = []
         for part in tree.kids:
             match part.name:
@@ -325,16 +325,16 @@ class AstBuilder:
                 case "initial":
                     initial = word(part.kids[0])
                 case _:
-                    arrows += self.build(part)
+                    transitions += self.build(part)
         explicit = initial is not None
         if initial is None:
-            if not arrows or arrows[0].source == "*":
+            if not transitions or transitions[0].source == "*":
                 message = "expected an 'initial:' declaration or a non-wildcard first transition"
                 raise self.reject("E014", message, tree)
-            initial = arrows[0].source
+            initial = transitions[0].source
         span, former = self.span(tree), (self._was(tree), tuple(renamed))
         return n.Machine(
-            name, type_, properties, initial, tuple(arrows), explicit, *former, span=span
+            name, type_, properties, initial, tuple(transitions), explicit, *former, span=span
         )
 
     def visit_renamed_state(self, tree: ParseTree) -> n.RenamedState:
@@ -357,11 +357,13 @@ class AstBuilder:
                         effect = self.only(item)
             else:
                 states.append(part)
-        arrows: list[n.Transition] = []
+        transitions: list[n.Transition] = []
         for source, target in pairwise(states):
-            span = self.place(source.start, target.end if arrows else max(target.end, block_end))
-            first = not arrows
-            arrows.append(
+            span = self.span_between(
+                source.start, target.end if transitions else max(target.end, block_end)
+            )
+            first = not transitions
+            transitions.append(
                 n.Transition(
                     word(source),
                     word(target),
@@ -370,12 +372,12 @@ class AstBuilder:
                     span=span,
                 )
             )
-        return arrows
+        return transitions
 
     def visit_plain_arrows(self, tree: ParseTree) -> list[n.Transition]:
         """Build a run of simple `a -> b` transitions. Large machines have thousands of these."""
         return [
-            n.Transition(found[1], found[2], None, None, span=self.place(*found.span()))
+            n.Transition(found[1], found[2], None, None, span=self.span_between(*found.span()))
             for found in plain_transition_pattern().finditer(self.text, tree.start, tree.end)
         ]
 
@@ -404,8 +406,8 @@ class AstBuilder:
         return n.Calendar(times, weekdays, day, name, span=self.span(tree))
 
     def visit_after(self, tree: ParseTree) -> n.After:
-        amount, *places, body = tree.kids
-        state = word(places[0].kids[0]) if places else None
+        amount, *state_clauses, body = tree.kids
+        state = word(state_clauses[0].kids[0]) if state_clauses else None
         return n.After(self._interval(amount), self.build(body), state, span=self.span(tree))
 
     def _interval(self, tree: ParseTree) -> int:
@@ -618,7 +620,7 @@ class AstBuilder:
             otherwise = self.only(rest.pop())
         for branch in reversed(rest):
             test, block = branch.kids
-            span = self.place(self._after_else(branch), tree.end)
+            span = self.span_between(self._after_else(branch), tree.end)
             otherwise = n.If(self.build(test), self.build(block), otherwise, span=span)
         return n.If(self.build(condition), self.build(then), otherwise, span=self.span(tree))
 
@@ -640,8 +642,8 @@ class AstBuilder:
     def visit_each(self, tree: ParseTree) -> n.Each:
         size, name, iterable, body = tree.kids
         span, items = self.span(tree), f"{word(name)} items"
-        place = self.span(iterable)
-        loop = n.For(word(name), n.Name(items, span=place), self.build(body), span=span)
+        span_between = self.span(iterable)
+        loop = n.For(word(name), n.Name(items, span=span_between), self.build(body), span=span)
         step = n.Lambda(items, n.Block((loop,), span=span), span=span)
         return n.Each(int(word(size)), self.build(iterable), step, span=span)
 
@@ -759,7 +761,7 @@ class AstBuilder:
         return piped[0]
 
     def _pipe(self, left: Operand, right: Operand) -> Operand:
-        span = self.place(left[1], right[2])
+        span = self.span_between(left[1], right[2])
         return n.Pipe(left[0], right[0], span=span), left[1], right[2]
 
     def _graft(self, left: Operand, right: Operand) -> Operand | None:
@@ -780,7 +782,7 @@ class AstBuilder:
             return self._pipe(left, right)
         if not n.is_call(inner) or self.text[start] == "(":
             return None
-        result: n.Expr = n.Pipe(left[0], inner, span=self.place(left[1], end))
+        result: n.Expr = n.Pipe(left[0], inner, span=self.span_between(left[1], end))
         for outer in reversed(chain):
             span = Span(self.source, result.span.start, outer.span.end)
             if isinstance(outer, n.Field):
@@ -806,7 +808,7 @@ class AstBuilder:
 
     def _reduce(self, values: list[Operand], op: str) -> None:
         right, left = values.pop(), values.pop()
-        span = self.place(left[1], right[2])
+        span = self.span_between(left[1], right[2])
         values.append((n.Binary(op, left[0], right[0], span=span), left[1], right[2]))
 
     def visit_prefixed(self, tree: ParseTree) -> n.Unary:
@@ -820,7 +822,7 @@ class AstBuilder:
             message = f"more than {limits.POSTFIXES} fields or methods in a row"
             raise self.reject("E022", message, tree)
         for trailer in trailers:
-            span = self.place(tree.start, trailer.end)
+            span = self.span_between(tree.start, trailer.end)
             if trailer.name == "propagate":
                 expr = n.Propagate(expr, span=span)
                 continue
@@ -924,7 +926,7 @@ class AstBuilder:
         otherwise: n.Block | n.IfExpr = self._branch(rest.pop())
         for branch in reversed(rest):
             test, block = branch.kids
-            span = self.place(self._after_else(branch), tree.end)
+            span = self.span_between(self._after_else(branch), tree.end)
             otherwise = n.IfExpr(self.build(test), self._branch(block), otherwise, span=span)
         then_block = self._branch(then)
         return n.IfExpr(self.build(condition), then_block, otherwise, span=self.span(tree))

@@ -69,11 +69,11 @@ def _dedented(inner: str, first: int) -> tuple[str, Sequence[int]]:
     margin = min(indents, default=0)
     if margin == 0:
         return inner, range(first, first + len(inner) + 1)
-    kept: list[str] = []
+    retained: list[str] = []
     offsets: list[int] = []
     for line in lines:
         cut = margin if len(line) >= margin else 0
-        kept.append(line[cut:])
+        retained.append(line[cut:])
         offsets.extend(range(first + cut, first + len(line) + 1))
         first += len(line) + 1
-    return "\n".join(kept), offsets
+    return "\n".join(retained), offsets
