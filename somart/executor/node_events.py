@@ -22,8 +22,8 @@ from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
 
 if TYPE_CHECKING:
+    from ..txn.host import Host
     from ..txn.program import ProgramSpec
-    from .app import App
 
 TABLE = "#news"
 _KEPT = 50
@@ -36,7 +36,7 @@ _VIEW = re.compile(r"^node '(.+)' \((\d+) nodes, leader: (yes|no)\)")
 class NodeEvents:
     """The recent events of one app."""
 
-    def __init__(self, app: App) -> None:
+    def __init__(self, app: Host) -> None:
         self._app = app
         self._heard: deque[HistoryRecord] = deque(maxlen=_KEPT)
         self._table = app.engine.table(TABLE, SlotRules(persistent=app.persistent))

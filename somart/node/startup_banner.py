@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from ..txn.cell import Cell
     from .options import ServeOptions
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 
 
 def display_host(host: str) -> str:

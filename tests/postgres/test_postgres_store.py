@@ -24,7 +24,6 @@ from somart.backends.postgres.reader import PostgresReader
 from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
-from somart.executor.time_slicer import TimeSlicer
 from somart.storage.index_keys import index_key
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
@@ -303,8 +302,8 @@ def test_listed_rows_are_read_ahead_and_a_long_handler_uses_the_cache(database_u
             fetches = counted(monkeypatch, PostgresReader, "fetch")
             assert await one("total") == sum(range(300))
             assert len(fetches) == 5  # the keys, and then 1, 8, 64 and 227 rows
-            one.app.loop.slicer = TimeSlicer([], one.app.loop.waiting)
-            one.app.loop.slicer.long["Shop", "total"] = one.app.loop.slicer.long["Shop", ""] = (), 0
+            one.app.enable_time_slicing(always=True)
+            one.app.slicer.long["Shop", "total"] = one.app.slicer.long["Shop", ""] = (), 0
             assert await one("total") == sum(range(300))
             assert len(fetches) == 6
 
