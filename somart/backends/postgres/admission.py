@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ...base import limits
 from ...storage.interface import Busy, RunPlan
@@ -27,11 +27,27 @@ from .table import PostgresTable
 from .turns import Turn
 
 if TYPE_CHECKING:
-    from .database import Database
+    from .committer import Committer
+    from .connection import Pool
+    from .fetcher import Fetcher
+    from .node_state import NodeState
+    from .snapshots import Snapshots
 
 _LOSSES_BEFORE_TURNS = 2
 _RUNS_BEFORE_OWN_TURN = 4
 _SOURCES_OF_SHORT_RUN = 4
+
+
+class DatabaseServices(Protocol):
+    """The parts of a `Database` that admission uses."""
+
+    tables: dict[str, PostgresTable]
+    guards: list[RowId]
+    node: NodeState
+    fetcher: Fetcher
+    committer: Committer
+    snapshots: Snapshots
+    snapshot_pool: Pool
 
 
 class Grant:
@@ -61,7 +77,7 @@ class Grant:
 class Admission:
     """Admits a node's runs to one database. `RunPlan.admission` has a grant for each admission."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: DatabaseServices) -> None:
         self._tables = database.tables
         self._cache = database.node.cache
         self._fetcher = database.fetcher

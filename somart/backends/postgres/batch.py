@@ -14,21 +14,26 @@ from typing import Any
 from zlib import crc32
 
 from ...base import limits
+from ...base.timer_ticks import operator_actions_table
 from ...storage.interface import Busy, Conflict
 from ...storage.rows import Key
+from ...txn.entity_state_machine import SINCE
+from ...txn.job_outbox import OUTBOX
 from .arrays import Array, bigints, bools, byteas, ints, texts
 from .cache import RowId, version_of
 from .connection import Statement
-from .feed import encode_feed
 from .index_layout import array_literal
-from .member import ForeignConflict, Member, Write
+from .member import ForeignConflict, Member
 from .ranges import RangeRead
-from .table import PostgresTable
+from .table import PostgresTable, Write
 
 _CALL = (
     "select soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, "
     "$17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26)"
 )
+
+_WATCHED = (OUTBOX, SINCE, operator_actions_table(""))
+"""The name suffixes of tables that other nodes may watch although this one does not."""
 
 _TURN, _TABLE, _KEY = (0x534F << 48 | kind << 46 for kind in range(3))
 """The ranges of advisory locks, which are taken in ascending order. A turn is taken before a
@@ -173,7 +178,7 @@ class Batch:
     def call(self, committer: int, number: int, locks: Mapping[int, bool]) -> Statement:
         """Return the call of `soma.commit`."""
         arguments = *lock_arguments(locks), *self.reads.arguments(), *self._effects()
-        return Statement(_CALL, (committer, number, *arguments, *encode_feed(self)))
+        return Statement(_CALL, (committer, number, *arguments, *_encode_feed(self)))
 
     def _effects(self) -> list[Any]:
         """Return the arguments from `layout_tables` to `ranks`."""
@@ -222,6 +227,27 @@ class Batch:
                 if policy is not None and write.entry is not None and not write.table.log:
                     move((write.table, write.key), policy == "lru" or write.existed is False, 0)
         return json.dumps(list(moves.values())) if moves else None
+
+
+def _encode_feed(batch: Batch) -> tuple[bytes | None, bytes | None]:
+    """Return a batch's changed keys and its events, or None for what it does not have."""
+    changes = {
+        table.name: list(writes) if len(writes) <= limits.POSTGRES_FEED_ROWS else [None]
+        for table, writes in batch.writes.items()
+        if table.listeners or table.name.endswith(_WATCHED)
+    }
+    events = ",".join([event for member in batch.members for event in member.events])
+    return (
+        json.dumps(changes).encode() if changes else None,
+        f"[{events}]".encode("utf-8", "surrogatepass") if events else None,
+    )
+
+
+def notify_changes(batch: Batch) -> None:
+    """Tell this node's listeners about its own committed batch."""
+    for table, writes in batch.writes.items():
+        for key in writes if table.listeners else ():
+            table.notify(key)
 
 
 def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | None]:

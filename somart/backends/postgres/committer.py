@@ -14,9 +14,8 @@ import trio
 from ...base import limits
 from ...errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ...storage.interface import Conflict
-from .batch import Batch, Outdated, take_batch, turn_lock
+from .batch import Batch, Outdated, notify_changes, take_batch, turn_lock
 from .connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
-from .feed import notify_changes
 from .fetcher import Fetcher
 from .member import Member
 from .node_state import NodeState

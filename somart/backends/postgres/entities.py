@@ -6,13 +6,16 @@ They are cached for so long that a node's queries occupy one connection a twenti
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 import trio
 
 from ...base import limits
 from ...errors import SomaError
+from ...model.query import Columns
+from ...model.slot_properties import SlotRules
 from ...storage.entities import (
     HistoryRecord,
     MachineLayout,
@@ -31,9 +34,6 @@ from .connection import BEGIN_SNAPSHOT, COMMIT, Pool, Rows, Statement
 from .index_layout import END, VALUE, WRITTEN, encode_place
 from .table import PostgresTable
 
-if TYPE_CHECKING:
-    from .store import DatabaseStore
-
 _FRESH_SECONDS = 1.0
 _REST_FACTOR = 20
 _BY_INDEX = Statement(
@@ -42,10 +42,24 @@ _BY_INDEX = Statement(
 )
 
 
+class EntityStore(Protocol):
+    """The parts of a `DatabaseStore` that a state machine uses."""
+
+    hints: Callable[[], Reader]
+
+    def clock(self) -> int: ...
+
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> TableHandle: ...
+
+    def index(self, table: TableHandle, indexes: Sequence[Columns]) -> None: ...
+
+    def parts(self, table: TableHandle) -> Sequence[tuple[Pool, PostgresTable]]: ...
+
+
 class PostgresEntities:
     """The `Entities` of one state machine. Statistics raise `NotFetched` when they are outdated."""
 
-    def __init__(self, store: DatabaseStore, table: TableHandle, layout: MachineLayout) -> None:
+    def __init__(self, store: EntityStore, table: TableHandle, layout: MachineLayout) -> None:
         self._store = store
         self._table = table
         self._layout = layout

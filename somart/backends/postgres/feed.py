@@ -10,26 +10,16 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 import trio
 
 from ...base import limits
-from ...base.timer_ticks import operator_actions_table
 from ...errors import SomaError
 from ...storage.rows import Event as Emitted
-from ...txn.entity_state_machine import SINCE
 from ...txn.event_hub import Event, EventHub
-from ...txn.job_outbox import OUTBOX
 from ...values.json_codec import from_json, to_json
 from .connection import Pool, Statement
 from .table import PostgresTable
-
-if TYPE_CHECKING:
-    from .batch import Batch
-
-_WATCHED = (OUTBOX, SINCE, operator_actions_table(""))
-"""The name suffixes of tables that other nodes may watch although this one does not."""
 
 _POLL = f"""
 select soma.now(), pg_current_snapshot()::text, pg_postmaster_start_time(), f.changes, f.events
@@ -45,27 +35,6 @@ from soma.require_primary() left join (
 
 def encode_event(event: Emitted) -> str:
     return to_json([event.name, list(event.args), event.published])
-
-
-def encode_feed(batch: Batch) -> tuple[bytes | None, bytes | None]:
-    """Return a batch's changed keys and its events, or None for what it does not have."""
-    changes = {
-        table.name: list(writes) if len(writes) <= limits.POSTGRES_FEED_ROWS else [None]
-        for table, writes in batch.writes.items()
-        if table.listeners or table.name.endswith(_WATCHED)
-    }
-    events = ",".join([event for member in batch.members for event in member.events])
-    return (
-        json.dumps(changes).encode() if changes else None,
-        f"[{events}]".encode("utf-8", "surrogatepass") if events else None,
-    )
-
-
-def notify_changes(batch: Batch) -> None:
-    """Tell this node's listeners about its own committed batch."""
-    for table, writes in batch.writes.items():
-        for key in writes if table.listeners else ():
-            table.notify(key)
 
 
 class DatabaseClock:

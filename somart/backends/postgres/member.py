@@ -7,50 +7,14 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from ...storage.interface import DURABLE, Busy, Conflict
-from ...storage.rows import Key, TableEntry
 from ...storage.table_writes import TableWrites
 from .cache import RowId
-from .index_layout import IndexLayout
 from .ranges import RangeRead
-from .table import PostgresTable
+from .table import PostgresTable, Write
 
 if TYPE_CHECKING:
     from ..tables.read_set import ReadSet
     from ..tables.table import Table
-
-NEW_RECORDS = 1 << 62
-"""Record keys from here on are provisional: the database numbers records at their commit."""
-
-
-class Write:
-    """A row in its stored form, or a deletion. `existed` is None if the key was not read before.
-
-    Raises SomaError if the row cannot be stored.
-    """
-
-    __slots__ = ("_indexed", "content", "entry", "existed", "key", "kind", "table")
-
-    def __init__(
-        self, table: PostgresTable, key: Key, entry: TableEntry | None, existed: bool | None
-    ) -> None:
-        self.table = table
-        self.key = key
-        self.entry = entry
-        self.existed = existed
-        self.kind, self.content = ("", b"") if entry is None else table.encode(key, entry)
-        self._indexed: tuple[IndexLayout, tuple[bytes | None, list[bytes]]] | None = None
-
-    @property
-    def is_new_record(self) -> bool:
-        return self.table.log and self.key >= NEW_RECORDS
-
-    def index_row(self, layout: IndexLayout) -> tuple[bytes | None, list[bytes]]:
-        """Return the row's shape and index keys in a layout."""
-        if self.entry is None or not layout.indexes:
-            return None, []
-        if self._indexed is None or self._indexed[0] is not layout:
-            self._indexed = layout, layout.index_row(self.key, self.entry)
-        return self._indexed[1]
 
 
 class Outcome:

@@ -10,7 +10,7 @@ import operator
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...model.query import EQUAL, Columns, field_columns, is_state
 from ...storage.index_keys import index_key
@@ -18,10 +18,7 @@ from ...storage.interface import KeyRange, Query
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from .index_layout import END, GENERATION, VALUE, encode_place
 from .schema import VISIBLE
-from .table import PostgresTable
-
-if TYPE_CHECKING:
-    from .member import Write
+from .table import PostgresTable, Write
 
 MAX_SHAPES = 64
 """The combinations of type flags that are looked up. A table with more is scanned."""

@@ -23,9 +23,8 @@ from ...txn.transaction import CURRENT, ReadOnlyTransaction
 from ..tables.reader import TableReader
 from .cache import Cache, RowId, observe, version_of
 from .fetcher import Fetch, Fetcher
-from .member import NEW_RECORDS
 from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
-from .table import PostgresTable
+from .table import NEW_RECORDS, PostgresTable
 
 T = TypeVar("T")
 R = TypeVar("R", bound=RangeRead)

@@ -33,9 +33,9 @@ from .database import Database
 from .entities import PostgresEntities
 from .feed import encode_event
 from .ids import IdBlocks
-from .member import NEW_RECORDS, Member, Outcome
+from .member import Member, Outcome
 from .node_state import NodeState
-from .table import PostgresTable
+from .table import NEW_RECORDS, PostgresTable
 from .transactions import Transactions
 from .url import DatabaseUrl
 

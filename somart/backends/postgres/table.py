@@ -17,7 +17,9 @@ from .index_layout import IndexLayout
 
 if TYPE_CHECKING:
     from .ids import IdBlocks
-    from .member import Write
+
+NEW_RECORDS = 1 << 62
+"""Record keys from here on are provisional: the database numbers records at their commit."""
 
 
 class PostgresTable:
@@ -95,6 +97,37 @@ class PostgresTable:
         """Tell the listeners that a key has changed, or with None that any may have."""
         for listener in self.listeners:
             listener(self, key)
+
+
+class Write:
+    """A row in its stored form, or a deletion. `existed` is None if the key was not read before.
+
+    Raises SomaError if the row cannot be stored.
+    """
+
+    __slots__ = ("_indexed", "content", "entry", "existed", "key", "kind", "table")
+
+    def __init__(
+        self, table: PostgresTable, key: Key, entry: TableEntry | None, existed: bool | None
+    ) -> None:
+        self.table = table
+        self.key = key
+        self.entry = entry
+        self.existed = existed
+        self.kind, self.content = ("", b"") if entry is None else table.encode(key, entry)
+        self._indexed: tuple[IndexLayout, tuple[bytes | None, list[bytes]]] | None = None
+
+    @property
+    def is_new_record(self) -> bool:
+        return self.table.log and self.key >= NEW_RECORDS
+
+    def index_row(self, layout: IndexLayout) -> tuple[bytes | None, list[bytes]]:
+        """Return the row's shape and index keys in a layout."""
+        if self.entry is None or not layout.indexes:
+            return None, []
+        if self._indexed is None or self._indexed[0] is not layout:
+            self._indexed = layout, layout.index_row(self.key, self.entry)
+        return self._indexed[1]
 
 
 def _text(content: bytes) -> str:

@@ -15,8 +15,9 @@ from ..sqlite.engine import LocalCommit
 from .cache import version_of
 from .feed import encode_event
 from .fetcher import Fetch
-from .member import NEW_RECORDS, Member, Outcome, RangeBusy, Write
+from .member import Member, Outcome, RangeBusy
 from .reader import PostgresReader
+from .table import NEW_RECORDS, Write
 
 if TYPE_CHECKING:
     from ...storage.interface import RunPlan

@@ -11,49 +11,20 @@ import trio
 
 from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
-from ...model.slot_properties import SlotRules
 from ...storage.rows import TableEntry
-from ..postgres.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
 from ..postgres.connection import Blocking, Pool, connect
-from ..postgres.database import Database
-from ..postgres.member import Member, Outcome, Write
+from ..postgres.member import Member, Outcome
 from ..postgres.snapshots import Snapshots
-from ..postgres.table import PostgresTable
+from ..postgres.table import Write
 from ..postgres.url import FIRST, DatabaseUrl
 from .identity import check_identity, match_urls, read_placement, require_prepared_transactions
 from .layout import Names, Placement, in_order
-from .participants import DatabasePart, DatabaseSite, paused_commits, run_parts
+from .participants import DatabasePart, DatabaseSite, Shard, paused_commits, run_parts
 from .two_phase import recover
 
 if TYPE_CHECKING:
     from ...txn.event_hub import EventHub
     from ..postgres.node_state import NodeState
-
-_DECISION_RULES = SlotRules(persistent=True, ttl=limits.SHARD_ABORT_MS, transient=True)
-
-
-class Shard(Database):
-    """A database among several. `trouble` is why it has not been opened yet."""
-
-    def __init__(self, url: DatabaseUrl, node: NodeState, name: str) -> None:
-        super().__init__(url, node, name)
-        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS)
-        self.trouble = f"the database {url} has not been opened"
-        self.drained = trio.Event()
-        self.tables[PLACEMENT] = PostgresTable(PLACEMENT, SlotRules(persistent=True), False)
-        self.tables[DECISIONS] = PostgresTable(DECISIONS, _DECISION_RULES, False)
-        self.placement_row = self.tables[PLACEMENT], PLACEMENT_KEY
-        self.guards.append(self.placement_row)
-        self.snapshots.pause = partial(paused_commits, [self])
-
-    @property
-    def problem(self) -> str:
-        """Why it cannot be used, or ""."""
-        return self.trouble or self.feed.problem
-
-    def close(self) -> None:
-        super().close()
-        self.part_pool.close()
 
 
 class Databases:

@@ -1,4 +1,4 @@
-"""The steps of `two_phase.py` as SQL.
+"""A shard, and the steps of `two_phase.py` as SQL on it.
 
 A decision is a row of `DECISIONS` in the deciding database: the names of the prepared databases,
 or an empty string for "abort".
@@ -10,6 +10,7 @@ import re
 import secrets
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from math import ceil
 from typing import TYPE_CHECKING
 
@@ -17,18 +18,22 @@ import trio
 
 from ...base import limits
 from ...errors import UNAVAILABLE, UNKNOWN, SomaError
+from ...model.slot_properties import SlotRules
 from ...storage.interface import Conflict
 from ...storage.rows import TableEntry
 from ..postgres.batch import Batch, lock_arguments, table_lock
-from ..postgres.catalog import DECISIONS, PLACEMENT
+from ..postgres.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
 from ..postgres.committer import LOCK_TIMEOUT, OUT_OF_MEMORY
 from ..postgres.connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
-from ..postgres.member import Member, Outcome, Write
+from ..postgres.database import Database
+from ..postgres.member import Member, Outcome
+from ..postgres.table import PostgresTable, Write
 from . import two_phase
 from .two_phase import TransactionId
 
 if TYPE_CHECKING:
-    from .databases import Shard
+    from ..postgres.node_state import NodeState
+    from ..postgres.url import DatabaseUrl
 
 _ROLLBACK = Statement("rollback")
 _TIMEOUTS = """select set_config('lock_timeout', $1, true),
@@ -59,6 +64,31 @@ order by key limit {limits.POSTGRES_FEED_ROWS}"""
 _FORGET = f"""delete from soma.rows where ctid = any(array(
     select ctid from soma.rows where table_id = {_TABLE} and key = any($1::bytea[])
         and value <> '' for update skip locked))"""
+_DECISION_RULES = SlotRules(persistent=True, ttl=limits.SHARD_ABORT_MS, transient=True)
+
+
+class Shard(Database):
+    """A database among several. `trouble` is why it has not been opened yet."""
+
+    def __init__(self, url: DatabaseUrl, node: NodeState, name: str) -> None:
+        super().__init__(url, node, name)
+        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS)
+        self.trouble = f"the database {url} has not been opened"
+        self.drained = trio.Event()
+        self.tables[PLACEMENT] = PostgresTable(PLACEMENT, SlotRules(persistent=True), False)
+        self.tables[DECISIONS] = PostgresTable(DECISIONS, _DECISION_RULES, False)
+        self.placement_row = self.tables[PLACEMENT], PLACEMENT_KEY
+        self.guards.append(self.placement_row)
+        self.snapshots.pause = partial(paused_commits, [self])
+
+    @property
+    def problem(self) -> str:
+        """Why it cannot be used, or ""."""
+        return self.trouble or self.feed.problem
+
+    def close(self) -> None:
+        super().close()
+        self.part_pool.close()
 
 
 def _gid(transaction: TransactionId, database: str) -> str:

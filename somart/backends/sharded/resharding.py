@@ -25,15 +25,16 @@ from ...txn.event_hub import EventHub
 from ..placement import IN_FIRST, REFERENCE
 from ..postgres.cache import version_of
 from ..postgres.connection import Blocking, connect
-from ..postgres.member import Member, Outcome, Write
+from ..postgres.member import Member, Outcome
 from ..postgres.meta import read_meta
 from ..postgres.node_state import NodeState
-from ..postgres.table import PostgresTable
+from ..postgres.table import PostgresTable, Write
 from ..postgres.url import FIRST, DatabaseUrl
 from ..sqlite.encryption import SEALED
-from .databases import Databases, Shard
+from .databases import Databases
 from .identity import claim, new_identity, require_prepared_transactions
 from .layout import Layout, Names, Placement, in_order
+from .participants import Shard
 from .table_kinds import MOVABLE
 
 _KEYS = """select key, length(value) from soma.rows where table_id = $1 and key >= $2

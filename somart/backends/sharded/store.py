@@ -23,8 +23,9 @@ from ..postgres.store import DatabaseStore, EventCarrier
 from ..postgres.table import PostgresTable
 from ..postgres.url import DatabaseUrl
 from .admission import ShardedAdmission
-from .databases import Databases, Shard
+from .databases import Databases
 from .identity import create_placement
+from .participants import Shard
 from .table import ShardedOutbox, ShardedTable
 from .table_kinds import declare_kinds
 from .transactions import ShardedTransactions

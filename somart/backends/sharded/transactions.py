@@ -8,7 +8,8 @@ from ...base import limits
 from ...errors import SomaError
 from ...storage.interface import Busy, Commit, Conflict
 from ..postgres.catalog import PLACEMENT
-from ..postgres.member import Member, Outcome, Write
+from ..postgres.member import Member, Outcome
+from ..postgres.table import Write
 from ..postgres.transactions import (
     add_node_effects,
     check_member,
