@@ -346,10 +346,14 @@ class StandaloneEngine:
 
     def commit(self, transaction: Commit) -> int:
         """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""
+        # Nothing below suspends, so the reads are still valid when the writes are applied.
         ticket = self.confirm(transaction.base)
         if transaction.writes:
             prepare_writes(transaction.writes, final_key)
+            # Encoding can reject a value, so it comes before any table is changed.
             changes = self.changes(transaction)
+            # Others may read these rows before they are durable. They then wait for this ticket
+            # before they respond, and fail with it if the write fails.
             undo = self.apply(transaction)
             if changes:
                 return self.ticket_after(self.enqueue(changes, undo))
@@ -446,6 +450,7 @@ class StandaloneEngine:
             if table.rules.persistent:
                 table.ticket = ticket
         commits.waiting.append(PendingCommit(ticket, changes, undo, take_back))
+        # A table on disk pins these rows in memory, since the file still has their old values.
         if on_disk := cache.large:
             for name, key in changes:
                 if name in on_disk:
@@ -541,6 +546,7 @@ class StandaloneEngine:
 
     def complete(self, group: list[PendingCommit]) -> None:
         """See `CommitHost.complete`. This adds entity histories and notifies the index files."""
+        # The redo log comes first: after a crash it may list too many rows, but never too few.
         if self._journal is not None and self._journal.users:
             self._journal.announce()
         for beside in self._besides:
@@ -565,11 +571,13 @@ class StandaloneEngine:
 
     def lost(self, commits: list[PendingCommit]) -> None:
         """See `CommitHost.lost`."""
+        # Newest first, so that each undo record finds the rows that its commit has left.
         for commit in reversed(commits):
             apply_undo(commit.undo)
         for beside in self._besides:
             beside.settled(stored=False)
         if self.cache.large:
+            # A fresh revision invalidates the running transactions that have read lost rows.
             self.revision += 1
             for table in self._disk_tables():
                 table.take_back(self.revision)

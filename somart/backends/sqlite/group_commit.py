@@ -98,6 +98,8 @@ class CommitQueue:
 
     def take_group(self) -> Changes:
         """Start writing the oldest commits, and return their rows."""
+        # A group is a prefix of the queue and one SQLite transaction. So a crash leaves a prefix of
+        # the commit order, and never a commit without those that it has read from.
         group = self.writing = self.waiting[: limits.BATCH_TRANSACTIONS]
         self.waiting = self.waiting[limits.BATCH_TRANSACTIONS :]
         self._holder.complete(group)
@@ -122,6 +124,7 @@ class CommitQueue:
             self._holder.written(group)
         else:
             self._roll_back_group(group, failure)
+        # Only now does memory match the outcome, so the callbacks may read and commit.
         while self._told and self._told[0][0] <= self.settled:
             heappop(self._told)[2](failure is None)
 

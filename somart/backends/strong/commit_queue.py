@@ -117,13 +117,16 @@ class StrongCommitQueue:
         if not order.groups_commits:
             return member.reads.conflict() if member.needs_quorum else None
         changes = order.changes_since(member.at)
+        # Beyond the conflict window, nothing shows that the reads are still valid.
         if changes is None:
             return Conflict()
         for change in changes:
+            # This node's own commits are already ordered through `sources` and `after`.
             if change.revision not in self._own:
                 table = member.changed_table(change, order.tables.tables)
                 if table is not None:
                     return Conflict(table)
+        # The reads hold at this revision, so the replicas need to check only later changes.
         member.at = order.revision
         return None
 
@@ -140,6 +143,8 @@ class StrongCommitQueue:
         elif not proposes:
             order.read(partial(self._on_confirmed, group))
         elif any(member.has_local_writes for member in group):
+            # The intent is stored first. Otherwise a crash after the proposal could leave the
+            # strong writes committed and the local ones lost.
             self._storing = True
             self.halves.begin(_local_writes(group), partial(self._on_stored, group))
         else:
@@ -187,6 +192,8 @@ class StrongCommitQueue:
             self._succeed(group, mixed)
             return
         if mixed and isinstance(answer, ConsensusFailure) and not answer.definite:
+            # The proposal may still commit, so the intent stays, and blocks its rows until a fence
+            # in the log has decided it.
             self._fail(dict.fromkeys(group, error_of(answer)))
             self.halves.doubt()
             self.release()
@@ -233,6 +240,7 @@ class StrongCommitQueue:
             conflict = self._conflict(member, failures)
             if conflict is not None or len(group) == 1 or member.proposals >= _PROPOSALS:
                 failures[member] = conflict or Conflict()
+        # A rejected proposal has changed nothing. Its members return in their original order.
         held = {*self._held, *group}
         self._held = {member: None for member in self.pending.members if member in held}
         self._fail(failures)

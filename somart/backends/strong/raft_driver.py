@@ -333,6 +333,7 @@ class RaftSequencer:
             self.retry_at = now + RETRY_STORE_MS
             return
         self._unstored = None
+        # Votes and acknowledgements are released only here, once a crash cannot undo them.
         service.written(now)
         if not self._storing:  # the caller of `store` calls `drive` again
             self._shell.wake()

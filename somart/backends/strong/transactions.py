@@ -96,9 +96,13 @@ class StrongCommitter:
         proposes = tick is not None or any(table.strong for table in writes)
         if proposes:
             self.admission.note_tables(reader.plan, chain(writes, reader.reads.tables()))
+        # An atomic run never suspended, so no row on this node has changed under it. Commits that
+        # this node has not applied yet are caught when the proposal is validated in log order.
         if not reader.plan.atomic:
             self._validate(reader)
         self.admission.check_reservations(reader.plan, writes)
+        # A run that has read pending writes commits after them, or fails with them. One that could
+        # not see them has read rows that are about to change, and must wait.
         sources = self._sources(reader)
         if sources and not self.admission.speculates(reader.plan):
             if (row := self._pending.unseen_write(reader.reads)) is not None:
@@ -106,6 +110,7 @@ class StrongCommitter:
             sources = {}
         if self.halves.in_doubt and any(t.log and t in self._pending.overlay for t in writes):
             raise self._blocked_by_doubt()  # the records in doubt must come first
+        # Skipping the queue is safe only if no other node and no pending commit can affect this.
         if not (proposes or sources or _reads_strong(reader) or self._pending.predecessors(writes)):
             reader.root.reads = None  # validated above
             return self._shared.commit(LocalCommit(reader.root, writes))
@@ -130,6 +135,8 @@ class StrongCommitter:
             return self._enqueue(self._pending_transaction(reader, {}, sources))
         if not _reads_strong(reader) or reader.fresh:
             return self._local.ticket_after(reader.root.wait_for)
+        # This replica may lag. Once it has applied the read index, it has every commit that was
+        # acknowledged before the call, so reads that are unchanged by then are linearizable.
         outcome = Outcome(reader.root.wait_for)
 
         def ready(failure: ConsensusFailure | None) -> None:
@@ -225,6 +232,7 @@ class StrongCommitter:
         except SomaError as error:
             if not outcome.committed:
                 raise
+            # The strong writes stand, so the client must not be told that a retry is safe.
             raise SomaError(f"{_COMMITTED}: {error}", UNKNOWN) from error
 
     # --- background work --------------------------------------------------------------------------
