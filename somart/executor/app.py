@@ -179,7 +179,8 @@ class App:
             self.progress = ProgressStreams(self, self.loop, streaming)
         if fenced := [c for c in self._every_cell(cells) if c.soma_migrations is not None]:
             self.migrations = Migrations(self, fenced)
-            self.loop.migrations = self.migrations if self.migrations.guarded else None
+            if self.migrations.guarded:
+                self.loop.attach(self.migrations)
         self.engine.open()
         if self.migrations is not None:
             try:
@@ -190,8 +191,8 @@ class App:
 
     def hints(self) -> Reader:
         """Return `Store.hints` with rows in the form that the program declares."""
-        migrations = self.loop.migrations
-        return self.engine.hints() if migrations is None else migrations.reader(self.engine.hints())
+        hints, migrations = self.engine.hints(), self.migrations
+        return migrations.reader(hints) if migrations and migrations.guarded else hints
 
     def _declare_attempt_tables(self) -> None:
         """An attempt commits together with its job, so it is stored where that is."""
@@ -453,7 +454,7 @@ class App:
         if self.slicer is None and (always or any(c.soma_loops for c in self.cells.values())):
             from .time_slicer import TimeSlicer
 
-            self.slicer = self.loop.slicer = TimeSlicer(self.cells.values(), self.loop.waiting)
+            self.slicer = self.loop.attach(TimeSlicer(self.cells.values(), self.loop.waiting))
             self.at_close.append(self.slicer.close)
 
 

@@ -21,6 +21,7 @@ from ..txn.transaction import CURRENT, Transaction, drive, fetched
 from ..values import Value, text
 from ..values.slot_keys import unescaped
 from .app import App
+from .loop_extension import LoopExtension, Stage
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -60,8 +61,7 @@ class EnforcingCell(Cell):
     def soma_bind(self) -> None:
         super().soma_bind()
         app = cast("App", self.app)
-        checker = app.loop.rules if isinstance(app.loop.rules, RuleChecker) else RuleChecker()
-        app.loop.rules = checker
+        checker = app.loop.attached(RuleChecker) or app.loop.attach(RuleChecker())
         for name, member in vars(type(self)).items():
             if (info := getattr(member, _DECLARATION, None)) is not None:
                 checker.rules.append(BoundRule(app, info, getattr(self, name)))
@@ -70,19 +70,21 @@ class EnforcingCell(Cell):
 def checked(value: Value) -> Value:
     """Check the rules now and return `value`, so that a `try` in a test can catch a rejection."""
     transaction = CURRENT.get()
-    check = cast("App", transaction.app).loop.rules
-    if check is not None:
-        drive(check(transaction), "a rule")
+    checker = cast("App", transaction.app).loop.attached(RuleChecker)
+    if checker is not None:
+        drive(checker.before_commit(transaction), "a rule")
     return value
 
 
-class RuleChecker:
+class RuleChecker(LoopExtension):
     """All enforced rules of an app."""
+
+    stage = Stage.CHECK
 
     def __init__(self) -> None:
         self.rules: list[BoundRule] = []
 
-    async def __call__(self, transaction: Transaction) -> None:
+    async def before_commit(self, transaction: Transaction) -> None:
         """Raise SomaError with status 409 if the writes of a transaction violate a rule."""
         if transaction.unchecked or not transaction.writes:
             return

@@ -27,12 +27,15 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ..base import limits
+from ..context.call_context import CAUSE
 from ..context.job_context import ATTEMPT
 from ..errors import SomaError
+from ..storage.interface import RunPlan
 from ..txn import preempt
 from ..txn.transaction import Preempted, Transaction
 from ..values import Value
 from .handler_thread import HandlerThread, Outcome, capture
+from .loop_extension import Execution, LoopExtension, Stage
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
@@ -43,11 +46,13 @@ _LEAST_SECONDS = 0.001
 _SWITCH_THREAD = object()
 
 
-class TimeSlicer:
+class TimeSlicer(LoopExtension):
     """Decides when an app's handlers are preempted. They are named as in `RunPlan.name`.
 
     `unlocked` returns the context in which a run lets the other handlers of its cell run.
     """
+
+    stage = Stage.SCHEDULE
 
     def __init__(
         self, cells: Iterable[Cell], unlocked: Callable[[], AbstractAsyncContextManager[None]]
@@ -70,11 +75,29 @@ class TimeSlicer:
         self._watched: tuple[Transaction, float] | None = None
         preempt.due = True
 
+    def is_long(self, name: Hashable) -> bool:
+        return name in self.long
+
+    def begin(self, transaction: Transaction) -> None:
+        transaction.preemptible = transaction.no_wait  # outside a task, it cannot pause instead
+
+    def wrap(self, transaction: Transaction, plan: RunPlan, execution: Execution) -> Execution:
+        """Run a call in time slices, unless it can be restarted instead or has no loop."""
+        if plan.memory_only:
+            transaction.preemptible = CAUSE.get() is not None
+        elif CAUSE.get() is not None and (self.may_loop(plan.name) or plan.name in self.long):
+            transaction.printed = -self._take_printed(plan.name, plan.args)
+            return self.run(transaction, plan.name, execution)
+        return execution
+
+    def preempted(self, transaction: Transaction, name: Hashable, args: Sequence[Value]) -> None:
+        self.long[name] = args, transaction.printed
+
     def may_loop(self, name: Hashable) -> bool:
         """Return False for a handler that is known to reach no poll."""
         return name not in self._loop_free
 
-    def take_printed(self, name: Hashable, args: Sequence[Value]) -> int:
+    def _take_printed(self, name: Hashable, args: Sequence[Value]) -> int:
         """Return the number of lines that this call printed before it was preempted."""
         given, printed = self.long.get(name, ((), 0))
         if not printed or list(given) != list(args):

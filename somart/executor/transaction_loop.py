@@ -2,14 +2,17 @@
 
 Every transaction goes through `_commit` or `_abort`. A body that cannot suspend may do so inline,
 in the caller's stack frame. If that ends in a conflict, the caller falls back to `run`.
+
+A body only buffers its writes and events, so a run can be discarded at any point before `_commit`.
+Rules, migrations and time slicing take part as a `LoopExtension`.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
@@ -20,7 +23,6 @@ from ..storage.interface import (
     Conflict,
     NotFetched,
     Prefetching,
-    Reader,
     RunPlan,
     Store,
 )
@@ -35,22 +37,19 @@ from ..txn.transaction import (
     Transaction,
     drive,
     fetch,
-    fetched,
 )
 from ..values import Value
 from .cell_locks import CellLocks
+from .loop_extension import Execution, LoopExtension
 from .reentrant_calls import ReentrantCalls
 from .row_queues import RowQueues, RowTurn
-
-if TYPE_CHECKING:
-    from .migrations.coordinator import Migrations
-    from .time_slicer import TimeSlicer
 
 Body = Callable[..., Any]
 Ended = tuple[Transaction, Value, int, SomaError | None]
 """A finished run: its result, the ticket that the response must wait for, and its error."""
 
 B = TypeVar("B", bound=Body)
+E = TypeVar("E", bound=LoopExtension)
 
 _MEMORY_ONLY = "soma_memory_only"
 _LOCK_FREE = "soma_lock_free"
@@ -94,17 +93,24 @@ class TransactionLoop:
         self.local_runs: dict[Body, int] = {}
         """How often each handler has run, of those that have never needed remote data."""
         self.prefetcher = store if isinstance(store, Prefetching) else None
-        self.slicer: TimeSlicer | None = None
-        self.migrations: Migrations | None = None
-        self.rules: Callable[[Transaction], Awaitable[None]] | None = None  # `enforced_rules.py`
+        self._extensions: list[LoopExtension] = []
+
+    def attach(self, extension: E) -> E:
+        """Have an extension take part in all later runs, and return it."""
+        self._extensions = sorted([*self._extensions, extension], key=lambda one: one.stage)
+        return extension
+
+    def attached(self, kind: type[E]) -> E | None:
+        """Return the attached extension of a class, or None."""
+        return next((one for one in self._extensions if isinstance(one, kind)), None)
 
     def _note_preempted(
         self, transaction: Transaction, plan: RunPlan, args: Sequence[Value]
     ) -> None:
         """Discard a run, and have the next runs of its handler sliced."""
-        assert self.slicer is not None
         transaction.abort()
-        self.slicer.long[plan.name] = args, transaction.printed
+        for extension in self._extensions:
+            extension.preempted(transaction, plan.name, args)
 
     def _note_wait(self, body: Body) -> None:
         """Stop running a body inline: for good, or until the store has learned to prefetch."""
@@ -113,15 +119,38 @@ class TransactionLoop:
 
     # --- one run ----------------------------------------------------------------------------------
 
-    def _begin(self, plan: RunPlan) -> Reader:
-        reader = self._store.begin(plan)
-        return reader if self.migrations is None else self.migrations.reader(reader, True)
+    def _begin(
+        self,
+        plan: RunPlan,
+        caller: Transaction | None = None,
+        cause: CallContext | None = None,
+        no_wait: bool = False,
+    ) -> Transaction:
+        transaction = Transaction(self._app, self._store.begin(plan), caller, cause)
+        transaction.no_wait = no_wait
+        for extension in self._extensions:
+            extension.begin(transaction)
+        return transaction
+
+    async def _before_commit(self, transaction: Transaction) -> None:
+        # Extensions read through the transaction, so the store validates their reads with the
+        # body's: a rule that held here cannot be broken by a concurrent commit.
+        for extension in self._extensions:
+            await extension.before_commit(transaction)
+
+    def _without_commit(self, transaction: Transaction) -> SomaError | None:
+        errors = [extension.without_commit(transaction) for extension in self._extensions]
+        return next(filter(None, errors), None)
 
     def _commit(self, transaction: Transaction, result: Value) -> Ended:
         """Commit a run whose body has returned. Raises Conflict."""
         try:
+            # `Store.commit` never suspends, so this node's commits reach the store in one order.
+            # Events and the response wait for the ticket, because the commit can still fail.
             if transaction.caller is None:
                 return transaction, result, self._store.commit(transaction), None
+            # The callers are waiting for this call. If its writes made them conflict, they would
+            # run again and repeat the call.
             refreshes = [one.tolerate(transaction.writes) for one in _callers(transaction)]
             ticket = self._store.commit(transaction)
         except Conflict:
@@ -136,29 +165,26 @@ class TransactionLoop:
     def _abort(self, transaction: Transaction, error: Exception) -> Ended:
         """End a run that has failed. Raises Conflict if it may have failed for outdated reads."""
         transaction.restart()
-        if self.migrations is not None:
-            error = self.migrations.unwrap(transaction) or error
+        error = self._without_commit(transaction) or error
+        # An error reveals what was read, as in "insufficient funds". So the reads are confirmed
+        # like those of a read-only transaction.
         return transaction, None, self._store.confirm(transaction.base), as_soma_error(error)
 
     def inline(
         self, plan: RunPlan, body: Body, args: Sequence[Value], cause: CallContext | None
     ) -> Ended | None:
         """Run a body that does not suspend up to its commit. None: it must run again, in `run`."""
-        slicer, migrations = self.slicer, self.migrations
-        if slicer is not None and plan.name in slicer.long:
-            return None
-        reader = self._store.begin(plan) if migrations is None else self._begin(plan)
-        transaction = Transaction(self._app, reader, None, cause)
-        transaction.preemptible = slicer is not None
-        transaction.no_wait, transaction.inline = True, body in self.local_runs
+        for extension in self._extensions:
+            if extension.is_long(plan.name):
+                return None
+        transaction = self._begin(plan, None, cause, no_wait=True)
+        transaction.inline = body in self.local_runs
         token = CURRENT.set(transaction)
         try:
             try:
-                result = drive(body(*args), "a handler of memory alone")
-                if self.rules is not None:
-                    drive(self.rules(transaction), "a rule")
-                if migrations is not None:
-                    migrations.seal(transaction)
+                result = drive(body(*args), "a memory-only handler")
+                if self._extensions:
+                    drive(self._before_commit(transaction), "a rule")
             except (NotFetched, NeedsTask):
                 transaction.abort()
                 self._note_wait(body)
@@ -179,14 +205,12 @@ class TransactionLoop:
     @contextmanager
     def block(self, ended: list[Ended]) -> Iterator[Transaction]:
         """Run the body of a `with` as a transaction, and append its end to `ended`."""
-        transaction = Transaction(self._app, self._begin(RunPlan("", atomic=True)))
+        transaction = self._begin(RunPlan("", atomic=True))
         token = CURRENT.set(transaction)
         try:
             yield transaction
-            if self.rules is not None:
-                drive(self.rules(transaction), "a rule")
-            if self.migrations is not None:
-                self.migrations.seal(transaction)
+            transaction.no_wait = True
+            drive(self._before_commit(transaction), "a rule")
         except Exception as error:
             ended.append(self._abort(transaction, error))
         else:
@@ -200,7 +224,7 @@ class TransactionLoop:
         token = CURRENT.set(transaction)
         try:
             try:
-                result = await self._start(transaction, body, args, plan.name, plan.memory_only)
+                result = await self._start(transaction, body, plan)
             except Preempted:
                 self._note_preempted(transaction, plan, args)
                 raise
@@ -215,23 +239,10 @@ class TransactionLoop:
             elif body in self.local_runs:
                 self.local_runs[body] += 1
 
-    def _start(
-        self,
-        transaction: Transaction,
-        body: Body,
-        args: Sequence[Value],
-        name: Hashable,
-        quick: bool,
-    ) -> Awaitable[Value]:
-        """Return `_execute`, in time slices unless the run is `quick` or has no loop."""
-        execution, slicer = self._execute(transaction, body, args), self.slicer
-        if slicer is None:
-            return execution
-        if quick:
-            transaction.preemptible = CAUSE.get() is not None
-        elif CAUSE.get() is not None and (slicer.may_loop(name) or name in slicer.long):
-            transaction.printed = -slicer.take_printed(name, args)
-            return slicer.run(transaction, name, execution)
+    def _start(self, transaction: Transaction, body: Body, plan: RunPlan) -> Execution:
+        execution = self._execute(transaction, body, plan.args)
+        for extension in self._extensions:
+            execution = extension.wrap(transaction, plan, execution)
         return execution
 
     async def _execute(self, transaction: Transaction, body: Body, args: Sequence[Value]) -> Value:
@@ -243,10 +254,7 @@ class TransactionLoop:
                     await fetch(wanted)
                 result = body(*args)
                 result = await result if isawaitable(result) else result
-                if self.rules is not None:
-                    await self.rules(transaction)
-                if self.migrations is not None:
-                    await fetched(self.migrations.seal, transaction)
+                await self._before_commit(transaction)
                 return result
             except NotFetched as missing:
                 transaction.restart()
@@ -262,7 +270,7 @@ class TransactionLoop:
         name = (owner.soma_path, "") if cause is None else (cause.cell, cause.handler)
         if info is not None and info.outside:
             return await self._run_outside(name, body, args)
-        is_long = self.slicer is not None and name in self.slicer.long
+        is_long = any(extension.is_long(name) for extension in self._extensions)
         is_contained = awaits_only_memory(body, is_async)
         quick = is_contained and not is_long
         plan = RunPlan(
@@ -288,6 +296,8 @@ class TransactionLoop:
                     retryable, interleavings = not interleavings, interleavings + 1
                     ended = await self._run_once(owner, body, args, plan, turn, retryable)
                     interleavings = 0
+                    # No lock is held while the commit becomes durable. A run that reads its
+                    # writes meanwhile gets a ticket that cannot succeed unless this one does.
                     turn.release()
                     if ended[2] != DURABLE:
                         await self._store.wait_durable(ended[2])
@@ -297,6 +307,8 @@ class TransactionLoop:
                     plan.sliced, plan.read_only, interleavings = True, was_read_only, 0
                     turn.release()
                 except Conflict as conflict:
+                    # A conflict means that nothing was stored. An unknown outcome is a SomaError,
+                    # and is never retried, since the writes could then be applied twice.
                     self._metrics.count_rerun(CAUSE.get(), conflict.table)
                     plan.conflict = conflict.with_traceback(None)
                     plan.conflicts += not isinstance(conflict, Busy)
@@ -328,7 +340,7 @@ class TransactionLoop:
             async with self.locks.hold(None if free else owner, plan.exclusive):
                 if plan.exclusive:
                     await self._admit(plan, turn)
-                transaction = Transaction(self._app, self._begin(plan), self._calls.caller())
+                transaction = self._begin(plan, self._calls.caller())
                 transaction.retryable = retryable and not plan.nested
                 try:
                     return await self._attempt(transaction, body, args, plan)
@@ -347,19 +359,19 @@ class TransactionLoop:
 
     async def _run_outside(self, name: Hashable, body: Body, args: Sequence[Value]) -> Ended:
         """Run an `[outside]` handler beside everything else: it holds no lock and never commits."""
-        transaction = ReadOnlyTransaction(self._app)
+        transaction, plan = ReadOnlyTransaction(self._app), RunPlan(name, atomic=False)
+        plan.args, plan.memory_only = args, False
         token = CURRENT.set(transaction)
         result = failure = None
         try:
-            result = await self._start(transaction, body, args, name, quick=False)
+            result = await self._start(transaction, body, plan)
         except Exception as error:
             failure = as_soma_error(error)
         finally:
             CURRENT.reset(token)
             if transaction.publisher is not None:  # a job's progress precedes its callback's
                 await transaction.publisher.close()
-        if self.migrations is not None:
-            failure = self.migrations.unwrap(transaction) or failure
+        failure = self._without_commit(transaction) or failure
         if (ticket := self._store.confirm(transaction.base)) != DURABLE:
             await self._store.wait_durable(ticket)
         return transaction, result, ticket, failure

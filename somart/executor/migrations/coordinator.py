@@ -11,7 +11,8 @@ from ...storage.interface import Reader, TableHandle
 from ...storage.rows import Key, TableEntry
 from ...txn.cell import Cell
 from ...txn.host import Host
-from ...txn.transaction import Transaction
+from ...txn.transaction import Transaction, fetched
+from ..loop_extension import LoopExtension, Stage
 from .cell_migrations import CellMigrations, Entries, Fence, values_of
 from .converter import RowFailure, Rows
 from .reader import MigratingReader
@@ -22,12 +23,14 @@ Changes = dict[str, TableEntry | None]
 """A transaction's writes to one key, by slot name."""
 
 
-class Migrations:
+class Migrations(LoopExtension):
     """The migrations of an app's cells.
 
     `transactions` counts the runs of handlers, by which a migration notices traffic. `status`
     describes each cell's running migration, for the dashboard.
     """
+
+    stage = Stage.ENCODE
 
     def __init__(self, app: Host, cells: Iterable[Cell]) -> None:
         types = RowTypes(app.spec)
@@ -51,6 +54,15 @@ class Migrations:
         """Return a reader that shows the rows of `raw` in the form that the program declares."""
         self.transactions += validated
         return cast("Reader", MigratingReader(raw, self.guarded, validated))
+
+    def begin(self, transaction: Transaction) -> None:
+        transaction.base = self.reader(transaction.base, validated=True)
+
+    async def before_commit(self, transaction: Transaction) -> None:
+        await fetched(self.seal, transaction)
+
+    def without_commit(self, transaction: Transaction) -> SomaError | None:
+        return self.unwrap(transaction)
 
     @staticmethod
     def unwrap(transaction: Transaction) -> SomaError | None:
