@@ -12,6 +12,8 @@ from typing import Any
 import trio
 from embedded_cluster import CONFIG, embedded_nodes
 from etcd_apps import nodes
+from remote_database import RemoteDatabase
+from remote_store import Network, RemoteStore
 from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
@@ -23,8 +25,6 @@ from somart.cluster.single_node import NodeAddresses
 from somart.errors import NO_QUORUM
 from somart.node.database_node import DatabaseSettings, store_of
 from somart.protocols.wire.clocks import SystemClock
-from somart.sim.remote_database import RemoteDatabase
-from somart.sim.remote_store import Network, RemoteStore
 from somart.txn.event_hub import Event
 
 Host = Callable[[ProgramSpec], AbstractAsyncContextManager[Sequence[App]]]

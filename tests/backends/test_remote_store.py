@@ -9,6 +9,8 @@ from random import Random
 import pytest
 import trio
 import trio.testing
+from remote_database import RemoteDatabase
+from remote_store import Network, RemoteStore
 
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
@@ -16,8 +18,6 @@ from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.executor.admin.entity_view import describe_entity
 from somart.executor.admin.node_overview import state_of
-from somart.sim.remote_database import RemoteDatabase
-from somart.sim.remote_store import Network, RemoteStore
 from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.txn.transaction import fetched
 

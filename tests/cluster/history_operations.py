@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from somart.sim.history_checker import find_history_violations
+from history_checker import find_history_violations
+
 from somart.sim.history_file import OK, UNKNOWN, CallHistory, HistoryCall, freeze, write_history
 
 REGISTERS, BANK, LISTS, LIVES = "registers", "bank", "lists", "lifecycles"

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from history_checker import find_history_violations
 from history_operations import (
     EPOCH,
     Asked,
@@ -19,7 +20,6 @@ from history_operations import (
     wrong_with,
 )
 
-from somart.sim.history_checker import find_history_violations
 from somart.sim.history_file import FAIL, OK, UNKNOWN, read_history
 
 CALLS = 2 * EPOCH

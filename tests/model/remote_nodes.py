@@ -5,13 +5,13 @@ from __future__ import annotations
 from functools import partial
 
 import trio
+from remote_database import RemoteDatabase
+from remote_store import Network, RemoteStore
 from simulated_cluster import SimulatedCluster
 
 from somart import App
 from somart.jobs.dispatcher import JobDispatcher
 from somart.jobs.timers import run_timers
-from somart.sim.remote_database import RemoteDatabase
-from somart.sim.remote_store import Network, RemoteStore
 from somart.sim.simulated_app import StandaloneProcess
 from somart.sim.virtual_time import EPOCH_MS
 from somart.storage.table_writes import TableWrites

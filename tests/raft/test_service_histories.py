@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 from fault_plan import LEASES, examine
+from history_checker import find_history_violations
 from power_loss import lose_power
 
-from somart.sim.history_checker import find_history_violations
 from somart.sim.history_file import read_history, write_history
 
 SEEDS = 50

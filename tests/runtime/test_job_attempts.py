@@ -14,6 +14,8 @@ from typing import NamedTuple
 import pytest
 import trio
 import trio.testing
+from remote_database import RemoteDatabase
+from remote_store import Network, RemoteStore
 from restartable_apps import compiled
 
 import somart.std
@@ -24,8 +26,6 @@ from somart.executor.admin.node_overview import state_of
 from somart.jobs.dispatcher import JobDispatcher
 from somart.jobs.hints import hinted
 from somart.jobs.job_admin import list_jobs
-from somart.sim.remote_database import RemoteDatabase
-from somart.sim.remote_store import Network, RemoteStore
 from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.storage.interface import ALL
 

@@ -7,13 +7,13 @@ from random import Random
 from typing import Any
 
 from bundled import PER_KEY, Asking, Choice
+from history_checker import find_history_violations
 
 from somart.protocols.raft.service import ServiceConfig
 from somart.sim import history_file as histories
 from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
 from somart.sim.cluster_clients import has_majority
 from somart.sim.cluster_node import SimulatedMember
-from somart.sim.history_checker import find_history_violations
 from somart.sim.history_file import CallHistory, HistoryCall, freeze
 from somart.sim.machine import Machine
 from somart.values import Value

@@ -9,6 +9,8 @@ import pytest
 import trio
 import trio.testing
 from programs import compiled
+from remote_database import RemoteDatabase
+from remote_store import Network, RemoteStore
 
 from somart import App
 from somart.base import limits
@@ -18,8 +20,6 @@ from somart.jobs.dispatcher import JobDispatcher
 from somart.jobs.hints import hinted
 from somart.jobs.job_admin import drop, list_jobs
 from somart.jobs.timers import run_timers
-from somart.sim.remote_database import RemoteDatabase
-from somart.sim.remote_store import Network, RemoteStore
 from somart.sim.trio_scheduler import deterministic_scheduling
 
 pytestmark = pytest.mark.slow

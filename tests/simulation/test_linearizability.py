@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from linearizability import SearchInconclusive, check, check_history
+from sequential_models import MODELS, SequentialModel, find_double_transitions
 from toy_store import run
 
 from somart.sim.history_file import (
@@ -22,8 +24,6 @@ from somart.sim.history_file import (
     read_history,
     write_history,
 )
-from somart.sim.linearizability import SearchInconclusive, check, check_history
-from somart.sim.sequential_models import MODELS, SequentialModel, find_double_transitions
 
 DOCS = Path(__file__).parents[2] / "docs" / "internals" / "history-format.md"
 REGISTERS = MODELS["registers"]

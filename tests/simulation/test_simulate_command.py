@@ -7,10 +7,10 @@ import re
 from pathlib import Path
 
 import pytest
+from history_checker import find_history_violations
 
 from somac.cli import run_command
 from somart.sim.client_operations import ClientOperation
-from somart.sim.history_checker import find_history_violations
 from somart.sim.history_file import HistoryError, read_history, write_operations
 
 CELLS = Path(__file__).parent / "cells"

@@ -7,8 +7,9 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
+from sequential_models import SequentialModel
+
 from somart.sim.history_file import FAIL, OK, UNKNOWN, HistoryCall
-from somart.sim.sequential_models import SequentialModel
 
 Operation = tuple[Any, ...]
 

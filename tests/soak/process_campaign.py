@@ -23,7 +23,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "cluster"))
+sys.path += [str(Path(__file__).parents[1] / name) for name in ("cluster", "simulation")]
 
 from history_load import Load
 from history_operations import keep

@@ -13,7 +13,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "raft"))
+sys.path += [str(Path(__file__).parents[1] / name) for name in ("raft", "simulation")]
 
 from fault_plan import group, settle, shake
 from power_loss import lose_power

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any, Protocol
 
-from .history_file import FAIL, HistoryCall, HistoryError
+from somart.sim.history_file import FAIL, HistoryCall, HistoryError
 
 State = Any
 """A model's state, which must be hashable and immutable."""

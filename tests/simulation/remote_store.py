@@ -14,13 +14,14 @@ from random import Random
 from typing import Any
 
 import trio
+from remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
 
-from ..base import limits
-from ..errors import UNAVAILABLE, UNKNOWN, SomaError
-from ..model.query import Columns
-from ..model.slot_properties import SlotRules
-from ..storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
-from ..storage.interface import (
+from somart.base import limits
+from somart.errors import UNAVAILABLE, UNKNOWN, SomaError
+from somart.model.query import Columns
+from somart.model.slot_properties import SlotRules
+from somart.storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
+from somart.storage.interface import (
     ALL,
     DURABLE,
     Busy,
@@ -32,10 +33,9 @@ from ..storage.interface import (
     Reader,
     RunPlan,
 )
-from ..storage.overlay import Overlay
-from ..storage.rows import Item, Key, Move, TableEntry, TransitionEntry
-from ..storage.table_writes import TableWrites
-from .remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
+from somart.storage.overlay import Overlay
+from somart.storage.rows import Item, Key, Move, TableEntry, TransitionEntry
+from somart.storage.table_writes import TableWrites
 
 _PROVISIONAL = 1 << 62
 """Record keys from here on are replaced at commit."""

@@ -12,8 +12,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from .history_file import FAIL, UNKNOWN, CallHistory, HistoryCall, deadlines
-from .sequential_models import MODELS, SequentialModel, State
+from sequential_models import MODELS, SequentialModel, State
+
+from somart.sim.history_file import FAIL, UNKNOWN, CallHistory, HistoryCall, deadlines
 
 MOST_CONFIGURATIONS = 2_000_000
 

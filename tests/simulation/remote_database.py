@@ -12,12 +12,12 @@ from functools import partial
 from sys import maxsize
 from typing import Any, NamedTuple
 
-from ..model.slot_properties import SlotRules
-from ..storage.entities import HistoryRecord
-from ..storage.index_keys import column_index_key, comparable, may_match, sort_key, sortable
-from ..storage.interface import KeyRange, Query, QueryResult
-from ..storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
-from ..storage.table_writes import TableWrites
+from somart.model.slot_properties import SlotRules
+from somart.storage.entities import HistoryRecord
+from somart.storage.index_keys import column_index_key, comparable, may_match, sort_key, sortable
+from somart.storage.interface import KeyRange, Query, QueryResult
+from somart.storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
+from somart.storage.table_writes import TableWrites
 
 
 @dataclass(eq=False)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from .history_file import CallHistory, HistoryError
-from .linearizability import check
-from .sequential_models import MODELS, find_double_transitions
-from .serializability import check_appends, check_registers
+from linearizability import check
+from sequential_models import MODELS, find_double_transitions
+from serializability import check_appends, check_registers
+
+from somart.sim.history_file import CallHistory, HistoryError
 
 
 def find_history_violations(history: CallHistory) -> list[str]:

@@ -24,8 +24,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from .graph_cycles import shortest_cycle, strong_components
-from .history_file import FAIL, OK, HistoryCall, HistoryError, deadlines
+from graph_cycles import shortest_cycle, strong_components
+
+from somart.sim.history_file import FAIL, OK, HistoryCall, HistoryError, deadlines
 
 WW, WR, RW, REAL_TIME = "ww", "wr", "rw", "rt"
 Edges = dict[int, dict[int, str]]
