@@ -3,11 +3,15 @@
 A handler that cannot wait starts on the event loop. If it is still computing after
 `PREEMPT_SECONDS`, it is `Preempted` and runs again as a `SlicedRun`. One that may both loop and
 wait is a `SlicedRun` from its start, because its external effects rule out a restart.
+
+A `HandlerThread` never runs beside the event loop, which blocks until the work has ended or paused.
+The work may therefore use the store and trio as if it ran on the event loop (decision 062).
 """
 
 from __future__ import annotations
 
 import math
+import threading
 import types
 from collections.abc import (
     AsyncIterator,
@@ -22,11 +26,13 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import copy_context
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
+from trio._core._run import GLOBAL_RUN_CONTEXT, sniffio_library  # type: ignore[attr-defined]
 
 from ..base import limits
+from ..base.thread_stacks import start_deep
 from ..context.call_context import CAUSE
 from ..context.job_context import ATTEMPT
 from ..errors import SomaError
@@ -34,7 +40,6 @@ from ..storage.interface import RunPlan
 from ..txn import preempt
 from ..txn.transaction import Preempted, Transaction
 from ..values import Value
-from .handler_thread import HandlerThread, Outcome, capture
 from .loop_extension import Execution, LoopExtension, Stage
 
 if TYPE_CHECKING:
@@ -44,6 +49,80 @@ _IDLE_THREADS = 4
 _LEAST_SECONDS = 0.001
 """How long a run may compute although the event loop is overdue, so that short ones never queue."""
 _SWITCH_THREAD = object()
+
+
+class Outcome(NamedTuple):
+    """The result of some work, or its exception."""
+
+    value: Any
+    error: BaseException | None = None
+
+
+def capture(work: Callable[[], Any]) -> Outcome:
+    """Call `work` and return its outcome."""
+    try:
+        return Outcome(work())
+    except BaseException as error:
+        return Outcome(None, error)
+
+
+class HandlerThread:
+    """Runs one piece of work at a time. Raises RuntimeError if no thread can be started."""
+
+    def __init__(self) -> None:
+        self._go, self._back = threading.Lock(), threading.Lock()
+        self._go.acquire()
+        self._back.acquire()
+        self._message: Any = None
+        start_deep(threading.Thread(target=self._main, name="soma handler", daemon=True))
+
+    # --- on the event loop ------------------------------------------------------------------------
+
+    def run(self, work: Callable[[], Any]) -> Outcome | None:
+        """Run `work` until it ends. Return None if it pauses first; `resume` must follow."""
+        return self._switch((work, dict(vars(GLOBAL_RUN_CONTEXT))))
+
+    def resume(self, error: BaseException | None) -> Outcome | None:
+        """Continue paused work like `run`, in the same task. With `error`, `pause` raises it."""
+        return self._switch(error)
+
+    def close(self) -> None:
+        """End the thread, which must have no work."""
+        self._go.release()
+
+    def _switch(self, message: Any) -> Outcome | None:
+        self._message = message
+        self._go.release()
+        self._back.acquire()
+        outcome: Outcome | None = self._take()
+        return outcome
+
+    def _take(self) -> Any:
+        message, self._message = self._message, None
+        return message
+
+    # --- in the thread ----------------------------------------------------------------------------
+
+    def pause(self) -> None:
+        """Give control back to the event loop until `resume`."""
+        self._back.release()
+        self._go.acquire()
+        if self._message is not None:
+            raise self._take()
+
+    def _main(self) -> None:
+        sniffio_library.name = "trio"
+        while self._go.acquire() and self._message is not None:
+            self._message = self._run_as_task(*self._take())
+            self._back.release()
+
+    @staticmethod
+    def _run_as_task(work: Callable[[], Any], trio_state: dict[str, Any]) -> Outcome:
+        vars(GLOBAL_RUN_CONTEXT).update(trio_state)
+        try:
+            return capture(work)
+        finally:
+            vars(GLOBAL_RUN_CONTEXT).clear()
 
 
 class TimeSlicer(LoopExtension):

@@ -18,9 +18,8 @@ from ..protocols.wire.cluster_config import ClusterConfig
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import Dial, DropLink, LogLine, Output, Send, Undial
 from ..protocols.wire.messages import Message
-from .clocks import NodeClock
 from .network import SimulatedDialler, SimulatedNetwork
-from .virtual_time import SimulatedWorld, VirtualTimer
+from .virtual_time import EPOCH_MS, SimulatedWorld, VirtualTimer
 
 RESTART_MS = 3_000
 LEAVING_MS = 2_000
@@ -28,6 +27,41 @@ LEAVING_MS = 2_000
 DRAIN_MS = 10_000
 """The longest that a decommissioned node waits for its handoff to complete."""
 DRAIN_POLL_MS = 100
+
+_PER_MILLION = 1_000_000
+
+
+class NodeClock:
+    """An implementation of `wire.clocks.Clock` in virtual time.
+
+    `skew` is the wall clock's initial error in ms. `drift` is how fast both clocks gain, in parts
+    per million (up to about ±100 for quartz; tests use more).
+    """
+
+    def __init__(self, world: SimulatedWorld, skew: int = 0, drift: int = 0) -> None:
+        self._world = world
+        self._skew = skew
+        self._drift = drift
+        self._since = 0  # the virtual time of the last rate change
+        self._elapsed = 0  # the monotonic clock's reading at that time
+
+    def monotonic(self) -> int:
+        passed = self._world.now - self._since
+        if self._drift:
+            passed += passed * self._drift // _PER_MILLION
+        return self._elapsed + passed
+
+    def wall(self) -> int:
+        return EPOCH_MS + self.monotonic() + self._skew
+
+    def jump(self, by: int) -> None:
+        """Step the wall clock by `by` ms, which may be negative."""
+        self._skew += by
+
+    def set_drift(self, drift: int) -> None:
+        """Change the rate of both clocks without making them jump."""
+        self._elapsed, self._since = self.monotonic(), self._world.now
+        self._drift = drift
 
 
 class SimulatedProcess(Protocol):

@@ -82,7 +82,7 @@ def timeout_of_an_earlier_visit(patch):
     patch.setattr(StateTimeout, "begin", begin)
 
 
-@bug("raft-3", "job: it ran", first=1)
+@bug("raft-3", "job: it ran", first=14)
 def cancel_misses_a_job(patch):
     """`cancel` looks for jobs outside the transaction, so finding none is never validated."""
 

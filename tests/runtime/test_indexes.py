@@ -21,7 +21,7 @@ from somart import App, SomaError, StandaloneEngine
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
 from somart.backends.tables import index_file, index_journal
-from somart.backends.tables.index_redo_log import IndexLog
+from somart.backends.tables.index_file import IndexLog
 from somart.backends.tables.indexes import TableIndexes
 from somart.backends.tables.reader import TableReader
 from somart.base import limits

@@ -28,8 +28,7 @@ from somart import (
     SomaError,
     StandaloneEngine,
 )
-from somart.backends.simulated.disk import SimulatedDisk
-from somart.backends.simulated.table_rows import SimulatedRows
+from somart.backends.simulated.disk import SimulatedDisk, SimulatedRows
 from somart.backends.sqlite.database import Database
 from somart.backends.tables.disk_table import DiskTable
 from somart.backends.tables.row_cache import RowCache

@@ -25,7 +25,6 @@ from ...model.slot_properties import SlotRules
 from ...storage.rows import Key, Move, TableEntry
 from ..tables.table import BackingDatabase, StoredRows, Table
 from .archive import SHELVES_AT_THE_TOP, TOP_SHIFT, HistoryStore, Stored, key_of, root_bucket
-from .erasure import erase_lines
 from .line_codec import (
     ENDING,
     encode_entity,
@@ -43,6 +42,60 @@ PAGES, SHELVES = ".#pages", ".#shelves"
 _DURABLE = SlotRules(persistent=True)
 _NEARLY = 15 / 16
 """Buffers that have reached this fraction of the age limit are flushed along with the old ones."""
+
+
+def erase_lines(
+    database: BackingDatabase,
+    tables: Sequence[Table],
+    write: Callable[[StoredRows], None],
+    buffers: list[bytes | bytearray],
+) -> Iterator[None]:
+    """Rewrite the rows of `tables`, and the `buffers`, without the lines up to each ending.
+
+    Yields after each row. Raises SomaError.
+    """
+    ends: dict[str, int] = {}
+    for table in tables:
+        for _, entry in database.load(table):
+            for line in ENDING.findall(entry.value):
+                name = line.partition("\t")[0]
+                ends[name] = max(ends.get(name, 0), line_timestamp(line))
+            yield
+    if not ends:
+        return
+    # The endings go last, so that an interruption uncovers no line that they hide.
+    for marks in ({name: mark - 1 for name, mark in ends.items()}, ends):
+        for number, buffer in enumerate(buffers):
+            if buffer:
+                buffers[number] = bytearray(_after(marks, buffer.decode()).encode())
+        for table in tables:
+            yield from _rewrite_rows(database, table, marks, write)
+
+
+def _rewrite_rows(
+    database: BackingDatabase,
+    table: Table,
+    marks: dict[str, int],
+    write: Callable[[StoredRows], None],
+) -> Iterator[None]:
+    changes: StoredRows = {}
+    for key, entry in database.load(table):
+        if (text := _after(marks, entry.value)) != entry.value:
+            changes[table.name, key] = (key, text, "string", entry.written, 0)
+        if len(changes) >= limits.ROWS_PER_PAGE:
+            write(changes)
+            changes = {}
+        yield
+    if changes:
+        write(changes)
+
+
+def _after(marks: dict[str, int], text: str) -> str:
+    """Return the lines whose mark exceeds that of their entity in `marks`."""
+    lines = filter(None, text.split("\n"))
+    return join_lines(
+        [line for line in lines if line_timestamp(line) > marks.get(line.partition("\t")[0], -1)]
+    )
 
 
 class _FlushBatch(NamedTuple):

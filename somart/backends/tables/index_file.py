@@ -1,23 +1,29 @@
 """The index file of a disk-backed table, and its recovery after a restart.
 
 Indexes are updated immediately in memory and in the file's page cache, but committed to the file in
-large batches. A redo log (`index_redo_log.py`) lists the rows that the file may lack after a crash,
+large batches. A redo log (`IndexLog`) lists the rows that the file may lack after a crash,
 and the next process looks them up in the data. The file is not synced until shutdown, so until then
 it is valid only as long as the machine does not reboot. If anything else may have written the data,
 the indexes are rebuilt.
 
 Raft applies entries at once and stores their rows later. The file of such a table is committed only
 when those rows are stored, so that it describes the data from which the log is replayed.
+
+Redo records are appended before their commits are stored, and never synced: like the indexes, they
+are trusted only until the machine reboots. A record lists rows whose index entries may have
+changed, without claiming that they did, so it need not share a transaction with the data.
 """
 
 from __future__ import annotations
 
 import json
+import os
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
@@ -26,7 +32,6 @@ from ...errors import SomaError
 from ...storage.index_keys import Place
 from ...storage.rows import Key
 from .index_journal import PREFIX, IndexJournal
-from .index_redo_log import IndexLog, records
 from .table import Table
 
 if TYPE_CHECKING:
@@ -45,6 +50,55 @@ Step = tuple[int, Places | None, Places | None]
 
 
 Apply = Callable[["apsw.Connection", Key, Iterable[Step]], None]
+
+_LENGTH = 8
+"""The size of each record's length prefix, in bytes."""
+
+
+class IndexLog:
+    """An append-only log file, created if it is missing. All methods may raise OSError."""
+
+    def __init__(self, path: Path) -> None:
+        # Imported lazily: see `cached_row.py`. JSON cannot encode the infinities in index keys.
+        import msgspec
+
+        self._encode = msgspec.msgpack.Encoder().encode
+        self._file = open(path, "ab", buffering=0, opener=private_opener)  # noqa: SIM115
+
+    @property
+    def size(self) -> int:
+        """The size of the log in bytes."""
+        return os.fstat(self._file.fileno()).st_size
+
+    def append(self, record: Any) -> None:
+        """Append a record. Once this returns, the record survives a process crash."""
+        data = self._encode(record)
+        data = len(data).to_bytes(_LENGTH) + data
+        while (written := self._file.write(data)) < len(data):
+            data = data[written:]
+
+    def clear(self) -> None:
+        """Discard all records."""
+        os.ftruncate(self._file.fileno(), 0)
+
+    def close(self) -> None:
+        """Close the file without deleting it."""
+        self._file.close()
+
+
+def records(path: Path) -> Iterator[Any]:
+    """Yield the records of a log, skipping a truncated last one, whose commits were not stored.
+
+    Raises OSError, or ValueError if the file is not a log.
+    """
+    import msgspec
+
+    with path.open("rb") as file:
+        left = os.fstat(file.fileno()).st_size
+        while (left := left - _LENGTH) >= 0:
+            length = int.from_bytes(file.read(_LENGTH))
+            if (left := left - length) >= 0:
+                yield msgspec.msgpack.decode(file.read(length))
 
 
 @dataclass(slots=True)
