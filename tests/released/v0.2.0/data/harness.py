@@ -4,7 +4,7 @@ import urllib.error, urllib.request
 
 SOMA = os.path.abspath(shutil.which(os.environ.get("SOMA", "soma")) or "soma")
 PYTHON = os.path.join(os.path.dirname(SOMA), "python")
-TMP = tempfile.mkdtemp()
+TMP = tempfile.mkdtemp(dir="/tmp")  # the user `postgres` cannot enter the folders of pytest
 ENV = dict(os.environ, SOMA_CACHE_DIR=TMP + "/cache")
 ENV.pop("PYTHONDONTWRITEBYTECODE", None)
 PROCESSES = []

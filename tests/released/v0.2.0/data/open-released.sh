@@ -14,5 +14,5 @@ for stage in "$@"; do
         failed=1
     fi
 done
-if [ $failed = 0 ]; then echo "all data of 0.2.0 are there"; else echo "NOT all data of fb6a5f1a are there"; fi
+if [ $failed = 0 ]; then echo "all data of 0.2.0 are there"; else echo "NOT all data of 0.2.0 are there"; fi
 exit $failed
