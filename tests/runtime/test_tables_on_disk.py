@@ -145,10 +145,29 @@ ENDED = [
 ]
 """More entries end at once than one look deletes."""
 
+LARGE = {"long": "x" * 900}
+EXPIRY = [("later", [])] * 3
+EXPIRES_AFTER_MOVE = [
+    ("commit", [("ttl", "set", ("a", 1))]),
+    ("commit", [("ttl", "set", ("b", LARGE))]),
+    ("commit", [("ttl", "delete", ("b",))]),
+    *EXPIRY,
+]
+"""The last row to expire is still cached from before its table moved to disk."""
+DELETION_FAILS = [
+    ("commit", [("ttl", "set", ("a", 1))]),
+    *EXPIRY,
+    ("full", [("ttl", "len", ()), ("ttl", "set", ("b", 1))]),
+    ("commit", [("ttl", "set", ("b", LARGE))]),
+]
+"""An expired row stays in the file because a write fails, and then its table moves to disk."""
+
 
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @example(ENDED, 1)
+@example(EXPIRES_AFTER_MOVE, 4_000)
+@example(DELETION_FAILS, 4_000)
 @given(LIFE, st.sampled_from([1, 4_000, 30_000]))
 def test_a_table_does_the_same_on_disk_as_in_memory(life: list[Any], cache: int) -> None:
     small, large = Node(cache), Node(limits.CACHE_BYTES)

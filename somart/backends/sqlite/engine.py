@@ -34,7 +34,7 @@ from ..tables.row_cache import RowCache, size_of
 from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
 from .disk_writer import Disk, LocalDisk
-from .group_commit import CommitQueue, PendingCommit
+from .group_commit import CommitQueue, PendingCommit, merge_commit_rows
 from .undo_log import EvictionOrderUndo, Places, Undo, apply_undo
 
 if TYPE_CHECKING:
@@ -574,6 +574,9 @@ class StandaloneEngine:
         # Newest first, so that each undo record finds the rows that its commit has left.
         for commit in reversed(commits):
             apply_undo(commit.undo)
+        for name, key in merge_commit_rows(commits):
+            if isinstance(table := self._tables.get(name), StoredTable):
+                table.requeue_expired(key)
         for beside in self._besides:
             beside.settled(stored=False)
         if self.cache.large:

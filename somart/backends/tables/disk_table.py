@@ -356,7 +356,7 @@ class DiskTable:
 
     def _has_expired_entry(self, key: Key) -> bool:
         """Return whether a key that is not visible still has an expired entry."""
-        if not self._ends:
+        if not self.now:  # `_ends` would not do: it is reset before the last entries are deleted
             return False
         if key in self._unstored:
             return self._unstored[key] is not None

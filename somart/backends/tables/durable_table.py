@@ -307,6 +307,17 @@ class StoredTable(Table):
         if self._disk is not None:
             self._disk.queued(key, ticket)
 
+    def requeue_expired(self, key: Key) -> None:
+        """Delete a row with the next commit if it has expired, and a failed write has left it.
+
+        Otherwise the row count would be wrong once the table moves to disk.
+        """
+        if self.rules.ttl is None or self.strong or self.loading or not self.resident:
+            return
+        with suppress(SomaError):  # corrupt: its next use will report that
+            if key not in self._entries and self._rows is not None and self._rows.has(key):
+                self.dead.append(key)
+
     def take_back(self, revision: int) -> None:
         """Discard the commits that are not on disk, as they will never be stored.
 
