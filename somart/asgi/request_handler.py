@@ -81,7 +81,7 @@ class AsgiExchange:
         """Log program failures only; the ASGI server has its own access log."""
         if response.error is not None and response.status == 500:
             log = self._site.log
-            log.line(f"{self._scope['method']} {self._scope['path']}: {response.error}")
+            log.line(f"error: {self._scope['method']} {self._scope['path']}: {response.error}")
             if response.place is not None:
                 log.place(response.place)
 

@@ -264,7 +264,7 @@ class ClusterNode:
             await trio.sleep(READY_POLL_SECONDS)
 
     def _log_error(self, error: SomaError) -> None:
-        self._log(f"cluster: {error}")
+        self._log(f"error: cluster: {error}")
 
     async def _log_while_unready(self) -> None:
         readiness, stamps = ReadinessLogger(), ClockSkewLogger()

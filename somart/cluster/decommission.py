@@ -91,7 +91,7 @@ class Decommission:
         if problem:
             voting.resign(stays=True)
             self._pump()
-            self._log(f"cluster: stays a member: {problem}")
+            self._log(f"warning: cluster: stays a member: {problem}")
         return problem
 
     async def removed(self, member: str) -> str:
@@ -141,7 +141,7 @@ class Decommission:
             f"it has stopped and is still a member, {lacking} have yet to get what lies here: "
             "start it again, and let it leave when they are well"
         )
-        self._log(f"cluster: {self._problem}")
+        self._log(f"warning: cluster: {self._problem}")
         return False
 
     async def _wait_vote_removed(self) -> None:
@@ -156,7 +156,7 @@ class Decommission:
             self._problem = (
                 f"it has stopped, and {voting.why_still_voting()}: start it again with its data"
             )
-            self._log(f"cluster: {self._problem}")
+            self._log(f"warning: cluster: {self._problem}")
 
 
 async def _wait_until(seconds: float, condition: Callable[[], bool]) -> bool:

@@ -64,7 +64,7 @@ class FounderRejoin:
             return self._reason
         if not self.begun:
             self.begun, self._address = True, peer.address
-            self._log(f"cluster: {peer.address} misses this node, which has lost its data")
+            self._log(f"warning: cluster: {peer.address} misses this node, which has lost its data")
             self._stop()
         return f"'{self._me}' has lost its data, and is about to join again"
 

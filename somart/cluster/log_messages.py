@@ -51,7 +51,7 @@ class ClusterEventLogger:
             case MemberReturned(member):
                 self._log(f"cluster: node '{member.id}' is back ({member.address})")
             case MemberSuspected(id):
-                self._log(f"cluster: node '{id}' does not answer")
+                self._log(f"warning: cluster: node '{id}' does not answer")
             case SuspicionRefuted(id):
                 self._log(f"cluster: node '{id}' answers again")
             case _:
@@ -92,7 +92,7 @@ class ReadinessLogger:
         if reason == self._said or now - self._since < LASTING_MS or silent < AGAIN_MS:
             return ""
         self._said, self._said_at = reason, now
-        return f"cluster: this node is not ready: {reason}"
+        return f"warning: cluster: this node is not ready: {reason}"
 
 
 class ClockSkewLogger:
@@ -114,7 +114,7 @@ class ClockSkewLogger:
             return ""
         self._say_at = now + HOUR_MS
         return (
-            "cluster: the clock of this node was far ahead, and so is what it writes: others take "
+            "warning: cluster: the clock of this node was far ahead, and so is what it writes: others take "
             f"that in {refused_for_ms // 1000} s. If it has written nothing since that counts, "
             "start it with an empty folder and --join instead"
         )

@@ -91,7 +91,7 @@ class ServerLog:
         self._clock = clock
 
     def line(self, text: str) -> None:
-        """Write each line of `text`, inferring its level from its wording."""
+        """Write each line of `text`, at the level that its prefix states."""
         for one in text.split("\n"):
             self.record(*split_level(one))
 

@@ -18,9 +18,7 @@ INFO, WARNING, ERROR = "info", "warning", "error"
 UNNAMED = "-"
 """The node name that is used until the real one is known."""
 
-_SAID = re.compile(rf"({WARNING}|{ERROR}): ")
-_BAD = re.compile(r"\b((?<!os )error|failed|damaged)\b")
-_ODD = re.compile(r"\b(cannot|refused|closed|does not answer|removed|no heartbeat|waiting until)\b")
+_LEVEL = re.compile(rf"({WARNING}|{ERROR}): ")
 _PLACE = "  at "
 """The prefix of a line that gives the location of the preceding error."""
 
@@ -30,13 +28,11 @@ Fields = Mapping[str, Any]
 def split_level(text: str) -> tuple[str, str]:
     """Return the level of a line, and the line without its level prefix.
 
-    Components log plain sentences, and only this function decides how severe they are.
+    A component states the level by starting the line with `warning: ` or `error: `.
     """
-    if said := _SAID.match(text):
-        return said[1], text[said.end() :]
-    if _BAD.search(text) or text.startswith(_PLACE):
-        return ERROR, text
-    return (WARNING if _ODD.search(text) else INFO), text
+    if prefix := _LEVEL.match(text):
+        return prefix[1], text[prefix.end() :]
+    return (ERROR if text.startswith(_PLACE) else INFO), text
 
 
 def format_timestamp(seconds: float) -> str:

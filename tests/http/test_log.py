@@ -45,14 +45,15 @@ def test_each_line_has_time_node_and_level() -> None:
     ("text", "level"),
     [
         ("warning: no key", "warning"),
-        ("[scheduler:tick] tick error: no", "error"),
-        ("[later] Shop.pay has failed for good: 500", "error"),
-        ("cluster: node 'n2' does not answer", "warning"),
-        ("bus: cannot link with n1:8082: Connection refused (os error 111)", "warning"),
+        ("error: [scheduler:tick] tick error: no", "error"),
+        ("  at app.cell:3", "error"),
+        ("warning: bus: cannot link with n1:8082: failed (os error 111)", "warning"),
+        ("cluster: node 'error' joined", "info"),
+        ("audit: eval by ann: orders.get(failed)", "info"),
         ("stopping", "info"),
     ],
 )
-def test_log_levels_follow_from_the_message(text: str, level: str) -> None:
+def test_only_the_prefix_of_a_line_sets_its_level(text: str, level: str) -> None:
     assert split_level(text)[0] == level
 
 

@@ -83,7 +83,7 @@ class EtcdSession:
                     failing = ""
                 except EtcdError as error:
                     if not failing:
-                        self._note(f"etcd: {error}")
+                        self._note(f"warning: etcd: {error}")
                     failing = str(error)
                 with trio.move_on_after(0.5 if failing else self._ttl / 3):
                     await self._hurry.wait()
@@ -191,7 +191,7 @@ class EtcdSession:
                 if lease:
                     await self._client.call("lease/revoke", {"ID": str(lease)})
             except EtcdError as error:
-                self._note(f"etcd: {error}")
+                self._note(f"warning: etcd: {error}")
 
 
 def _noop() -> None:

@@ -171,7 +171,9 @@ class EtcdMirror:
             if row[3]:
                 self._expiry.setdefault(table, {})[key] = row[3]
         except (msgspec.DecodeError, UnicodeDecodeError, SomaError) as error:
-            self._fault(f"etcd: '{self.prefix}{name}' is damaged, and counts as absent: {error}")
+            self._fault(
+                f"error: etcd: '{self.prefix}{name}' is damaged, and counts as absent: {error}"
+            )
             self.tables.write(table, key, None, revision)
 
     def _drop(self, table: str, name: str, revision: int) -> None:

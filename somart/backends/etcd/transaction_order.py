@@ -146,7 +146,7 @@ class EtcdSequencer:
                     self._client.fail_over_from(endpoint)
             except EtcdError as error:
                 if not failing:
-                    self._note(f"etcd: {error}")
+                    self._note(f"warning: etcd: {error}")
                 failing = True
             finally:
                 self._watching = None
@@ -223,7 +223,7 @@ class EtcdSequencer:
 
     def _reset_mirror(self) -> None:
         """Reload everything, because etcd has been restored to an older state."""
-        self._note("etcd: its revisions have gone back; loading everything")
+        self._note("warning: etcd: its revisions have gone back; loading everything")
         self._mirror.doubt()
         self.loaded = trio.Event()
         if self._watching is not None:

@@ -40,17 +40,17 @@ class StorageHealth:
     def report(self, file: Path) -> list[str]:
         """Return log lines for the operator, each with a remedy."""
         lines = [
-            f"storage: '{slot}' in '{file}' is damaged ({why}): {WAY_OUT}"
+            f"error: storage: '{slot}' in '{file}' is damaged ({why}): {WAY_OUT}"
             for slot, why in self._damaged_slots().items()
         ]
         if self.doubt:
             lines.append(
-                f"storage: no more writes, as the disk has failed to store one ({self.doubt}): "
+                f"error: storage: no more writes, as the disk has failed to store one ({self.doubt}): "
                 f"it is tried again now and then; replace the disk if it stays, and {WAY_OUT}"
             )
         if self.full:
             lines.append(
-                f"storage: no room for '{file}' ({self.full}): writes are refused until there is"
+                f"error: storage: no room for '{file}' ({self.full}): writes are refused until there is"
             )
         return lines
 

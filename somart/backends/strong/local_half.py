@@ -194,7 +194,7 @@ class LocalHalves:
             else:
                 self.abandon()
         except SomaError as error:
-            self._local.tell(f"the local writes of a committed transaction failed: {error}")
+            self._local.tell(f"error: the local writes of a committed transaction failed: {error}")
         unblock()
 
 

@@ -140,11 +140,11 @@ class Links:
         try:
             signal, source = self._signal(event)
         except ValueError as error:
-            self._log(f"[bus] cannot send '{event.name}': {error}")
+            self._log(f"warning: [bus] cannot send '{event.name}': {error}")
             return True
         if signal.hops > self._config.hops:
             self._log_once(
-                f"[bus] '{event.name}' is not sent on: signals that cause each other have crossed "
+                f"warning: [bus] '{event.name}' is not sent on: signals that cause each other have crossed "
                 f"{self._config.hops} links"
             )
             return True
@@ -182,7 +182,9 @@ class Links:
         try:
             size = channel.post(message) if at_once else channel.send(message)
         except ValueError as error:
-            self._log(f"[bus] cannot send to {_peer_label(channel)}: {printable(str(error))}")
+            self._log(
+                f"warning: [bus] cannot send to {_peer_label(channel)}: {printable(str(error))}"
+            )
             return
         if at_once:
             channel.flush()
@@ -198,14 +200,16 @@ class Links:
         try:
             await link.run()
         except Exception as error:  # a runtime bug must only affect this link
-            self._log(f"[bus] internal error: {printable(repr(innermost_error(error)))}")
+            self._log(f"error: [bus] internal error: {printable(repr(innermost_error(error)))}")
             channel.close("an internal error")
         finally:
             self._channels.pop(channel, None)
             self._link_ended.set()
             self._link_ended = trio.Event()
         if channel.reason is not None:
-            self._log(f"[bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}")
+            self._log(
+                f"warning: [bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}"
+            )
 
     def find(self, signal: Signal, dialled: bool) -> str:
         """Return the cell that handles `signal`. Raises SomaError if there is none.
@@ -237,9 +241,9 @@ class Links:
         """Log why a signal was not handled. A `reason` of None means that it has no handler."""
         name = printable(signal.name)
         if reason is None:
-            self._log_once(f"[bus] no handler for '{name}'")
+            self._log_once(f"warning: [bus] no handler for '{name}'")
         else:
-            self._log(f"[bus] error in '{name}': {printable(reason)}")
+            self._log(f"error: [bus] error in '{name}': {printable(reason)}")
 
     def _log_once(self, line: str) -> None:
         if line not in self._told and len(self._told) < 1_000:
@@ -310,7 +314,7 @@ class Links:
             except LinkError as error:
                 channel = None
                 if not said:
-                    self._log(f"[bus] cannot connect to {address}: {error}; trying on")
+                    self._log(f"warning: [bus] cannot connect to {address}: {error}; trying on")
                 said = True
                 await trio.sleep(backoff.pause())
             else:

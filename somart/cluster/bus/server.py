@@ -141,7 +141,9 @@ class Bus:
         self._status = status
         self._command = command
         self._backup = backup
-        self._fault = fault or (lambda error: log(f"internal error: {printable(repr(error))}"))
+        self._fault = fault or (
+            lambda error: log(f"error: internal error: {printable(repr(error))}")
+        )
         self._watchers = TrafficWatchers(clock, concealed)
         self._peers: dict[str, Channel] = {}
         self._posted: dict[Channel, None] = {}
@@ -278,7 +280,9 @@ class Bus:
         try:
             size = channel.post(message)
         except ValueError as error:
-            self._complaints.say(f"bus: cannot send to '{printable(to)}': {printable(str(error))}")
+            self._complaints.say(
+                f"warning: bus: cannot send to '{printable(to)}': {printable(str(error))}"
+            )
             return
         self._posted[channel] = None
         if self._watchers.sinks and size:
@@ -315,7 +319,9 @@ class Bus:
         if channel is not None:
             await self._serve(channel)
         elif scope.cancelled_caught and not self._stopping:
-            self._complaints.say(f"bus: refused {host}: too many connections wait to be trusted")
+            self._complaints.say(
+                f"warning: bus: refused {host}: too many connections wait to be trusted"
+            )
 
     def _log_rejection(self, host: str, reason: str) -> None:
         """Log a rejected connection. Rejected nodes retry, so each reason is logged hourly."""
@@ -324,7 +330,7 @@ class Bus:
             return  # a duplicate link, a port probe, or already logged
         if reason in self._strangers:
             self._strangers[reason] = now + REMINDER_SECONDS
-        self._complaints.say(f"bus: refused {host}: {printable(reason)}")
+        self._complaints.say(f"warning: bus: refused {host}: {printable(reason)}")
 
     def _judge(self, peer: Hello, host: str) -> str | None:
         """Return why an authenticated peer is rejected, or None to accept it."""
@@ -481,7 +487,9 @@ class Bus:
             if self._peers.get(peer) is channel:
                 self._on_link_lost(channel)
         if channel.reason not in (None, DUPLICATE):
-            self._log(f"bus: link with '{printable(peer)}' closed: {printable(channel.reason)}")
+            self._log(
+                f"warning: bus: link with '{printable(peer)}' closed: {printable(channel.reason)}"
+            )
 
     def _on_link_lost(self, channel: Channel) -> None:
         assert self._core is not None
@@ -522,7 +530,7 @@ class Bus:
                         await trio.sleep_forever()  # our own address: wait for `Undial`
                     if str(error) not in (said, DUPLICATE_SEEN, DUPLICATE):
                         said = str(error)
-                        self._log(f"bus: cannot link with {address}: {printable(said)}")
+                        self._log(f"warning: bus: cannot link with {address}: {printable(said)}")
                 except Exception as error:
                     self._fault(innermost_error(error))
                 else:

@@ -66,7 +66,9 @@ class DuplicateIdDetector:
     def refuse(self, id: str, boot: str) -> str:
         """Return the rejection reason for a duplicate process, logging it once per process."""
         if self._refused.get(id) != boot:
-            self._outputs.append(LogLine(f"cluster: refused a second process with the id '{id}'"))
+            self._outputs.append(
+                LogLine(f"warning: cluster: refused a second process with the id '{id}'")
+            )
         self._refused[id] = boot
         return _id_in_use_message(id)
 

@@ -396,7 +396,7 @@ class Membership:
         if member is None:
             if not self._full:
                 self._full = True
-                self._emit_log(f"there are too many members to take in '{state.id}' and others")
+                self._warn(f"there are too many members to take in '{state.id}' and others")
             return
         if news:
             self._enqueue_gossip(state.id)
@@ -442,7 +442,7 @@ class Membership:
             match change:
                 case MemberDied(id):
                     seconds = f"{self.config.dead_ms / 1000:g}"
-                    self._emit_log(f"node '{id}' removed (no heartbeat for {seconds}s)")
+                    self._warn(f"node '{id}' removed (no heartbeat for {seconds}s)")
                     self._disconnect(id)
                 case MemberLeft(id):
                     self._emit_log(f"node '{id}' left")
@@ -499,9 +499,7 @@ class Membership:
         self.agenda.close()
         self._changes.append(Superseded(other))
         where = other.address
-        self._emit_log(
-            f"another process has taken the id '{self.id}' (at {where}); this node stops"
-        )
+        self._warn(f"another process has taken the id '{self.id}' (at {where}); this node stops")
         for peer in self._links:
             self._outputs.append(DropLink(peer, f"superseded by the process at {where}"))
 
@@ -654,6 +652,9 @@ class Membership:
             self._prober.cancel_probe()
         self._awake_at = now
         return now
+
+    def _warn(self, text: str) -> None:
+        self._outputs.append(LogLine(f"warning: cluster: {text}"))
 
     def _emit_log(self, text: str) -> None:
         self._outputs.append(LogLine(f"cluster: {text}"))

@@ -102,7 +102,7 @@ class SyncSessions:
         self._listener.merging(writes)
         merged = self._context.replica.merge(self._context.news(writes))
         if merged.refused:
-            self._context.note(f"cluster: {merged.refused}")
+            self._context.note(f"warning: cluster: {merged.refused}")
             return None
         self._listener.merged(writes)
         return merged.ticket

@@ -173,7 +173,7 @@ class BatchInbox:
 
     def _reject(self, reason: str) -> None:
         if reason.split(" are ")[0] != self._refused.split(" are ")[0]:  # log each cause once
-            self._context.note(f"cluster: {reason}")
+            self._context.note(f"warning: cluster: {reason}")
         self._refused = reason
 
     def waiting(self) -> dict[str, Batch]:

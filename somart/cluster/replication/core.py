@@ -378,7 +378,7 @@ class ClusterCore:
         if not evidence:
             return
         self.restore_guard.abandon_origin()  # peers must not wait for more batches from it
-        older = f"cluster: the data of this node are an older copy: {evidence}"
+        older = f"warning: cluster: the data of this node are an older copy: {evidence}"
         if self.membership.me.ring == JOINING:
             return
         if not any(id in self.context.linked for id in self._ready_ring().ids):
@@ -406,7 +406,7 @@ class ClusterCore:
         self.store.record({(RECEIVED, origin): None for origin in self.store.rows(RECEIVED)})
         self.inbox.reset()
         self.context.note(
-            f"cluster: this node {self._anew} and joins anew: {len(self.aside)} "
+            f"warning: cluster: this node {self._anew} and joins anew: {len(self.aside)} "
             f"entries are compared with the others', {kept} writes that nobody else has are sent"
         )
 

@@ -92,7 +92,7 @@ class ProviderKeys:
             self._has_failed = True
             if self._log is not None:
                 reason = printable(str(error) or "timed out")
-                self._log(f"auth: cannot fetch the keys of {self.issuer}: {reason}")
+                self._log(f"warning: auth: cannot fetch the keys of {self.issuer}: {reason}")
         else:
             self._fetched, self._has_failed = trio.current_time(), False
         if is_early or self._has_failed:
