@@ -71,8 +71,8 @@ def node_id(data: Path, given: str | None, clock: Clock) -> str:
         raise BootError(f"cannot read '{file}': {error}") from error
     if known and given is not None and given != known:
         raise BootError(
-            f"the data in '{data}' are those of node '{known}', not of '{given}': "
-            "leave --node-id out, or choose another folder with --data"
+            f"data directory '{data}' belongs to node '{known}', not '{given}': omit --node-id, "
+            "or choose another directory with --data"
         )
     if known:
         return known
@@ -148,7 +148,7 @@ class ClusterNode:
         try:
             return EtcdBackend(spec, self.id, options.etcd, self._log, clock=self.clock.wall)
         except OSError as error:
-            raise BootError(f"[cluster] in soma.toml: TLS files of etcd: {error}") from error
+            raise BootError(f"[cluster] in soma.toml: invalid etcd TLS files: {error}") from error
 
     def attach(self, addresses: NodeAddresses, hub: EventHub) -> None:
         """Assemble and start the node. `hub` carries the program's events. Raises SomaError."""
@@ -328,11 +328,11 @@ class ClusterNode:
             if problem:
                 return Done(problem, True)
             more = await self._leaving.removed(wanted.member)
-            return Done(f"'{wanted.member}' is out of the ring{more}")
+            return Done(f"'{wanted.member}' was removed from the ring{more}")
         if wanted.name == "leave":
             problem = await self._leaving.ask(self.stop)
-            return Done(problem or f"'{self.id}' has left for good", bool(problem))
-        return Done(f"this node knows no command '{wanted.name}'", True)
+            return Done(problem or f"'{self.id}' has left the cluster permanently", bool(problem))
+        return Done(f"unknown command '{wanted.name}'", True)
 
     # --- status for the HTTP server ---------------------------------------------------------------
 
@@ -348,7 +348,7 @@ class ClusterNode:
         running on a copy of a live member's data. A member gets "" even if no peer is reachable.
         """
         if self.returning.begun:
-            return "it has lost its data, and joins the members that miss it"
+            return "it has lost its data and is rejoining its cluster"
         outside = self.core is not None and self.core.membership.outside
         return self._unable_to_serve() if outside or is_duplicate_id(self._rejection_reason) else ""
 
@@ -389,16 +389,19 @@ class ClusterNode:
         agreement = None if self.driver is None else self.driver.agreement
         refusal = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal)
         if refusal:
-            return f"no writes to strong memory: {refusal}"
+            return f"strong memory is not writable: {refusal}"
         return "" if self._etcd is None else self._etcd.unready()
 
     def _describe_rejection(self) -> str:
         """Describe which peer rejected or distrusted this node, why, and how to fix it."""
         refusal = self._rejection_reason
         if is_duplicate_id(refusal):
-            return f"{refusal}: stop that one, or give this one an empty folder and another id"
+            return (
+                f"{refusal}: stop that process, or start this one with an empty data directory "
+                "and another id"
+            )
         if is_cluster_mismatch(refusal):
-            return f"{refusal}: to join that one, start with an empty folder"
+            return f"{refusal}: to join that cluster, start with an empty data directory"
         if refusal or self._bus is None or self._bus.peers:
             return refusal
         return self._bus.distrust
@@ -414,11 +417,11 @@ class ClusterNode:
         if 2 * (voters - len(lost)) <= voters and lost:
             names = ", ".join(f"'{name}'" for name in lost)
             return (
-                f"{names} came back without the data of a voter, and the rest is no majority: "
-                "`soma cluster recover` goes on with what this node has"
+                f"{names} restarted without its data, and the remaining voters are not a "
+                "majority: run `soma cluster recover` to continue with this node's data"
             )
         if not voters and core.context.linked:
-            return "the members that this node reaches have none"
+            return "no reachable member knows a leader"
         return f"too few members can be reached{self._rejoin_hint(core)}"
 
     def _rejoin_hint(self, core: ClusterCore) -> str:
@@ -429,7 +432,10 @@ class ClusterNode:
         refused = f"; {found}" if (found := self._describe_rejection()) else ""
         if refused and not is_cluster_mismatch(refused):
             return refused  # the peers are reachable, and the rejection gives the cause
-        return f"{refused}; if all have new addresses, start this node with --join and one of these"
+        return (
+            f"{refused}; if all addresses have changed, restart this node with --join and a new "
+            "address"
+        )
 
     def _has_dialled_all(self) -> bool:
         """Return whether every member has been dialled. Any of them may report a duplicate id."""

@@ -85,13 +85,13 @@ class Decommission:
             return bool(problem) or not voting.counts
 
         if not await _wait_until(SILENT_SECONDS, decided):
-            self._log(f"cluster: leaves as soon as it may: {voting.why_still_voting()}")
+            self._log(f"cluster: waiting to leave: {voting.why_still_voting()}")
             if not await _wait_until(VOTE_SECONDS - SILENT_SECONDS, decided):
                 problem = voting.why_still_voting()
         if problem:
             voting.resign(stays=True)
             self._pump()
-            self._log(f"warning: cluster: stays a member: {problem}")
+            self._log(f"warning: cluster: cannot leave: {problem}")
         return problem
 
     async def removed(self, member: str) -> str:
@@ -103,9 +103,9 @@ class Decommission:
         if voting is None or await _wait_until(SILENT_SECONDS, lambda: not voting.has_vote(member)):
             return ""
         return (
-            "; its vote still counts, as too few of those that vote can be reached to take it "
-            "back. Start one of them again with its data; if that is gone, `soma cluster recover` "
-            "goes on with what this node has"
+            "; it is still a voter, because too few voters are reachable to remove it. Restart "
+            "one of them with its data; if the data is lost, run `soma cluster recover` to "
+            "continue with this node's data"
         )
 
     # --- after clients are drained ----------------------------------------------------------------
@@ -138,8 +138,8 @@ class Decommission:
             return True
         lacking = ", ".join(waiting)
         self._problem = (
-            f"it has stopped and is still a member, {lacking} have yet to get what lies here: "
-            "start it again, and let it leave when they are well"
+            f"it has stopped but is still a member, because {lacking} have not received its data: "
+            "restart it, and retry when they are healthy"
         )
         self._log(f"warning: cluster: {self._problem}")
         return False
@@ -154,7 +154,7 @@ class Decommission:
             DROPPED_SECONDS, lambda: not voting.counts or voting.dropped(since)
         ):
             self._problem = (
-                f"it has stopped, and {voting.why_still_voting()}: start it again with its data"
+                f"it has stopped, but {voting.why_still_voting()}: restart it with its data"
             )
             self._log(f"warning: cluster: {self._problem}")
 

@@ -177,7 +177,7 @@ class NodeDriver:
         """Return why this node lacks a part of its share of the data, or an empty string."""
         core, service = self.core, self.log.service
         if core.beginning.founding:
-            return "it is still founding its cluster"
+            return "it is still bootstrapping its cluster"
         if core.membership.me.ring != READY or not core.fetching.complete:
             return "it is still fetching its data from the other members"
         if self.replicas and (service is None or not service.raft.applied):
@@ -386,7 +386,7 @@ class NodeDriver:
             self._debt = message.known
             raft.owes = max(raft.owes, self._debt)
             self.core.judge(
-                f"'{peer}' knows that it had {message.known} entries of the log, here are "
+                f"'{peer}' reports that this node had {message.known} log entries, but it has "
                 f"{raft.log.last}"
             )
         if message.last < 0:

@@ -57,16 +57,19 @@ class FounderRejoin:
         """Handle a peer from this node's former cluster. Return the message that both log."""
         if self._has_strong_data():
             self._reason = (
-                f"the cluster {peer.cluster} misses '{self._me}', which has lost its data and "
-                f"begun anew: --join {peer.address} --discard-local brings it back"
+                f"cluster {peer.cluster} still lists '{self._me}', which has lost its data and "
+                f"started a new cluster: rejoin with --join {peer.address} --discard-local"
             )
             self._until = self._clock.monotonic() + MISSED_MS
             return self._reason
         if not self.begun:
             self.begun, self._address = True, peer.address
-            self._log(f"warning: cluster: {peer.address} misses this node, which has lost its data")
+            self._log(
+                f"warning: cluster: {peer.address} lists this node as a member, but this node has "
+                "lost its data"
+            )
             self._stop()
-        return f"'{self._me}' has lost its data, and is about to join again"
+        return f"'{self._me}' has lost its data and is about to rejoin"
 
     def unready(self) -> str:
         """Return why clients should use the nodes that have the data, or ""."""

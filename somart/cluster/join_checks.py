@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
     from .member_options import MemberOptions
 
-_CHOICES = "--merge takes them into the cluster, --discard-local sets them aside"
-_SEEDS = "leave --join out (or SOMA_SEEDS, or seeds in soma.toml)"
+_CHOICES = "use --merge to add it to the cluster, or --discard-local to archive it"
+_SEEDS = "remove --join (or SOMA_SEEDS, or seeds in soma.toml)"
 
 
 class BootError(Exception):
@@ -43,14 +43,14 @@ def validate_program(spec: ProgramSpec, options: MemberOptions) -> None:
     replicas = replicas_of(spec)
     if not replicas:
         raise BootError(
-            "this program cannot join others: no cell has a `scale` section, so every node would "
-            "answer from memory of its own. Say how many nodes share it, as in "
-            f"`scale {{ replicas: 3, consistency: strong }}`, or {_SEEDS}"
+            "this program cannot join a cluster: no cell has a `scale` section, so nodes would "
+            "not share any memory. Add one, such as `scale { replicas: 3, consistency: strong "
+            f"}}`, or {_SEEDS}"
         )
     if replicas == 1 and options.etcd is None and not DataPreflight(spec, options.data).member:
         raise BootError(
-            "this program cannot join others: `scale` says `replicas: 1`, which is one node that "
-            f"lets nobody in. Declare more replicas, for all nodes, or {_SEEDS}"
+            "this program cannot join a cluster: `scale` declares `replicas: 1`, which allows "
+            f"only one node. Declare more replicas on all nodes, or {_SEEDS}"
         )
 
 
@@ -63,15 +63,15 @@ def _validate_data(spec: ProgramSpec, options: MemberOptions, log: Callable[[str
     if order == "discard":
         kept = quarantine_database(folder)
         if kept is not None:
-            log(f"cluster: the data of this node are set aside in '{kept}'")
+            log(f"cluster: this node's data was archived in '{kept}'")
         return
     if brought.total and order == "ask":
-        raise BootError(f"this node brings data of its own, {brought}: {_CHOICES}")
+        raise BootError(f"this node has existing data, {brought}: {_CHOICES}")
     if brought.strong:
         raise BootError(
-            f"this node brings data of its own, {brought}, and strong memory cannot be "
-            "merged: --discard-local sets them aside"
+            f"this node has existing data, {brought}, and strong memory cannot be merged: use "
+            "--discard-local to archive it"
         )
     if brought.total:
-        log(f"cluster: this node merges data of its own, {brought}")
+        log(f"cluster: merging this node's existing data, {brought}")
     brought.forget_cluster()

@@ -51,9 +51,9 @@ class ClusterEventLogger:
             case MemberReturned(member):
                 self._log(f"cluster: node '{member.id}' is back ({member.address})")
             case MemberSuspected(id):
-                self._log(f"warning: cluster: node '{id}' does not answer")
+                self._log(f"warning: cluster: node '{id}' is not responding")
             case SuspicionRefuted(id):
-                self._log(f"cluster: node '{id}' answers again")
+                self._log(f"cluster: node '{id}' is responding again")
             case _:
                 pass
         self.log_cluster_view()
@@ -114,7 +114,7 @@ class ClockSkewLogger:
             return ""
         self._say_at = now + HOUR_MS
         return (
-            "warning: cluster: the clock of this node was far ahead, and so is what it writes: others take "
-            f"that in {refused_for_ms // 1000} s. If it has written nothing since that counts, "
-            "start it with an empty folder and --join instead"
+            "warning: cluster: this node's clock was far ahead, so other nodes will reject its "
+            f"writes for {refused_for_ms // 1000} s. If those writes can be discarded, restart it "
+            "with an empty data directory and --join"
         )

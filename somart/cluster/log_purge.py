@@ -34,7 +34,7 @@ async def await_replication(member: ClusterNode) -> None:
     assert member.core is not None
     journal = member.core.journal
     last = journal.last
-    await _until(lambda: journal.first > last, "not all members have the writes of this node")
+    await _until(lambda: journal.first > last, "this node's writes have not reached all members")
 
 
 async def purge_logs(member: ClusterNode) -> None:
@@ -96,7 +96,7 @@ def _deletes(entry: Entry) -> bool:
 
 async def _catch_up(member: ClusterNode) -> None:
     if not await confirm_read(member):
-        raise SomaError("no quorum confirms that this node has all strong memory", UNAVAILABLE)
+        raise SomaError("cannot confirm that this node is up to date: no quorum", UNAVAILABLE)
 
 
 async def _empty_window(member: ClusterNode, service: ConsensusService) -> None:

@@ -64,7 +64,9 @@ async def recovery_backup(
     """
     engine = member.engine
     assert engine.log.service is not None
-    engine.halt("`soma cluster recover` has begun; if that fails, repeat it or restart this node")
+    engine.halt(
+        "`soma cluster recover` is in progress; if it fails, run it again or restart this node"
+    )
     engine.log.service.apply_uncommitted()
     copy = _snapshot(spec, member)
     for part in copy.parts:
@@ -104,8 +106,8 @@ async def _catch_up(member: ClusterNode) -> bool:
         if raft.log.configuration(raft.applied).votes(raft.node) and not raft.lacks_acked_entries:
             return False
     raise SomaError(
-        "no quorum confirms that this node has all strong memory; take the backup from a node that "
-        "is ready",
+        "cannot confirm that this node is up to date: no quorum; take the backup from a node "
+        "that is ready",
         UNAVAILABLE,
     )
 

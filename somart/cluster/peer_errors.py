@@ -25,7 +25,7 @@ async def fetch_peer_errors(
         return None  # an unauthenticated bus accepts only local commands
 
     def judge(peer: Hello) -> str | None:
-        return None if peer.id == member else f"it is not '{member}'"
+        return None if peer.id == member else f"the peer is not node '{member}'"
 
     try:
         channel = await dial(address, Hello("admin", "page"), protection, config, judge)

@@ -35,35 +35,34 @@ def recovery_rejection_reason(status: Mapping[str, Any], lost: Iterable[str]) ->
     """
     named, consensus = set(lost), status.get("consensus")
     if not consensus:
-        return "this program has no strong memory: its nodes take writes without a majority"
+        return "this program has no strong memory: its nodes accept writes without a majority"
     if not consensus["applied"]:
         return "this node has none of the cluster's strong memory: recover a node that has it"
     voters = consensus["voters"]
     majority = len(voters) // 2 + 1
     if consensus["present"] >= majority:
-        return f"{consensus['present']} of {len(voters)} are here, and that is a majority"
+        return f"{consensus['present']} of {len(voters)} voters are reachable, which is a majority"
     without_data = consensus["without_data"]
     alive = {one["id"] for one in status["members"] if one["status"] == ALIVE} - {*without_data}
     gone = [voter for voter in voters if voter not in alive]
     if wrong := sorted(named & alive):
-        return f"{_quote_names(wrong)} answers: only members that are gone can be given up"
+        return f"{_quote_names(wrong)} is reachable: only unreachable members can be declared lost"
     if strange := sorted(named - set(gone)):
-        return f"{_quote_names(strange)} is no voter of this cluster: {_quote_names(voters)}"
+        return f"{_quote_names(strange)} is not a voter of this cluster: {_quote_names(voters)}"
     if named != set(gone):
         options = " ".join(f"--lost {one}" for one in gone)
         silent = [voter for voter in gone if voter not in without_data]
         return (
-            f"{_describe_missing(silent, without_data)}. If they are gone for good, and"
-            " only then, this "
-            f"node can go on with what it has, revision {consensus['revision']}. What only they "
-            "have stored is lost, and they must never start again with their data. To do that, "
-            f"repeat the command with {options}"
+            f"{_describe_missing(silent, without_data)}. Only if they are permanently lost, this "
+            f"node can continue with its own data at revision {consensus['revision']}. Writes "
+            "that only they stored will be lost, and they must never be restarted with their "
+            f"data. To proceed, repeat the command with {options}"
         )
     return ""
 
 
 def _describe_missing(silent: list[str], without_data: list[str]) -> str:
-    reasons = {"cannot be reached": silent, "came back without the data": without_data}
+    reasons = {"cannot be reached": silent, "restarted without data": without_data}
     return ", ".join(f"{_quote_names(names)} {what}" for what, names in reasons.items() if names)
 
 
@@ -93,7 +92,7 @@ def restore_recovery_backup(data: Path, log: Callable[[str], None]) -> None:
         return
     kept = quarantine_database(data)
     if kept is not None:
-        log(f"cluster: the data of the old cluster are set aside in '{kept}'")
+        log(f"cluster: the old cluster's data was archived in '{kept}'")
     found = restore(file, data, anew=True)
     file.unlink()
-    log(f"cluster: begins anew with {found.rows} rows, those of revision {found.revision}")
+    log(f"cluster: starting a new cluster with {found.rows} rows from revision {found.revision}")

@@ -60,8 +60,8 @@ class QuorumState:
         if accepts_writes(state, STRONG):
             return ""
         if state == PARTITIONED:
-            return f"{self.reachable} of {self.members} that vote can be reached"
-        return "this node has yet to learn what was decided without it"
+            return f"{self.reachable} of {self.members} voters are reachable"
+        return "this node has not caught up with the Raft log"
 
     def look(self, now: int) -> None:
         """Recount the reachable voters, and request a read index if this node is behind."""

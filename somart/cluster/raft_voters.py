@@ -121,8 +121,14 @@ class VoterManager:
         voters = {*raft.configuration.voters, *raft.configuration.outgoing} - {raft.node}
         rest = ", ".join(sorted(map(member_of, voters))) or "nobody"
         if not raft.leader:
-            return f"its vote counts, and there is no leader to take it back ({rest} would vote on)"
-        return f"its vote counts until a majority without it has agreed ({rest} would vote on)"
+            return (
+                "it is still a voter, and there is no leader to remove it (remaining voters: "
+                f"{rest})"
+            )
+        return (
+            "it is still a voter until a majority of the others commits its removal (remaining "
+            f"voters: {rest})"
+        )
 
     def has_vote(self, member: str) -> bool:
         """Return whether `member` is a voter under any epoch, as far as this node knows."""
@@ -155,7 +161,7 @@ class VoterManager:
             self.transfer_leadership(now)  # the next leader removes this voter
         elif raft.change_configuration(wanted.voters, wanted.learners, now) is not None and is_news:
             voters = ", ".join(sorted(map(member_of, wanted.voters)))
-            self._tell(LogLine(f"cluster: voters shall be {voters}"))
+            self._tell(LogLine(f"cluster: changing voters to {voters}"))
 
     def _desired_configuration(self) -> DesiredConfiguration | None:
         raft, members = self._service.raft, self._core.membership.members

@@ -53,7 +53,7 @@ class RedundancyGate:
             replaced = membership.members[member].state.address == membership.me.address
             counts = self._core.context.sharded or (voting is not None and voting.has_vote(member))
             if replaced and counts and not membership.is_linked(member):
-                return f"joining: taking the place of '{member}' once it is declared dead"
+                return f"joining: will replace '{member}' once it is declared dead"
         return ""
 
     def _vote(self) -> str:
@@ -72,7 +72,9 @@ class RedundancyGate:
         if len(staying) < len(committed.voters) or committed.is_joint or self._vacant_since is None:
             self._vacant_since = now
         return (
-            "joining: waiting for its vote" if now < self._vacant_since + VOTE_PATIENCE_MS else ""
+            "joining: waiting to become a voter"
+            if now < self._vacant_since + VOTE_PATIENCE_MS
+            else ""
         )
 
     def _replicas(self) -> str:

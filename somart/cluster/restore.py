@@ -72,10 +72,11 @@ class BackupReader:
         except ValueError:
             found = None
         if not isinstance(found, dict) or "soma_backup" not in found:
-            raise BackupError(f"'{self._name}' is no backup of a Soma program")
+            raise BackupError(f"'{self._name}' is not a Soma backup")
         if found["soma_backup"] != FORMAT:
             raise BackupError(
-                f"'{self._name}' has format {found['soma_backup']}, this version reads {FORMAT}"
+                f"'{self._name}' has format {found['soma_backup']}, but this version reads format "
+                f"{FORMAT}"
             )
         return found
 
@@ -99,7 +100,7 @@ class BackupReader:
             if held is not None:
                 yield held
             held = found
-        raise BackupError(f"'{self._name}' is cut short: its last line is missing")
+        raise BackupError(f"'{self._name}' is truncated: its last line is missing")
 
     def _finish(self, trailer: Mapping[str, Any]) -> None:
         if trailer != {"rows": self.rows, "sha256": self._digest.hexdigest()}:
@@ -108,7 +109,7 @@ class BackupReader:
             raise self._corruption_error()
 
     def _corruption_error(self) -> BackupError:
-        return BackupError(f"'{self._name}' is damaged: its checksum is not that of its rows")
+        return BackupError(f"'{self._name}' is damaged: checksum mismatch")
 
 
 def verify(file: Path, meter: Meter = iter) -> RestoreSummary:
@@ -147,7 +148,7 @@ def restore(
         not data.is_dir()
         or any(map(_is_database_file if anew else _is_unexpected_file, data.iterdir()))
     ):
-        raise BackupError(f"'{data}' is not empty: choose a fresh folder with --data")
+        raise BackupError(f"'{data}' is not empty: choose an empty directory with --data")
     found = verify(file, verifying)  # never interpret data before its checksum is verified
     fresh, work = not data.exists(), data / RESTORING
     make_folder(data)
@@ -186,7 +187,7 @@ def _write(reader: BackupReader, folder: Path) -> None:
     finally:
         database.close()
     if any(one.name != DATABASE for one in folder.iterdir()):
-        raise BackupError("the disk did not take all of it")  # SQLite left its WAL behind
+        raise BackupError("incomplete write to disk")  # SQLite left its WAL behind
 
 
 class _RestoreWriter:

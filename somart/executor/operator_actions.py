@@ -146,7 +146,7 @@ async def manual_transition(
     """Transition an entity for an operator, running the guard and effect. Raises SomaError."""
     found = next((m for m in cell.soma_bound if m.decl.name == machine), None)
     if found is None:
-        raise type_error(f"no lifecycle '{machine}' in cell '{cell.soma_path}'")
+        raise type_error(f"no state machine '{machine}' in cell '{cell.soma_path}'")
     bound = found
 
     async def body() -> Value:

@@ -346,7 +346,7 @@ class SlicedRun:
         """Let others run. Return the exception that is to end the computation, if any."""
         slicer = self._slicer
         if slicer.paused >= limits.LONG_COMPUTATIONS:
-            return _Stopped(f"{slicer.paused} long computations are running already: retry later")
+            return _Stopped(f"{slicer.paused} long computations are already running: retry later")
         slicer.paused += 1
         try:
             async with slicer.unlocked():
@@ -370,7 +370,9 @@ class SlicedRun:
             longest = limits.JOB_COMPUTE_SECONDS if attempt.seconds_left() == math.inf else math.inf
         if self.seconds <= longest:
             return None
-        return _Stopped(f"the handler has computed for more than {longest:g} s: is a loop endless?")
+        return _Stopped(
+            f"the handler has computed for more than {longest:g} s: check for an infinite loop"
+        )
 
 
 @types.coroutine

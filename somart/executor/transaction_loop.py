@@ -260,7 +260,7 @@ class TransactionLoop:
                 transaction.restart()
                 self._metrics.count_rerun(transaction.cause)
                 wanted = missing.with_traceback(None)
-        raise SomaError("the handler needs other remote data each time that it runs")
+        raise SomaError("too many restarts: the handler reads different remote data on each run")
 
     # --- the loop ---------------------------------------------------------------------------------
 
@@ -398,5 +398,5 @@ def _callers(call: Transaction) -> Iterator[Transaction]:
 
 def _too_many_conflicts(plan: RunPlan) -> SomaError:
     if plan.nested:
-        return SomaError("too many conflicts: what the handler reads changes all the time")
+        return SomaError("too many conflicts: the data that the handler reads keeps changing")
     return SomaError("too many conflicts with other nodes: try again", CONFLICT)

@@ -19,15 +19,17 @@ class Capability:
 
 
 CAPABILITIES: Mapping[str, Capability] = {
-    "durable": Capability(True, "what a [persistent] slot acknowledged survives a restart"),
+    "durable": Capability(True, "acknowledged writes to a [persistent] slot survive a restart"),
     "node_local": Capability(True, "an [ephemeral] or [local] slot never leaves its node"),
     "replication": Capability(True, "every write reaches all replicas and survives their failure"),
     "strong": Capability(True, "reads and writes of shared slots are linearizable"),
-    "causal": Capability(True, "a read sees all that its writes depend on"),
-    "eventual": Capability(True, "replicas accept writes alone and converge when they meet"),
+    "causal": Capability(True, "a read sees the causal dependencies of every write that it sees"),
+    "eventual": Capability(
+        True, "replicas accept writes independently and converge when connected"
+    ),
     "quorum": Capability(True, "without a majority of the replicas no write is acknowledged"),
     "leader": Capability(
-        True, "`every` runs on the leader; with consensus each due time takes effect once"
+        True, "`every` runs on the leader; with consensus, each scheduled run commits once"
     ),
 }
 

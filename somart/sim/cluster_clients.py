@@ -103,9 +103,11 @@ def unconverged_nodes(members: Sequence[SimulatedMember]) -> list[str]:
             if id in ids or known.state.status != REMOVED
         }
         if seen != dict.fromkeys(seen.keys() | ids, "alive, ready"):
-            wrong.append(f"unsettled: {member.id} sees {dict(sorted(seen.items()))}")
+            wrong.append(
+                f"membership has not converged: {member.id} sees {dict(sorted(seen.items()))}"
+            )
         elif set(member.ring.ids) != ids:
-            wrong.append(f"ring: {member.id} has {member.ring.ids} for {sorted(ids)}")
+            wrong.append(f"wrong ring: {member.id} has {member.ring.ids}, expected {sorted(ids)}")
     return wrong
 
 

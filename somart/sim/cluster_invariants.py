@@ -38,7 +38,11 @@ class ReplicaView(Protocol):
 def truncate_messages(sentences: Sequence[str]) -> list[str]:
     """Return the first `MOST` messages, followed by a count of the rest."""
     more = len(sentences) - MOST
-    return list(sentences) if more <= 0 else [*sentences[:MOST], f"… and {more} more like these"]
+    return (
+        list(sentences)
+        if more <= 0
+        else [*sentences[:MOST], f"… and {more} more similar violations"]
+    )
 
 
 # --- Writes ---------------------------------------------------------------------------------------
@@ -64,8 +68,9 @@ class WriteLedger:
                         self._add(operation, written)
                     else:
                         self.backwards.append(
-                            f"stamp went back: c{operation.number} wrote {written.table}"
-                            f"[{written.key}] at {written.version} over {written.before}"
+                            f"version decreased: c{operation.number} wrote "
+                            f"{written.table}[{written.key}] at {written.version} over "
+                            f"{written.before}"
                         )
 
     def _add(self, operation: ClientOperation, written: RecordedWrite) -> None:
@@ -139,7 +144,7 @@ def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> 
                 continue
             shown = f"{process.id} has {place[0]}[{place[1]}]"
             if not covers(possible.version, held.version):
-                wrong.append(f"unknown write: {shown} at {held.version}, which nobody wrote")
+                wrong.append(f"unknown write: {shown} at {held.version}, which no call wrote")
             elif held.version == possible.version and held.value != possible.value:
                 wrong.append(f"wrong value: {shown} = {held.value!r}, not {possible.value!r}")
     return truncate_messages(wrong)

@@ -77,7 +77,7 @@ def freeze(value: Any) -> Any:
     if isinstance(value, list | tuple):
         return tuple(map(freeze, value))
     if isinstance(value, dict):
-        raise HistoryError("objects with keys are not values of a history")
+        raise HistoryError("a history cannot contain objects as values")
     return value
 
 
@@ -129,10 +129,10 @@ def read_history(lines: Iterable[str]) -> CallHistory:
     """Parse a history, skipping blank lines. Raises HistoryError."""
     numbered = [(n, line) for n, line in enumerate(lines, 1) if line.strip()]
     if not numbered:
-        raise HistoryError("line 1: a history begins with a line that names its model")
+        raise HistoryError("line 1: expected a header that names the model")
     head = _parse_object(*numbered[0])
     if head.get("history") != VERSION or not isinstance(head.get("model"), str):
-        raise HistoryError(f"line {numbered[0][0]}: not the head of a history of version {VERSION}")
+        raise HistoryError(f"line {numbered[0][0]}: expected a history header of version {VERSION}")
     calls = sorted((_parse_call(*item) for item in numbered[1:]), key=lambda call: call.began)
     return CallHistory(head["model"], tuple(calls), freeze(head.get("initial")))
 
@@ -152,13 +152,13 @@ def _parse_call(number: int, line: str) -> HistoryCall:
     operation, outcome = found.get("operation"), found.get("outcome")
     began, ended = found.get("began"), found.get("ended")
     if not isinstance(operation, list) or not operation or not isinstance(operation[0], str):
-        raise HistoryError(f"line {number}: `operation` is a name and its arguments")
+        raise HistoryError(f"line {number}: `operation` must be a name followed by its arguments")
     if outcome not in OUTCOMES:
-        raise HistoryError(f"line {number}: `outcome` is one of {', '.join(OUTCOMES)}")
+        raise HistoryError(f"line {number}: `outcome` must be one of {', '.join(OUTCOMES)}")
     if not isinstance(began, int) or not isinstance(ended, int | None):
-        raise HistoryError(f"line {number}: times are integers")
+        raise HistoryError(f"line {number}: times must be integers")
     if (ended is None and outcome == OK) or (ended is not None and ended < began):
-        raise HistoryError(f"line {number}: it ended before it began, or never")
+        raise HistoryError(f"line {number}: the end time is missing or precedes the start time")
     process = found.get("process", 0)
     return HistoryCall(
         process, freeze(operation), began, ended, outcome, freeze(found.get("result"))

@@ -301,7 +301,7 @@ class Machine:
 
     def _on_start_failed(self, error: SomaError) -> None:
         """Schedule another start, as a process supervisor would."""
-        self.world.note(self.name, "no start", error)
+        self.world.note(self.name, "start failed", error)
         self.disk.crash()
         self.world.after(RESTART_MS, self.start)
 
@@ -313,7 +313,7 @@ class Machine:
         """Have the node announce its departure, and stop it `LEAVING_MS` later."""
         if self.process is None:
             return
-        self.world.note(self.name, "leave", "for good" if for_good else "")
+        self.world.note(self.name, "leave", "permanently" if for_good else "")
         self.enlisted = not for_good
         self.do(lambda process: process.leave(for_good))
         life = self.life

@@ -96,7 +96,7 @@ class ClientWorkload:
             world.note(machine.name, "log", line)
 
         dispatcher = JobDispatcher(process.app, log, rng=rng, job_owner=process.job_ownership)
-        operation = ClientOperation(-1, machine.name, "", "stored calls", (), world.now)
+        operation = ClientOperation(-1, machine.name, "", "jobs", (), world.now)
         self.carried.append(operation)
 
         async def run() -> None:

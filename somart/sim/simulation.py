@@ -300,7 +300,7 @@ class Simulation:
 
     def _end_fault(self, fault: Fault) -> None:
         if self.world.now < self.settings.heal_time:
-            self.world.note("", "fault over", f"f{fault.number} {fault.kind}")
+            self.world.note("", "fault ended", f"f{fault.number} {fault.kind}")
             fault_schedule.KINDS[fault.kind].end(self, fault)
 
     def _schedule_calls(self) -> None:

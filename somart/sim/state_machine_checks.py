@@ -95,7 +95,9 @@ class StateObserver:
         shown = f"{lifecycle} '{instance}'"
         rules = [self._rules[name] for name in ("", lifecycle) if name in self._rules]
         if any(state in rule.never for rule in rules):
-            report(node, f"verified property broken: {shown} is {state}, which is never to be")
+            report(
+                node, f"verified property broken: {shown} is {state}, which is a forbidden state"
+            )
         for before in dict.fromkeys(history):
             if any(state in rule.after.get(before, ()) for rule in rules):
                 path = " → ".join([*history, state])

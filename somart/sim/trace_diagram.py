@@ -49,7 +49,7 @@ def render(
     lines = [_row(line, columns) for line in chosen]
     yield f"{'seconds':>9}  {' '.join(f'{node:<3}' for node in nodes)}"
     if most is not None and len(lines) > most:
-        yield f"{'…':>9}  ({len(lines) - most} events before)"
+        yield f"{'…':>9}  ({len(lines) - most} earlier events)"
         lines = lines[-most:]
     yield from lines
 

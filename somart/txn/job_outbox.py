@@ -304,7 +304,9 @@ def error_of(
 def decode_job(row: Mapping[str, Any]) -> Job:
     """Decode a row. Raises SomaError if a later version of Soma wrote it."""
     if row.get("format") != _FORMAT:
-        raise SomaError("a later version of Soma has stored this call: only such a one can run it")
+        raise SomaError(
+            "this job was enqueued by a newer version of Soma, and requires that version"
+        )
     fields = {name: row[name] for name in Job.__slots__ if name in row}
     return Job(**{**fields, "policy": RetryPolicy(*row["policy"])})
 

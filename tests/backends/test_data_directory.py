@@ -167,7 +167,9 @@ def test_a_damaged_table_is_reported_and_others_continue(folder: Path, damage: o
         assert isinstance(app.engine, StandaloneEngine)
         assert app.engine.health_problem() == "damaged data: Shelf.large"
         assert len(lines) == 1
-        assert lines[0].startswith(f"storage: 'Shelf.large' in '{folder / 'soma.db'}' is damaged (")
+        assert lines[0].startswith(
+            f"error: storage: 'Shelf.large' in '{folder / 'soma.db'}' is damaged ("
+        )
         assert "restore a backup" in lines[0]
         for call in ("look", "change", "look"):
             with pytest.raises(SomaError) as error:
@@ -208,6 +210,6 @@ def test_an_empty_key_file_is_filled_while_nothing_is_encrypted(tmp_path: Path) 
 
 def test_an_empty_key_file_is_not_filled_once_something_is(folder: Path) -> None:
     folder.joinpath("soma.key").write_bytes(b"")
-    with pytest.raises(SomaError, match=r"is empty: put the copy that you have kept in its place"):
+    with pytest.raises(SomaError, match=r"is empty: restore it from a backup"):
         App(SPEC, StandaloneEngine(folder))
     assert folder.joinpath("soma.key").read_bytes() == b""

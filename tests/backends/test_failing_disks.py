@@ -105,7 +105,7 @@ def test_an_unknown_outcome_is_reported_as_such(tmp_path: Path, disk: FailingDis
         error = refused(app, "x", 2)
         assert (error.definite, str(error).endswith("the write may have happened")) == (False, True)
         assert after_a_kill(folder, copy) in ({"x": 1}, {"x": 2})
-        assert app.engine.health_problem() == "the disk has failed to store a write"
+        assert app.engine.health_problem() == "a disk write has failed"
         assert len(lines) == 1
         assert "restore a backup" in lines[0]
         for key in "yz":  # these were never tried
@@ -161,7 +161,7 @@ def test_a_node_starts_on_a_full_disk_answers_reads_and_continues_when_there_is_
         assert refused(app, "x", 2).definite is None
         assert engine.health_problem() == ""
         assert len(lines) == 1
-        assert "writes are refused until there is" in lines[0]
+        assert "writes are rejected until space is freed" in lines[0]
         disk.fault = healthy
         assert app.call("Book", "put", ["x", 3]) == 3
     with App(SPEC, StandaloneEngine(tmp_path)) as app:

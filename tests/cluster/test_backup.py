@@ -215,11 +215,11 @@ def test_a_truncated_or_modified_backup_is_not_restored(
 @pytest.mark.parametrize(
     ("change", "said"),
     [
-        (lambda text: b"", "is no backup of a Soma program"),
-        (lambda text: b"cell A {}\n", "is no backup of a Soma program"),
+        (lambda text: b"", "is not a Soma backup"),
+        (lambda text: b"cell A {}\n", "is not a Soma backup"),
         (lambda text: text.replace(b'"soma_backup":1', b'"soma_backup":9'), "has format 9"),
-        (lambda text: text.rstrip(b"\n").rpartition(b"\n")[0] + b"\n", "is cut short"),
-        (lambda text: text[:-20], "is cut short"),
+        (lambda text: text.rstrip(b"\n").rpartition(b"\n")[0] + b"\n", "is truncated"),
+        (lambda text: text[:-20], "is truncated"),
         (lambda text: text + text, "is damaged"),
         (lambda text: text.replace(b'"k1"', b'"k9"'), "is damaged"),
     ],
@@ -267,7 +267,9 @@ def test_a_restore_that_was_killed_reports_it_and_begins_again(
         folder.mkdir()
     command = [sys.executable, "-c", KILLED, str(written), str(folder)]
     assert subprocess.run(command, timeout=60, check=False).returncode == 9
-    with pytest.raises(SomaError, match="was not restored to its end: `soma restore FILE --data"):
+    with pytest.raises(
+        SomaError, match="contains an incomplete restore: run `soma restore FILE --data"
+    ):
         opened(folder)
     restore(written, folder)
     (folder / "soma.key").write_bytes((tmp_path / "first" / "soma.key").read_bytes())

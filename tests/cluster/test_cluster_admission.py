@@ -34,10 +34,10 @@ def test_a_wrong_secret_learns_and_changes_nothing(cluster: MakeCluster, tmp_pat
     wrong = secret(tmp_path, "wrong")
     stranger.start("--join", one.bus, "--cluster-secret-file", wrong)
     until(lambda: "cannot link with" in stranger.log, "it is refused")
-    until(lambda: one.log.count("bus: refused 127.0.0.1") >= 1, "and that is told")
+    until(lambda: one.log.count("bus: rejected 127.0.0.1") >= 1, "and that is told")
     ready = stranger.request("GET", "/__soma/ready")
     assert ready.status == 503
-    assert ready.body["reason"] == f"joining: {one.bus} has another cluster secret than this node"
+    assert ready.body["reason"] == f"joining: {one.bus} uses a different cluster secret"
     assert one.observe_change() == {"n1": "alive"}
     assert stranger.observe_change() == {"stranger": "alive"}
     stranger.stop()
@@ -68,18 +68,22 @@ def test_a_certificate_of_another_authority_learns_and_changes_nothing(
     foreign = theirs.node("stranger")
     forged = replace(foreign, authority=ours.file)  # it believes us, but we did not sign it
     for files in (foreign, forged):
-        told = one.log.count("bus: refused 127.0.0.1: no TLS")
+        told = one.log.count("bus: rejected 127.0.0.1: TLS handshake failed")
         stranger = nodes.add(name=f"stranger-{told}")
         stranger.start("--join", one.bus, *options(files))
         until(lambda node=stranger: "cannot link with" in node.log, "it is refused")
-        until(lambda n=told: one.log.count("bus: refused 127.0.0.1: no TLS") > n, "that is told")
+        until(
+            lambda n=told: one.log.count("bus: rejected 127.0.0.1: TLS handshake failed") > n,
+            "that is told",
+        )
         assert stranger.log.count("cannot link with") == 1  # however often it has tried
         ready = stranger.request("GET", "/__soma/ready")
         assert ready.status == 503
         assert ready.body["reason"].startswith(
             (
-                f"joining: {one.bus}: no TLS that both sides accept",
-                f"joining: {one.bus} hangs up, as who does not trust a certificate",
+                f"joining: {one.bus}: TLS handshake failed",
+                f"joining: {one.bus} closed the connection; it may not trust "
+                "this node's certificate",
             )
         )
         assert stranger.observe_change() == {stranger.name: "alive"}
@@ -108,7 +112,7 @@ def test_no_bus_on_other_addresses_without_protection(cluster: MakeCluster, tmp_
     node.start("--host", "0.0.0.0")
     assert node.process is not None
     assert node.process.wait(timeout=60) == 1
-    assert "the bus on 0.0.0.0 would let anybody in" in node.log
+    assert "the bus on 0.0.0.0 would accept unauthenticated connections" in node.log
     for allowed in (("--insecure",), ("--cluster-secret-file", secret(tmp_path, "ours"))):
         node.start("--host", "0.0.0.0", *allowed)
         node.wait_ready()

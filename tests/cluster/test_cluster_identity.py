@@ -67,9 +67,9 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
     misfit.package = package("strong")
     misfit.start("--join", one.bus)
     lost.start("--join", "127.0.0.1:9")  # nobody listens there
-    until(lambda: "does not fit" in misfit.log, "it is told why")
+    until(lambda: "incompatible program" in misfit.log, "it is told why")
     until(lambda: "cannot link with" in lost.log, "it has tried")
-    for node, reason in ((misfit, f"{one.bus} refuses this node: "), (lost, "no member answers")):
+    for node, reason in ((misfit, f"{one.bus} rejected this node: "), (lost, "no member answers")):
         ready = node.request("GET", "/__soma/ready")
         assert ready.status == 503
         assert ready.body["reason"].startswith(f"joining: {reason}")
@@ -89,15 +89,15 @@ def test_nodes_that_share_nothing_are_no_cluster(cluster: MakeCluster, tmp_path:
     source = "cell Pay { memory { log: Map<String, Int> [persistent] } SCALE on get() { log.len } }"
     for scale, said in (
         ("", "no cell has a `scale` section"),
-        ("scale { replicas: 1 }", "`scale` says `replicas: 1`"),
+        ("scale { replicas: 1 }", "`scale` declares `replicas: 1`"),
     ):
         node = nodes.add()
         node.package = build(source.replace("SCALE", scale), tmp_path / f"build-{node.name}")
         node.start("--join", one.bus)
         assert node.process is not None
         assert node.process.wait(timeout=60) == 1
-        assert f"error: this program cannot join others: {said}" in node.log
-        assert "leave --join out" in node.log
+        assert f"error: this program cannot join a cluster: {said}" in node.log
+        assert "remove --join" in node.log
         node.start()
         node.wait_ready()
 
@@ -124,7 +124,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
 
     until(answers, "it answers a client who waits for it from the beginning")
     ids += [answer.body["result"] for answer in early if answer.status == 200]
-    until(lambda: "misses this node" in one.log, "it is missed")
+    until(lambda: "lists this node as a member" in one.log, "it is missed")
     until(lambda: one.ready() and look(one, "a") == 1, "it has its data again")
     nodes.settle()
     assert one.status()["cluster"] == two.status()["cluster"]
@@ -148,7 +148,7 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     assert one.request("POST", "/put/a/2").status == 200
     two.start()
     three.start()
-    said = "has lost its data and begun anew: --join "
+    said = "has lost its data and started a new cluster: rejoin with --join "
     until(lambda: said in one.log and said in two.log + three.log, "both sides say what helps")
     until(lambda: not one.ready(), "clients had better ask the others")
     assert "which has lost its data" in one.request("GET", "/__soma/ready").body["reason"]
@@ -182,7 +182,7 @@ def test_a_restored_cluster_keeps_nodes_of_the_old_one_out(
     until(lambda: "'new' to new-" in old.log, "it is told why")
     assert new.observe_change() == {"new": "alive"}
     if consistency == "strong":  # alone it is no use, and tells what to do
-        helps = "to join that one, start with an empty folder"
+        helps = "to join that cluster, start with an empty data directory"
         until(lambda: helps in old.request("GET", "/__soma/ready").body["reason"], "it says so")
 
 
@@ -199,7 +199,7 @@ def test_a_node_under_a_new_name_replaces_the_one_before(cluster: MakeCluster) -
         lambda: one.observe_change().keys() == {"n1", "n2", "new"},
         "the old one is no member any more",
     )
-    assert "node 'new' takes the place of 'n3'" in one.log + two.log
+    assert "node 'new' replaces 'n3'" in one.log + two.log
     two.kill()
     assert one.get("/all") == ["a"]  # no owner of any key is missing
 
@@ -230,7 +230,7 @@ def test_a_copy_of_a_members_data_serves_no_requests(tmp_path: Path) -> None:
         ready = copy.request("GET", "/__soma/ready")
         assert ready.body["reason"].endswith(
             "the id 'n2' is in use by another process: "
-            "stop that one, or give this one an empty folder and another id"
+            "stop that process, or start this one with an empty data directory and another id"
         )
         assert (look(one, "a"), look(two, "a")) == (1, 1)
         assert one.log.count("is in use by another process") == 1  # though it knocks every second

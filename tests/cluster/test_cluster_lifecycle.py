@@ -151,7 +151,7 @@ def test_existing_data_is_merged_or_set_aside_only_on_request(cluster: MakeClust
         guest.start("--join", one.bus)
         assert guest.process is not None
         assert guest.process.wait(timeout=60) == 1
-        assert "brings data of its own, 1 entries (Notes.notes: 1): --merge" in guest.log
+        assert "has existing data, 1 entries (Notes.notes: 1): use --merge" in guest.log
         guest.start()  # the rejection changed nothing
         guest.wait_ready()
         assert look(guest, name) == 7

@@ -39,7 +39,10 @@ def test_three_become_two_and_one(cluster: MakeCluster) -> None:
         leader = nodes[0].status()["leader"]
         gone = next(node for node in nodes if node.name == leader)
         told = leave(gone)
-        assert (told.returncode, told.stdout) == (0, f"'{leader}' has left for good\n")
+        assert (told.returncode, told.stdout) == (
+            0,
+            f"'{leader}' has left the cluster permanently\n",
+        )
         assert gone.process is not None
         assert gone.process.wait(timeout=60) == 0
         nodes.remove(gone)
@@ -50,7 +53,7 @@ def test_three_become_two_and_one(cluster: MakeCluster) -> None:
     last = nodes[0]
     refused = leave(last)
     assert refused.returncode == 1
-    assert "it is the only one alive" in refused.stderr
+    assert "it is the only live member" in refused.stderr
     last.kill()
     last.start()
     last.wait_ready()

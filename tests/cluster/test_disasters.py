@@ -52,7 +52,7 @@ def test_one_node_continues_when_the_majority_is_gone(cluster: MakeCluster) -> N
     status, asking, doing = commands("recover")
     place = {"n1_8080": one.bus}
     early = somac(doing, **place)
-    assert (early.returncode, "that is a majority" in early.stderr) == (1, True), early.stderr
+    assert (early.returncode, "which is a majority" in early.stderr) == (1, True), early.stderr
     before = one.status()["cluster"]
     two.kill()
     lost.kill()
@@ -71,7 +71,7 @@ def test_one_node_continues_when_the_majority_is_gone(cluster: MakeCluster) -> N
 
     done = somac(doing, **place)
     assert done.returncode == 0, done.stderr
-    until(lambda: "begins anew with" in one.log, "n1 says so")
+    until(lambda: "starting a new cluster with" in one.log, "n1 says so")
     one.wait_ready()
     assert one.status()["cluster"] != before
     assert one.request("POST", "/put/new/1").status == 200

@@ -78,7 +78,7 @@ def test_a_member_with_damaged_data_does_not_start(tmp_path: Path) -> None:
         assert last.endswith(
             " error: this node cannot be a member of its cluster: damaged data: Notes.texts"
         )
-        assert "start this node with an empty folder and --join" in advice
+        assert "start this node with an empty data directory and --join" in advice
 
 
 @pytest.fixture

@@ -32,7 +32,7 @@ def test_a_majority_continues_and_a_minority_says_that_it_is_partitioned(
     until(lambda: one.status()["phase"] == "partitioned", "n1 is alone")
     refused = one.request("POST", "/hit/page")
     assert (refused.status, refused.body["definite"]) == (503, True)
-    assert refused.body["error"] == "no quorum: 1 of 3 that vote can be reached"
+    assert refused.body["error"] == "no quorum: 1 of 3 voters are reachable"
     two.start()
     three.start()
     until(lambda: all(n.ready() for n in nodes.nodes), "all are back")
@@ -43,5 +43,5 @@ def test_a_majority_continues_and_a_minority_says_that_it_is_partitioned(
     secret = tmp_path / "secret"
     secret.write_text("that nobody else has\n")
     three.start("--cluster-secret-file", str(secret))
-    told = "has another cluster secret than this node\n"
+    told = "uses a different cluster secret\n"
     until(lambda: told in three.log, "its log says what keeps it out, and nothing of addresses")

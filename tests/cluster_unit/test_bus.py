@@ -52,7 +52,7 @@ def test_a_seed_that_comes_later_is_found_and_found_again() -> None:
                     await until(lambda: a.hellos)
                 await until(lambda: not a.hellos)
             assert a.events == ["+b", "-b", "+b", "-b"]
-            refused = f"bus: cannot link with 127.0.0.1:{port}: Connection refused (os error 111)"
+            refused = f"warning: bus: cannot link with 127.0.0.1:{port}: Connection refused (os error 111)"
             assert on_a.log[0] == refused
             assert on_a.log.count(refused) <= 3  # once per absence, not once per attempt
 
@@ -113,7 +113,7 @@ def test_undial_and_drop() -> None:
             await until(lambda: not b.hellos)
             await trio.sleep(0.05)
             assert a.events == ["+b", "-b"]
-            assert on_a.log == ["dropped", "bus: link with 'b' closed: no longer wanted"]
+            assert on_a.log == ["dropped", "warning: bus: link with 'b' closed: no longer wanted"]
 
     run(test)
 
@@ -140,9 +140,9 @@ def test_rejected_peers_and_reasons() -> None:
         async with running_bus(a, id="a", digests=digests) as on_a:
             for me, reason in [
                 (hello("b", digests={**digests, "slot jobs of Q": "3"}), "slot jobs of Q differs"),
-                (hello("a", digests=digests), "another process has the id 'a' of this node"),
-                (hello("b", role="link"), "no links here"),
-                (hello("b", role="status"), "not a node of a cluster"),
+                (hello("a", digests=digests), "another process is using this node's id 'a'"),
+                (hello("b", role="link"), "this node does not accept links"),
+                (hello("b", role="status"), "not a cluster node"),
             ]:
                 with pytest.raises(LinkError, match=reason):
                     await connect(on_a, me)
@@ -152,7 +152,7 @@ def test_rejected_peers_and_reasons() -> None:
                 await connect(on_a, hello("b", digests=digests))
             await until(lambda: len(on_a.log) == 5)
         async with running_bus() as alone:
-            with pytest.raises(LinkError, match="not a node of a cluster"):
+            with pytest.raises(LinkError, match="not a cluster node"):
                 await connect(alone)
         assert a.events == []
 
@@ -167,7 +167,7 @@ def test_dialling_itself_ends() -> None:
             on_a.bus.pump()
             await until(lambda: on_a.log)
             await trio.sleep(0.05)
-            assert on_a.log == ["bus: refused 127.0.0.1: it is this node itself"]
+            assert on_a.log == ["warning: bus: rejected 127.0.0.1: it is this node itself"]
 
     run(test)
 
@@ -218,7 +218,9 @@ def test_a_slow_reader_loses_its_link_and_memory_stays_bounded() -> None:
             assert most[1] <= 1024 * 1024
             await until(lambda: on_a.log)
             assert len(on_a.log) == 1
-            assert on_a.log[0].startswith("bus: link with 'b' closed: it reads too slowly: 100 fr")
+            assert on_a.log[0].startswith(
+                "warning: bus: link with 'b' closed: peer reads too slowly: 100 fr"
+            )
             channel.close("done")
             await channel.run(ignore)
 
@@ -277,7 +279,7 @@ def test_a_fault_of_the_core_costs_one_link() -> None:
             nursery.start_soon(channel.run, ignore)
             channel.send(Heartbeat(1, []))
             await channel.ended.wait()
-            assert on_a.log == ["internal error: IndexError('list index out of range')"]
+            assert on_a.log == ["error: internal error: IndexError('list index out of range')"]
             again = await connect(on_a, hello("b"))
             nursery.start_soon(again.run, ignore)
             await until(lambda: a.events == ["+b", "-b", "+b"])

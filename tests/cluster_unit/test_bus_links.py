@@ -223,11 +223,11 @@ def test_private_handlers_and_wrong_arguments_are_rejected() -> None:
             await until(lambda: b.board.heard)
             assert b.board.heard == [("tick", "end")]
             assert b.log == [
-                "[bus] no handler for '_secret'",
-                "[bus] error in 'both': both() expected 2 arguments, got 1",
-                "[bus] error in 'bad': bad luck",
-                "[bus] no handler for 'unheard'",
-                "[bus] no handler for 'init'",
+                "warning: [bus] no handler for '_secret'",
+                "error: [bus] error in 'both': both() expected 2 arguments, got 1",
+                "error: [bus] error in 'bad': bad luck",
+                "warning: [bus] no handler for 'unheard'",
+                "warning: [bus] no handler for 'init'",
             ]
 
     run(test)
@@ -245,8 +245,8 @@ def test_signals_are_validated_against_the_declared_types() -> None:
             assert typed == [("typed", 5, None, 1.5), ("typed", 2**70, "7", 2.0)]
             assert list(map(type, typed[1])) == [str, int, str, float]
             assert b.log == [
-                "[bus] error in 'typed': n: expected Int, got \"x\"",
-                "[bus] error in 'typed': who: expected String, got [2]",
+                "error: [bus] error in 'typed': n: expected Int, got \"x\"",
+                "error: [bus] error in 'typed': who: expected String, got [2]",
             ]
 
 
@@ -278,7 +278,7 @@ def test_a_signal_may_omit_what_has_a_default_beside_a_request() -> None:
             await until(lambda: b.board.heard[-1:] == [("tick", "end")])
             late = [(1, "bus", 3), (2, "bus", 5), (3, "bus", 3), (4, "bus", 6)]
             assert b.board.heard[:-1] == [("late", *one) for one in late]
-            wrong = "[bus] error in 'late': by: expected Int, got \"x\""
+            wrong = "error: [bus] error in 'late': by: expected Int, got \"x\""
             assert b.log == [wrong, wrong]
 
     run(test)
@@ -294,7 +294,7 @@ def test_the_dialling_side_reaches_all_its_cells_the_other_only_the_served_one()
             await until(lambda: len(a.aside.heard) == 2 and b.log)
             assert sorted(a.aside.heard) == [1, 2]  # its own one, and that of b
             assert b.aside.heard == [1]  # its own one only
-            assert b.log == ["[bus] no handler for 'aside'"]
+            assert b.log == ["warning: [bus] no handler for 'aside'"]
 
     run(test)
 
@@ -356,7 +356,8 @@ def test_signal_loops_end_at_a_hop_limit() -> None:
             heard = len(a.board.heard) + len(b.board.heard)
             assert heard == CONFIG.hops + 1
             line = (
-                "[bus] 'count' is not sent on: signals that cause each other have crossed 32 links"
+                "warning: [bus] 'count' was not forwarded: "
+                "the chain of signals reached the limit of 32 hops"
             )
             assert a.log + b.log == [line]
 
@@ -370,8 +371,8 @@ def test_links_reconnect() -> None:
                 port = b.port
                 await a.links.connect(b.address)
             await until(lambda: a.log)
-            refused = f"[bus] cannot connect to 127.0.0.1:{port}: Connection refused (os error 111)"
-            await until(lambda: f"{refused}; trying on" in a.log)
+            refused = f"warning: [bus] cannot connect to 127.0.0.1:{port}: Connection refused (os error 111)"
+            await until(lambda: f"{refused}; retrying" in a.log)
             async with program("c") as c:  # a different program; b's address is kept for its return
                 with pytest.raises(LinkError, match=r"^Connection refused"):
                     await c.links.connect(f"127.0.0.1:{port}")
@@ -386,7 +387,7 @@ def test_links_reconnect() -> None:
 def test_a_link_with_itself_is_rejected() -> None:
     async def test() -> None:
         async with program("a") as a:
-            with pytest.raises(LinkError, match="it is this process itself"):
+            with pytest.raises(LinkError, match="a process cannot connect to itself"):
                 await a.links.connect(a.address)
 
     run(test)
@@ -453,7 +454,9 @@ def test_an_unexpected_message_closes_the_link() -> None:
             channel.send(Heartbeat(1, []))
             await channel.run(_ignore)
             await until(lambda: b.log)
-            assert b.log == ["[bus] link with x closed: Heartbeat is nothing for a link"]
+            assert b.log == [
+                "warning: [bus] link with x closed: unexpected message Heartbeat on a link"
+            ]
 
     async def _ignore(_batch: object) -> None:
         return

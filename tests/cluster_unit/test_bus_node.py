@@ -169,7 +169,7 @@ def test_a_secret_opens_the_bus_to_those_who_know_it(tmp_path: Path) -> None:
         )
         expected = f"error: cannot watch {address}: refused: not authenticated\n"
         assert (refused.returncode, refused.stdout, refused.stderr) == (1, "", expected)
-        safe.process.line("bus: refused 127.0.0.1: the other side does not know the cluster secret")
+        safe.process.line("bus: rejected 127.0.0.1: the peer does not know the cluster secret")
         words = ("bus", "tail", address, "--secret-file", str(secret))
         with command(tmp_path, *words) as watcher:
             watcher.line("watching ")
@@ -181,4 +181,4 @@ def test_a_program_for_several_nodes_does_not_start_unprotected(tmp_path: Path) 
     words = [sys.executable, "-m", "somac", "serve", "app.cell", "-p", "0", "--host", "0.0.0.0"]
     done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 1
-    assert "error: the bus on 0.0.0.0 would let anybody in" in done.stderr
+    assert "error: the bus on 0.0.0.0 would accept unauthenticated connections" in done.stderr

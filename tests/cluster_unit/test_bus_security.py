@@ -70,8 +70,8 @@ def test_an_untrusted_peer_learns_nothing_and_changes_nothing() -> None:
                 with pytest.raises(LinkError, match=r"^refused: not authenticated$"):
                     await connect(on_a, hello("b"), me)
             await until(lambda: len(on_a.log) == 3)
-            assert on_a.log[0].startswith("bus: refused 127.0.0.1: no handshake")
-            expected = "bus: refused 127.0.0.1: the other side does not know the cluster secret"
+            assert on_a.log[0].startswith("warning: bus: rejected 127.0.0.1: invalid handshake")
+            expected = "warning: bus: rejected 127.0.0.1: the peer does not know the cluster secret"
             assert on_a.log[1:] == [expected, expected]
             assert core.events == []
             assert core.heard == []
@@ -114,7 +114,7 @@ def test_a_man_in_the_middle_cannot_inject_messages() -> None:
             await until(lambda: core.events == ["+b", "-b"])
             assert core.heard == []
             await until(lambda: on_a.log)
-            assert on_a.log == ["bus: link with 'b' closed: a frame whose seal is wrong"]
+            assert on_a.log == ["warning: bus: link with 'b' closed: invalid frame MAC"]
 
     run(test)
 
@@ -137,13 +137,14 @@ def test_an_oversize_frame_is_not_buffered() -> None:
             after = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
             assert after - before < 20 * 1024  # KiB
             assert on_a.log == [
-                "bus: refused 127.0.0.1: a frame of 2147483648 bytes, 65536 are allowed"
+                "warning: bus: rejected 127.0.0.1: "
+                "frame of 2147483648 bytes exceeds the limit of 65536"
             ]
             channel = await connect(on_a, hello("b"), SECRET)
             await channel._stream.send_all(HEADER.pack(CONFIG.frame_bytes + 1))
             await channel.run(ignore)
             await until(lambda: len(on_a.log) == 2)
-            assert "closed: a frame of 67108865 bytes, 67108864 are allowed" in on_a.log[1]
+            assert "closed: frame of 67108865 bytes exceeds the limit of 67108864" in on_a.log[1]
 
     run(test)
 
@@ -163,7 +164,7 @@ def test_garbage_is_closed_with_one_line(pieces: list[bytes], framed: bool) -> N
                 await all_of(stream)
             await until(lambda: on_a.log)
             assert len(on_a.log) == 1
-            assert on_a.log[0].startswith("bus: refused 127.0.0.1: ")
+            assert on_a.log[0].startswith("warning: bus: rejected 127.0.0.1: ")
             assert core.events == []
 
     run(test)
@@ -183,7 +184,7 @@ def test_half_open_handshakes_are_few_and_short() -> None:
             await until(lambda: on_a.bus.pending == 0)
             assert len(on_a.log) == LINES  # not a line for each
             assert {line.rpartition(": ")[2] for line in on_a.log} == {
-                "too many connections wait to be trusted"
+                "too many unauthenticated connections"
             }
             channel.close("done")
             await channel.run(ignore)
@@ -202,7 +203,7 @@ def test_a_handshake_that_drips_ends_in_time() -> None:
                 await stream.send_all(HEADER.pack(1_000))
                 with pytest.raises(trio.BrokenResourceError):
                     await push(stream, b"\0", pause=0.02)
-            assert on_a.log == ["bus: refused 127.0.0.1: the handshake took too long"]
+            assert on_a.log == ["warning: bus: rejected 127.0.0.1: handshake timed out"]
 
     run(test)
 
@@ -227,7 +228,7 @@ def test_complaints_are_counted_when_there_are_too_many() -> None:
     assert lines == [f"line {number}" for number in range(LINES)]
     clock.now = INTERVAL_MS
     complaints.say("later")
-    assert lines[LINES:] == ["bus: 7 more lines like these were left out", "later"]
+    assert lines[LINES:] == ["warning: bus: 7 similar messages suppressed", "later"]
 
 
 # --- TLS -----------------------------------------------------------------------------------------
@@ -251,7 +252,7 @@ def test_tls_admits_certificates_signed_by_the_ca(tmp_path: Path) -> None:
                 with pytest.raises(LinkError):
                     await connect(on_a, hello("c"), protection=wrong)
             await until(lambda: len(on_a.log) >= 3)
-            assert all("refused 127.0.0.1: no TLS" in line for line in on_a.log)
+            assert all("refused 127.0.0.1: TLS handshake failed" in line for line in on_a.log)
             assert core.events == ["+b"]
             nursery.cancel_scope.cancel()
         async with running_bus(core, protection=of_b) as on_b:
@@ -264,9 +265,9 @@ def test_tls_admits_certificates_signed_by_the_ca(tmp_path: Path) -> None:
 def test_tls_files_that_are_invalid_are_rejected(tmp_path: Path) -> None:
     authority = Authority(tmp_path, "ours")
     a, b = authority.node("a"), authority.node("b")
-    with pytest.raises(BusSecurityError, match="TLS files do not fit"):
+    with pytest.raises(BusSecurityError, match="invalid TLS files"):
         MutualTls(TlsFiles(a.certificate, b.key, a.authority))
-    with pytest.raises(BusSecurityError, match="TLS files do not fit"):
+    with pytest.raises(BusSecurityError, match="invalid TLS files"):
         MutualTls(TlsFiles(a.certificate, a.key, tmp_path / "missing.pem"))
 
 
@@ -346,11 +347,11 @@ def test_only_this_machine_may_watch_an_unprotected_bus() -> None:
     async def test() -> None:
         async with running_bus(Memo()) as open_bus:
             judge = open_bus.bus._judge
-            reason = "only this machine may watch a bus without secret and TLS"
+            reason = "only local clients may watch a bus that has neither a secret nor TLS"
             assert judge(hello(role="tail"), "10.1.2.3") == reason
             assert judge(hello(role="tail"), "127.0.0.1") is None
-            assert judge(hello(role="admin"), "10.1.2.3") == reason.replace("watch", "command")
-            assert judge(hello(role="admin"), "127.0.0.1") == "not a node of a cluster"
+            assert judge(hello(role="admin"), "10.1.2.3") == reason.replace("watch", "administer")
+            assert judge(hello(role="admin"), "127.0.0.1") == "not a cluster node"
         async with running_bus(Memo(), secret=SECRET) as closed_bus:
             assert closed_bus.bus._judge(hello(role="tail"), "10.1.2.3") is None
 

@@ -41,7 +41,7 @@ def test_a_users_dead_ms_is_when_members_die(heartbeat: int) -> None:
     for place in net.running:
         [(died, _)] = place.of(MemberDied)
         assert 3_500 <= died - at <= 3_500 + heartbeat
-        assert "cluster: node 'n2' removed (no heartbeat for 3.5s)" in place.notes
+        assert "warning: cluster: node 'n2' removed (no heartbeat for 3.5s)" in place.notes
 
 
 @pytest.mark.parametrize("word", ["10.1.2.3", "[::1]", "::1", "node-1.example.org", "my_node"])
@@ -56,4 +56,7 @@ def test_an_undialable_address_is_not_advertised(
 ) -> None:
     with pytest.raises(SystemExit):
         make_parser().parse_args(["--advertise", word])
-    assert f"'{word}' is no host: a name or an address, without a port" in capsys.readouterr().err
+    assert (
+        f"'{word}' is not a valid host: expected a name or an address without a port"
+        in capsys.readouterr().err
+    )

@@ -44,9 +44,12 @@ def test_a_new_node_adopts_the_cluster_name_only_from_its_seed() -> None:
     ours, theirs = node("a1"), node("b1")
     new = node("b2", founder=False, seeds=("b1:1", "a1:1"))
     assert new.cluster_identity.name == ""
-    assert shake(ours, new) == "'b2' has yet to join"
+    assert shake(ours, new) == "'b2' has not joined a cluster"
     late = node("b3", founder=False)
-    assert shake(late, new) == "'b2' has yet to join, too: start one node without --join and seeds"
+    assert (
+        shake(late, new)
+        == "'b2' has not joined a cluster either: start one node without --join or seeds"
+    )
     assert shake(new, theirs) is None
     assert new.cluster_identity.name == theirs.cluster_identity.name != ours.cluster_identity.name
     first, second = ours.cluster_identity.name, theirs.cluster_identity.name
@@ -77,7 +80,7 @@ def test_a_member_without_a_name_takes_that_of_members_it_knows() -> None:
     late = node("n3", record=known("n3"), known=[known("n1")])
     assert late.cluster_identity.name == ""
     stranger, member = node("x1"), node("n1")
-    assert "a cluster that 'n3' never met" in str(shake(stranger, late))
+    assert "which is unknown to 'n3'" in str(shake(stranger, late))
     assert shake(member, late) is None
     assert late.cluster_identity.name == member.cluster_identity.name
 
@@ -143,7 +146,7 @@ def test_a_new_node_replaces_the_member_at_its_address(leaves: bool) -> None:
     assert ring(net) == ("n1", "n2", "n3", "x1"), "who restarts comes back soon"
     net.run(30_000)
     assert ring(net) == ("n1", "n2", "x1")
-    assert "cluster: node 'x1' takes the place of 'n3' at their address" in [
+    assert "cluster: node 'x1' replaces 'n3' at the same address" in [
         note for place in net.running for note in place.notes
     ]
 

@@ -290,7 +290,9 @@ def test_a_node_whose_disk_is_full_definitely_rejects_until_there_is_space(
                 nursery.start_soon(node.call, "put", "stock", "x", 2)  # it waits
                 while not node.engine.log.stalled():
                     await trio.lowlevel.checkpoint()
-                with pytest.raises(SomaError, match="the disk of this node takes") as refused:
+                with pytest.raises(
+                    SomaError, match="this node cannot write to its disk"
+                ) as refused:
                     await node.call("put", "stock", "y", 3)
                 assert refused.value.kind == NO_QUORUM
                 full.undo()

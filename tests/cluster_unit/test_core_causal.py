@@ -149,7 +149,7 @@ def test_a_token_timeout_is_a_retryable_error() -> None:
 def test_tokens_are_checked_and_eventual_memory_needs_none() -> None:
     net = causal(2)
     for bad in ("%%%", "AAAA", "x" * 100):
-        with pytest.raises(SomaError, match="not a token"):
+        with pytest.raises(SomaError, match="token is not valid"):
             net.hosts["n1"].core.wait_for_token(bad, lambda error: None)
     assert waited(net.hosts["n1"], "") == [None]
     plain = cluster(2)

@@ -225,10 +225,10 @@ def test_a_clock_that_was_far_ahead_tells_when_others_take_its_writes() -> None:
     two.call("put", "notes", "k", "while it was")
     assert replica.rejected_for_ms() == 0
     two.clock.skew = 0
-    two.call("put", "notes", "k", "set right")
+    two.call("put", "notes", "k", "is corrected")
     wait = replica.rejected_for_ms()
     assert 50_000 < wait <= 60_000
     net.run(wait - 5_000)
     assert one.value("notes", "k") is None
-    net.until(lambda: one.value("notes", "k") == "set right", 30_000)
+    net.until(lambda: one.value("notes", "k") == "is corrected", 30_000)
     assert replica.rejected_for_ms() == 0

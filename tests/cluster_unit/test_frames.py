@@ -90,14 +90,14 @@ def test_one_flipped_bit_breaks_the_mac(data: st.DataObject) -> None:
     whole[at // 8] ^= 1 << at % 8
     receiver = reader(KEY)
     receiver.feed(whole)
-    with pytest.raises(FrameError, match="seal"):
+    with pytest.raises(FrameError, match="MAC"):
         receiver.messages()
 
 
 def test_a_frame_too_long_is_rejected_before_it_is_there() -> None:
     receiver = reader(most=100)
     receiver.feed(HEADER.pack(101))
-    with pytest.raises(FrameError, match="a frame of 101 bytes, 100 are allowed"):
+    with pytest.raises(FrameError, match="frame of 101 bytes exceeds the limit of 100"):
         receiver.messages()
     handshaking = FrameReader(100)
     handshaking.feed(HEADER.pack(2**32 - 1))
@@ -117,21 +117,21 @@ def test_frames_come_in_order_and_once(key: bytes | None, change: str) -> None:
     }[change]
     receiver = reader(key)
     receiver.feed(b"".join(sent))
-    with pytest.raises(FrameError, match=r"^frame \d instead of \d$"):
+    with pytest.raises(FrameError, match=r"^received frame \d, expected \d$"):
         receiver.messages()
 
 
 def test_a_mac_of_the_other_direction_is_invalid() -> None:
     receiver = reader(b"x" * 32)
     receiver.feed(FrameWriter(MOST, KEY).frame(Handled(1)))
-    with pytest.raises(FrameError, match="seal"):
+    with pytest.raises(FrameError, match="MAC"):
         receiver.messages()
 
 
 def test_an_unsealed_frame_is_no_sealed_one() -> None:
     receiver = reader(KEY)
     receiver.feed(FrameWriter(MOST).frame(Handled(1)) + frame(b""))
-    with pytest.raises(FrameError, match="seal"):
+    with pytest.raises(FrameError, match="MAC"):
         receiver.messages()
 
 

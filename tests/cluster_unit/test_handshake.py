@@ -97,7 +97,7 @@ def test_an_untrusted_peer_learns_only_a_version_and_a_nonce() -> None:
     challenge = acceptor.receive(opening)
     assert challenge is not None
     error = refusal(lambda: acceptor.receive(dialler.receive(challenge) or b""))
-    assert str(error) == "the other side does not know the cluster secret"
+    assert str(error) == "the peer does not know the cluster secret"
     assert error.reply is not None
     assert b"not authenticated" in error.reply
     for said in (challenge, error.reply):
@@ -109,8 +109,8 @@ def test_an_untrusted_peer_learns_only_a_version_and_a_nonce() -> None:
 @pytest.mark.parametrize(
     ("of_dialler", "of_acceptor", "reason"),
     [
-        (None, SECRET, "the other side does not know the cluster secret"),
-        (SECRET, None, "the other side has a cluster secret, this one has none"),
+        (None, SECRET, "the peer does not know the cluster secret"),
+        (SECRET, None, "the peer requires a cluster secret, but none is configured"),
     ],
 )
 def test_a_secret_on_one_side_only(
@@ -150,16 +150,16 @@ def test_frames_out_of_turn_are_rejected() -> None:
     said = shake(*sides())
     for number in (1, 2, 3):
         acceptor = sides()[1]
-        assert "no handshake" in str(refusal(lambda n=number, a=acceptor: a.receive(said[n])))
+        assert "invalid handshake" in str(refusal(lambda n=number, a=acceptor: a.receive(said[n])))
     dialler, acceptor = sides()
     shake(dialler, acceptor)
-    assert "out of turn" in str(refusal(lambda: acceptor.receive(said[2])))
+    assert "unexpected" in str(refusal(lambda: acceptor.receive(said[2])))
 
 
 def test_versions_must_overlap() -> None:
     opening = msgpack.encode(Opening(7, 9, b"n" * NONCE_BYTES))
     error = refusal(lambda: sides()[1].receive(opening))
-    assert str(error) == "protocol 7 to 9, this side speaks 1 to 1"
+    assert str(error) == "unsupported protocol version 7 to 9: expected 1 to 1"
     assert error.reply is not None
     newer = msgpack.encode(Opening(1, 9, b"n" * NONCE_BYTES))
     assert sides()[1].receive(newer) is not None
@@ -206,7 +206,8 @@ def test_mismatches_are_reported() -> None:
     assert difference(mine, dict(mine)) is None
     theirs = {"slot jobs of Q": "9", "scale of Q": "2", "slot new of Q": "3"}
     expected = (
-        "slot jobs of Q differs; slot new of Q is missing here; slot old of Q is missing there"
+        "slot jobs of Q differs; slot new of Q is missing on this node; "
+        "slot old of Q is missing on the other node"
     )
     assert difference(mine, theirs) == expected
     many = {f"slot s{n} of Q": "1" for n in range(9)}
@@ -217,12 +218,12 @@ def test_which_nodes_are_rejected() -> None:
     assert peer_rejection_reason(ALICE, BOB) is None
     assert peer_rejection_reason(ALICE, ALICE) == ITSELF
     twin = Hello("node", "alice", "i-other")
-    assert peer_rejection_reason(ALICE, twin) == "another process has the id 'alice' of this node"
+    assert peer_rejection_reason(ALICE, twin) == "another process is using this node's id 'alice'"
     elsewhere = Hello("node", "carol", cluster="c2")
     assert (
         peer_rejection_reason(ALICE, elsewhere)
         == "'carol' belongs to the cluster c2, 'alice' to c1"
     )
     newcomer = Hello("node", "carol", digests={"scale of Q": "1"})
-    reason = "'carol' runs a program that does not fit this node's: scale of Q is missing here"
+    reason = "'carol' runs an incompatible program: scale of Q is missing on this node"
     assert peer_rejection_reason(ALICE, newcomer) == reason

@@ -87,7 +87,7 @@ def test_one_message_may_be_larger_than_all_that_may_wait() -> None:
     assert talk([LARGE, AFTER, BEAT], pieces=True, config=config)[1] == ""
     found, reason = talk([LARGE, LARGE, AFTER], pieces=True, config=config)
     assert found == []
-    assert reason.startswith("it reads too slowly: 2 frames, 314")
+    assert reason.startswith("peer reads too slowly: 2 frames (314")
 
 
 def test_a_queued_message_is_sent_chunk_by_chunk() -> None:

@@ -118,7 +118,7 @@ def test_a_killed_node_is_dead_in_time_and_keeps_its_segments(size: int) -> None
         assert place.statuses() == expected
         [(died, _)] = place.of(MemberDied)
         assert net.config.dead_ms <= died - at <= net.config.dead_ms + net.config.heartbeat_ms
-        assert "cluster: node 'n2' removed (no heartbeat for 15s)" in place.notes
+        assert "warning: cluster: node 'n2' removed (no heartbeat for 15s)" in place.notes
         assert "n2" in _members(place)
         assert "n2:1" in place.dialling
         assert place.node is not None
@@ -342,10 +342,13 @@ def test_an_operator_removes_the_dead_only() -> None:
     node = net.places["n1:1"].node
     assert node is not None
     assert node.remove("n7") == "there is no member 'n7'"
-    assert node.remove("n2") == "'n2' is alive: stop it first, or let it leave for good"
+    assert node.remove("n2") == "'n2' is alive: stop it first, or use `soma cluster leave`"
     net.kill(net.places["n2:1"])
     net.run(8_000)
-    assert node.remove("n2") == "'n2' may be alive: try again when it has been silent for 15 s"
+    assert (
+        node.remove("n2")
+        == "'n2' may still be running: retry when it has been unreachable for 15 s"
+    )
     net.run(30_000)
     assert node.remove("n2") == ""
     net.run(5_000)

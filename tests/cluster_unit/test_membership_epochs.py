@@ -154,7 +154,7 @@ def test_a_second_process_with_a_members_id_is_rejected_while_the_first_is_alive
     for id in ("n1", "n3"):
         place = net.places[f"{id}:1"]
         notes = [note for note in place.notes if "second process" in note]
-        assert notes == ["cluster: refused a second process with the id 'n2'"]
+        assert notes == ["warning: cluster: rejected a second process with the id 'n2'"]
         assert place.links["n2"] is original
         assert not place.of(MemberDied)
         assert place.node is not None
@@ -167,7 +167,7 @@ def test_a_duplicate_is_rejected_by_the_node_itself() -> None:
     double = net.start("n1", seeds=["n1:1"], address="copy:1")
     net.run(10_000)
     assert double.links == first.links == {}
-    assert "cluster: refused a second process with the id 'n1'" in first.notes
+    assert "warning: cluster: rejected a second process with the id 'n1'" in first.notes
 
 
 def test_a_restart_is_admitted_while_the_previous_epochs_link_is_up() -> None:
@@ -203,6 +203,6 @@ def test_of_two_processes_that_met_late_the_earlier_one_stops() -> None:
     assert double.node is not None
     assert [p.node.superseded for p in (old, double, near)] == [True, False, False]  # type: ignore[union-attr]
     assert len(old.of(Superseded)) == 1
-    assert any("this node stops" in note for note in old.notes)
+    assert any("shutting down" in note for note in old.notes)
     assert set(double.links) == {"n1", "n2", "n3"}
     assert near.statuses()["n4"] == "alive"

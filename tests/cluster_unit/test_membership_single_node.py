@@ -167,7 +167,7 @@ def test_a_silent_link_is_dropped_with_its_member() -> None:
     outputs, changes = node.take()
     assert [change for change in changes if isinstance(change, MemberDied)] == [MemberDied("a")]
     assert [output for output in outputs if isinstance(output, DropLink)] == [
-        DropLink("a", "no sign of life")
+        DropLink("a", "no heartbeat")
     ]
     node.link_down("a")
     _run(node, clock, 2_000)

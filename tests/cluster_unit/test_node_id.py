@@ -66,8 +66,8 @@ def test_another_id_on_the_same_data_is_rejected(tmp_path: Path, before: str | N
     known = node_id(tmp_path, before, NOW)
     with pytest.raises(BootError) as refused:
         node_id(tmp_path, "west-1", NOW)
-    assert f"are those of node '{known}', not of 'west-1'" in str(refused.value)
-    assert "leave --node-id out, or choose another folder with --data" in str(refused.value)
+    assert f"belongs to node '{known}', not 'west-1'" in str(refused.value)
+    assert "omit --node-id, or choose another directory with --data" in str(refused.value)
     assert node_id(tmp_path, None, NOW) == known
 
 
@@ -93,5 +93,5 @@ def test_a_node_takes_its_id_from_its_data(tmp_path: Path) -> None:
     known = start().id
     assert start().id == known
     assert in_cluster(ProgramSpec("empty", ()), ServeOptions(data=tmp_path)), "without --join, too"
-    with pytest.raises(BootError, match=f"those of node '{known}', not of 'other'"):
+    with pytest.raises(BootError, match=f"belongs to node '{known}', not 'other'"):
         start("other")

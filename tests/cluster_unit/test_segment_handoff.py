@@ -275,7 +275,7 @@ def test_a_removed_member_rejoins_as_new_and_resurrects_nothing() -> None:
     net.until(lambda: net.formed() and net.same())
     for host in net.living:
         assert host.held("notes") == {"own": "kept"}
-    assert [note for note in three.notes if "joins anew" in note]
+    assert [note for note in three.notes if "rejoin" in note]
 
 
 @pytest.mark.slow

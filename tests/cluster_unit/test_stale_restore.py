@@ -55,7 +55,7 @@ def test_increments_before_and_after_a_restore_both_count(alone: bool) -> None:
         two.call("add", "stock", "k", 1)
     net.heal()
     net.until(lambda: well(net) and two.value("stock", "k") == 51)
-    assert [note for note in two.notes if "an older copy" in note]
+    assert [note for note in two.notes if "an outdated copy" in note]
     assert net.hosts["n1"].value("stock", "k") == 51
 
 
@@ -89,7 +89,7 @@ def test_a_restart_continues_under_the_same_name_and_says_nothing() -> None:
     net.until(lambda: not two.core.restore_guard.asking)
     two.call("add", "stock", "k", 1)
     assert two.core.store.origin == origin
-    assert not [note for note in two.notes if "an older copy" in note]
+    assert not [note for note in two.notes if "an outdated copy" in note]
     net.until(lambda: well(net) and net.hosts["n1"].value("stock", "k") == 2)
 
 

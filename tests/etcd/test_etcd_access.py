@@ -173,7 +173,7 @@ def test_nodes_share_their_memory_over_tls(spec: ProgramSpec, tmp_path: Path) ->
             async with nodes(spec, member.endpoints, 1, access=refused, wait=False) as (c,):
                 await until(lambda c=c: bool(c.notes))
                 assert why in c.notes[0]
-                assert c.etcd.unready() == "etcd has not answered yet"
+                assert c.etcd.unready() == "etcd has not responded yet"
 
     try:
         run(test)
@@ -186,7 +186,7 @@ def test_files_that_cannot_be_used_are_found_when_a_node_starts(
 ) -> None:
     etcd = EtcdOptions((parse_endpoint("https://127.0.0.1:1"),), tmp_path / "none.pem")
     with pytest.raises(
-        BootError, match=r"\[cluster\] in soma.toml: TLS files of etcd: .*No such file"
+        BootError, match=r"\[cluster\] in soma.toml: invalid etcd TLS files: .*No such file"
     ):
         ClusterNode(spec, ServeOptions(data=tmp_path, etcd=etcd), print, lambda: None)
 

@@ -107,7 +107,7 @@ def test_the_next_member_is_asked_when_one_says_nothing() -> None:
     silent, other = Member([None, None]), Member([answered(b'{"n":2}')])
 
     async def test(client: EtcdClient) -> None:
-        with pytest.raises(EtcdError, match="no answer in time") as late:
+        with pytest.raises(EtcdError, match="request timed out") as late:
             await client.call("kv/txn", {}, 0.1)
         assert late.value.sent
         assert (await client.call("kv/txn", {}))["n"] == 2

@@ -194,9 +194,9 @@ def test_a_transaction_beyond_etcds_limits_is_rejected_with_their_names(
 ) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 1) as (a,):
-            with pytest.raises(SomaError, match=r"\d+ operations, and etcd takes 128 \(its --max"):
+            with pytest.raises(SomaError, match=r"\d+ operations, and etcd allows 128 \(--max"):
                 await call(a, "fill", 300)
-            with pytest.raises(SomaError, match=r"bytes, and etcd takes .*--max-request-bytes"):
+            with pytest.raises(SomaError, match=r"bytes, and etcd allows .*--max-request-bytes"):
                 await call(a, "wide", "x" * 2_000_000)
             with pytest.raises(SomaError) as refused:
                 await call(a, "fill", 300)
@@ -259,7 +259,7 @@ def test_a_restored_etcd_is_authoritative(spec: ProgramSpec, tmp_path: Path) -> 
             assert await call(a, "notes") == []
             await call(a, "put", "y", 1)
             assert await call(a, "names") == ["y"]
-            assert any("gone back" in note for note in a.notes)
+            assert any("has decreased" in note for note in a.notes)
 
     try:
         run(test)

@@ -46,7 +46,7 @@ async def refused(node: Node, why: str, handler: str, *args: Any) -> None:
     """
     for _ in range(10):
         began = trio.current_time()
-        with pytest.raises(SomaError, match=f"etcd refuses the transaction: .*{why}") as found:
+        with pytest.raises(SomaError, match=f"etcd rejected the transaction: .*{why}") as found:
             await node.app.invoke("Bank", handler, list(args))
         if found.value.kind != UNKNOWN:
             break

@@ -67,4 +67,4 @@ def test_a_node_does_not_start_with_an_invalid_endpoint(
     with pytest.raises(SystemExit) as left:
         options_of(parser, parser.parse_args([]), None, ManifestSpec(etcd=EtcdSpec()))
     assert left.value.code == 2
-    assert "is no endpoint of etcd" in capsys.readouterr().err
+    assert "is not a valid etcd endpoint" in capsys.readouterr().err

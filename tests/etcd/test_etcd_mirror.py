@@ -243,7 +243,7 @@ def test_plans_beyond_the_limits_report_it() -> None:
         return size_limit_violation(member.mirror.plan(proposal(writes), "r"))
 
     assert reason(*(("C.slot", f"k{n}", row(n)) for n in range(124))) == ""
-    assert "etcd takes 128" in reason(*(("C.slot", f"k{n}", row(n)) for n in range(125)))
+    assert "etcd allows 128" in reason(*(("C.slot", f"k{n}", row(n)) for n in range(125)))
     assert reason(("C.slot", "k", ("x" * 1_000_000, "string", 0, 0))) == ""
     assert "1400000" in reason(("C.slot", "k", ("x" * 1_400_000, "string", 0, 0)))
 

@@ -64,7 +64,7 @@ def test_concurrent_writes_are_not_mistaken_for_a_restore(
                 for scope in scopes:
                     scope.cancel()
             assert len(read) > 60
-            assert not [note for note in node.notes if "gone back" in note]
+            assert not [note for note in node.notes if "has decreased" in note]
 
     try:
         run(test)

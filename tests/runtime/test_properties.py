@@ -273,7 +273,7 @@ def test_encrypted_slots_survive_and_leave_no_plain_text(opened: Open, tmp_path:
 def test_a_wrong_key_is_rejected_at_startup(opened: Open, tmp_path: Path) -> None:
     opened(*ENCRYPTED).close()
     (tmp_path / "data" / "soma.key").write_bytes(b"x" * 32)
-    with pytest.raises(SomaError, match=r"^wrong encryption key: '.*' does not open this data$"):
+    with pytest.raises(SomaError, match=r"^wrong encryption key: '.*' does not decrypt this data$"):
         opened(*ENCRYPTED)
 
 

@@ -169,7 +169,7 @@ def test_the_number_of_long_runs_is_bounded(app, monkeypatch) -> None:
     monkeypatch.setattr(limits, "LONG_COMPUTATIONS", 1)
 
     async def spin(scope: trio.CancelScope) -> None:
-        with pytest.raises(SomaError, match="1 long computations are running already"):
+        with pytest.raises(SomaError, match="1 long computations are already running"):
             await app.invoke("A", "spin")
         scope.cancel()
 

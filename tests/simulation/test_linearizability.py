@@ -275,10 +275,10 @@ def test_the_example_in_the_docs_is_a_linearizable_history() -> None:
         ('{"operation": "read"}', "line 2: `operation`"),
         ('{"operation": ["read", "x"], "outcome": "done"}', "line 2: `outcome`"),
         ('{"operation": ["read", "x"], "outcome": "ok", "began": "1"}', "line 2: times"),
-        ('{"operation": ["read", "x"], "outcome": "ok", "began": 1}', "line 2: it ended"),
+        ('{"operation": ["read", "x"], "outcome": "ok", "began": 1}', "line 2: the end time"),
         (
             '{"operation": ["read", {}], "outcome": "ok", "began": 1, "ended": 1}',
-            "objects with keys",
+            "cannot contain objects",
         ),
     ],
 )

@@ -39,7 +39,7 @@ async def assert_only_halted(stage, halted, reason):
     engine = stage.member(halted).engine
     await stage.until(lambda: engine.halted)
     assert reason in engine.halted
-    assert "an empty folder and --join" in engine.halted
+    assert "an empty data directory and --join" in engine.halted
     for call in (("read", "k"), ("write", "k", 0)):
         rejected = await stage.ask(halted, *call)
         assert (rejected.status, reason in str(rejected.result)) == (ERROR, True)

@@ -81,8 +81,8 @@ def test_the_log_says_each_group_of_voters_once() -> None:
         said: list[str] = []
         stage.world.note = lambda *words: said.append(str(words[-1]))  # type: ignore[method-assign]
         await three_voters(stage)
-        groups = [text for text in said if "voters shall be" in text]
-        assert groups[-1].endswith("voters shall be n1, n2, n3")
+        groups = [text for text in said if "changing voters to" in text]
+        assert groups[-1].endswith("changing voters to n1, n2, n3")
         assert len(set(groups)) == len(groups) <= 2
 
     play(script)
@@ -163,7 +163,7 @@ def test_of_two_voters_one_loses_its_disk() -> None:
         assert (group["consensus"]["present"], group["consensus"]["tolerates"]) == (1, 0)
         status = {**node.core.status(), **group}
         asked = recovery_rejection_reason(status, [])
-        assert asked.startswith("'n2' came back without the data. If they are gone for good")
+        assert asked.startswith("'n2' restarted without data. Only if they are permanently lost")
         assert asked.endswith("with --lost n2")
         assert recovery_rejection_reason(status, ["n2"]) == ""
 

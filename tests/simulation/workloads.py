@@ -414,7 +414,7 @@ def _count(figures: Figures, outcome: SimulationResult) -> None:
     for fault in outcome.faults:
         figures[fault.kind] += 1
     for line in outcome.trace:
-        if line.event == "log" and "taken out of the ring" in str(line.detail):
+        if line.event == "log" and "this node was removed from the ring" in str(line.detail):
             figures["expelled and back"] += 1
         elif line.event == "leave" and line.detail:
             figures["left for good"] += 1

@@ -115,7 +115,7 @@ class EtcdClient:
                 )
         except trio.TooSlowError as error:
             self.fail_over_from(endpoint)
-            raise EtcdError(f"{endpoint}: no answer in time", sent=True) from error
+            raise EtcdError(f"{endpoint}: request timed out", sent=True) from error
         except TransportError as error:
             self.fail_over_from(endpoint)
             raise EtcdError(str(error), sent=error.sent) from error

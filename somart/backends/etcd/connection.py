@@ -147,7 +147,7 @@ class EtcdConnection:
             raise TransportError(f"{self._host}: connection lost", sent=True) from error
         if not data or len(self._body) > MAX_ANSWER:
             self.alive = False
-            reason = "answer too long" if data else "connection closed"
+            reason = "response too long" if data else "connection closed"
             raise TransportError(f"{self._host}: {reason}", sent=True)
 
 

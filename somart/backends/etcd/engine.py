@@ -75,7 +75,7 @@ class EtcdBackend:
     def unready(self) -> str:
         """Return why strong cells cannot serve requests yet, or ""."""
         ready = self.order.loaded.is_set() and self.session.begun.is_set() and self.blocks.ready
-        return "" if ready else "etcd has not answered yet"
+        return "" if ready else "etcd has not responded yet"
 
     @property
     def leader(self) -> tuple[str | None, int]:
@@ -105,7 +105,7 @@ class EtcdBackend:
         Raises SomaError for an encrypted slot, since anyone with access to etcd could read it.
         """
         if rules.encrypted:
-            raise type_error(f"'{name}' is [encrypted]: with etcd it would be kept as plain text")
+            raise type_error(f"'{name}' is [encrypted], but etcd would store it as plain text")
         table = local.table(name, replace(rules, persistent=False), log)
         table.rows_only = True
         self.tables.add(table)

@@ -172,7 +172,7 @@ class EtcdMirror:
                 self._expiry.setdefault(table, {})[key] = row[3]
         except (msgspec.DecodeError, UnicodeDecodeError, SomaError) as error:
             self._fault(
-                f"error: etcd: '{self.prefix}{name}' is damaged, and counts as absent: {error}"
+                f"error: etcd: '{self.prefix}{name}' is damaged and is treated as absent: {error}"
             )
             self.tables.write(table, key, None, revision)
 
@@ -334,12 +334,12 @@ def size_limit_violation(plan: TxnPlan, most_operations: int = MAX_OPERATIONS) -
     count = max(len(plan.compares), len(plan.operations)) + OWN_OPERATIONS
     if count > most_operations:
         return (
-            f"the transaction is too large: it has {count} operations, "
-            f"and etcd takes {most_operations} (its --max-txn-ops); work in smaller steps"
+            f"the transaction is too large: it has {count} operations, and etcd allows "
+            f"{most_operations} (--max-txn-ops); use smaller batches"
         )
     if plan.bytes > MAX_BYTES:
         return (
-            f"the transaction is too large: it writes {plan.bytes} bytes, "
-            f"and etcd takes {MAX_BYTES} (its --max-request-bytes); work in smaller steps"
+            f"the transaction is too large: it writes {plan.bytes} bytes, and etcd allows "
+            f"{MAX_BYTES} (--max-request-bytes); use smaller batches"
         )
     return ""

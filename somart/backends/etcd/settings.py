@@ -36,9 +36,12 @@ def parse_endpoint(text: str) -> Endpoint:
     parts = urlsplit(text if "//" in text else f"http://{text}")
     port = parts.port or DEFAULT_PORT
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
-        raise ValueError(f"'{text}' is no endpoint of etcd: http://HOST:PORT or https://HOST:PORT")
+        raise ValueError(
+            f"'{text}' is not a valid etcd endpoint: expected http://HOST:PORT or "
+            "https://HOST:PORT"
+        )
     if parts.path not in ("", "/") or parts.query or parts.fragment:
-        raise ValueError(f"'{text}' is no endpoint of etcd: nothing may follow the port")
+        raise ValueError(f"'{text}' is not a valid etcd endpoint: nothing may follow the port")
     return Endpoint(parts.hostname, port, parts.scheme == "https")
 
 
@@ -80,7 +83,7 @@ def etcd_options_of(spec: EtcdSpec, environment: Mapping[str, str]) -> EtcdOptio
     words = [word.strip() for word in environment.get(ENDPOINTS, "").split(",")]
     listed = tuple(word for word in words if word) or spec.endpoints or DEFAULT_ENDPOINTS
     if bool(spec.certificate) != bool(spec.key):
-        raise ValueError("etcd_cert and etcd_key go together")
+        raise ValueError("etcd_cert and etcd_key must be set together")
     if spec.prefix and not spec.prefix.endswith("/"):
         raise ValueError("etcd_prefix must end with '/'")
     return EtcdOptions(

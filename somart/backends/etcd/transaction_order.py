@@ -223,7 +223,7 @@ class EtcdSequencer:
 
     def _reset_mirror(self) -> None:
         """Reload everything, because etcd has been restored to an older state."""
-        self._note("warning: etcd: its revisions have gone back; loading everything")
+        self._note("warning: etcd: the revision has decreased; reloading all data")
         self._mirror.doubt()
         self.loaded = trio.Event()
         if self._watching is not None:
@@ -292,11 +292,11 @@ class EtcdSequencer:
             self._asked.set()
         for ready, deadline in readers:
             if deadline <= now:
-                ready(ConsensusFailure(f"etcd does not answer: {text}", definite=True))
+                ready(ConsensusFailure(f"etcd is not responding: {text}", definite=True))
 
     async def _complete_readers(self, readers: list[tuple[Ready, float]], revision: int) -> None:
         failure: ConsensusFailure | None = ConsensusFailure(
-            "etcd's watch is late: try again", definite=True
+            "the etcd watch is lagging: try again", definite=True
         )
         try:
             with trio.move_on_at(readers[0][1]):
@@ -401,7 +401,7 @@ class EtcdSequencer:
             if channel.revision and not pairs:
                 break  # the channel was deleted with its lease
             return ConsensusFailure(
-                f"etcd refuses the transaction: {NO_SPACE}", definite=not before
+                f"etcd rejected the transaction: {NO_SPACE}", definite=not before
             )
         return ConsensusFailure(f"{NO_SPACE} in etcd: the write may have happened", definite=False)
 
@@ -454,7 +454,7 @@ class EtcdSequencer:
             self.session.lost(channel.lease)
         elif error.final and error.code in _REFUSALS and _BUSY not in str(error):
             return ConsensusFailure(
-                f"etcd refuses the transaction: {error}", definite=not pending.sent
+                f"etcd rejected the transaction: {error}", definite=not pending.sent
             )
         return None
 
@@ -479,5 +479,7 @@ def _split_complete_revisions(events: list[Json]) -> tuple[list[Json], list[Json
 
 def _timeout_failure(pending: _PendingTxn) -> ConsensusFailure:
     if pending.sent:
-        return ConsensusFailure("no answer from etcd: the write may have happened", definite=False)
+        return ConsensusFailure(
+            "no response from etcd: the write may have happened", definite=False
+        )
     return ConsensusFailure("etcd cannot be reached: nothing was written", definite=True)

@@ -319,8 +319,11 @@ class Replica:
         if not self.observe(HlcTimestamp(*latest)):
             ahead = latest[0] - self.clock.wall()
             return MergeResult(
-                refused=f"writes of '{latest[2]}' are {ahead // 1000} s ahead of this node's "
-                f"clock: taken in {(ahead - DRIFT_MS) // 1000} s, or once this clock is set right"
+                refused=(
+                    f"writes of '{latest[2]}' are {ahead // 1000} s ahead of this node's clock: "
+                    f"they will be accepted in {(ahead - DRIFT_MS) // 1000} s, or once this clock "
+                    "is corrected"
+                )
             )
         result = MergeResult(stale=[])
         changes: dict[tuple[str, str], KeyChange] = {}

@@ -17,5 +17,5 @@ def observe_entries(table: TableHandle, observer: Callable[[Key, TableEntry], No
             observer(key, entry)
 
     assert isinstance(table, Table)
-    assert table.observer is None, "only the runtime's own tables have one"
+    assert table.observer is None, "the table already has an observer"
     table.observer = changed

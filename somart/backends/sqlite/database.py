@@ -173,8 +173,8 @@ class Database:
             return
         if (folder / RESTORING).exists():
             raise storage_error(
-                f"'{folder}' holds a backup that was not restored to its end: "
-                f"`soma restore FILE --data {folder}` begins anew"
+                f"'{folder}' contains an incomplete restore: run `soma restore FILE --data "
+                f"{folder}` again"
             )
         open(self.path, "ab", opener=private_opener).close()  # the WAL inherits these permissions
 
@@ -220,7 +220,9 @@ class Database:
         self.opens = int(self._meta("opens"))
         found = self._meta("schema")
         if found != _VERSION:
-            raise storage_error(f"'{self.path}' has schema {found}, this version reads {_VERSION}")
+            raise storage_error(
+                f"'{self.path}' has schema {found}, but this version reads schema {_VERSION}"
+            )
         self._sql.update(self._connection.execute("SELECT name, tbl FROM soma_tables"))
 
     def _meta(self, key: str) -> Any:

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from ...errors import STORAGE, SomaError
 
-REBUILD = "start this node with an empty folder and --join"
-WAY_OUT = f"restore a backup into a fresh folder (`soma restore`), or, in a cluster, {REBUILD}"
+REBUILD = "start this node with an empty data directory and --join"
+WAY_OUT = f"restore a backup into an empty directory (`soma restore`), or, in a cluster, {REBUILD}"
 
 
 @dataclass(slots=True)
@@ -29,7 +29,7 @@ class StorageHealth:
         """The reason why the node is not ready, or "". A full disk is none, since reads still
         work."""
         if self.doubt:
-            return "the disk has failed to store a write"
+            return "a disk write has failed"
         return self.damage
 
     @property
@@ -45,12 +45,14 @@ class StorageHealth:
         ]
         if self.doubt:
             lines.append(
-                f"error: storage: no more writes, as the disk has failed to store one ({self.doubt}): "
-                f"it is tried again now and then; replace the disk if it stays, and {WAY_OUT}"
+                f"error: storage: writes are suspended after a disk error ({self.doubt}), and the "
+                "disk is retried periodically; if the error persists, replace the disk and "
+                f"{WAY_OUT}"
             )
         if self.full:
             lines.append(
-                f"error: storage: no room for '{file}' ({self.full}): writes are refused until there is"
+                f"error: storage: no space left for '{file}' ({self.full}): writes are rejected "
+                "until space is freed"
             )
         return lines
 

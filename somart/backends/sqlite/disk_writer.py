@@ -108,7 +108,7 @@ class LocalDisk:
     def flush(self, commits: CommitQueue) -> None:
         """See `Disk.flush`."""
         if self.busy:
-            raise RuntimeError("App.call and App.close must not run beside App.invoke")
+            raise RuntimeError("App.call and App.close must not run concurrently with App.invoke")
         while commits.waiting:
             commits.settle(self._write(commits, commits.take_group()))
 

@@ -17,7 +17,7 @@ SEALED = "sealed"
 
 KEY_BYTES = 32
 _NONCE_BYTES = 12
-_LOST = "put the copy that you have kept in its place; nothing else opens the encrypted slots"
+_LOST = "restore it from a backup; encrypted slots cannot be read without it"
 
 
 class Cipher:
@@ -70,4 +70,4 @@ def check_key(cipher: Cipher, proof: bytes, path: Path) -> None:
     try:
         cipher.open(proof, "proof")
     except SomaError as error:
-        raise type_error(f"wrong encryption key: '{path}' does not open this data") from error
+        raise type_error(f"wrong encryption key: '{path}' does not decrypt this data") from error

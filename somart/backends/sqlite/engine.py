@@ -132,7 +132,7 @@ class StandaloneEngine:
 
     def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
         """Encode an entry as a row, encrypted if its slot is. Raises SomaError."""
-        assert self.database is not None, "only what is durable has a stored form"
+        assert self.database is not None, "only durable tables have a stored form"
         return self.database.row(table, key, entry)
 
     def proof(self) -> bytes | None:

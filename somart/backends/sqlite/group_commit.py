@@ -133,7 +133,7 @@ class CommitQueue:
         last, tried = lost[-1].ticket, group[-1].ticket
         self.settled = last
         if failure.definite is False and tried < last:  # the waiting commits were not written
-            self.failed.append((tried + 1, last, storage_error("a write before this has failed")))
+            self.failed.append((tried + 1, last, storage_error("an earlier write failed")))
             last = tried
         self.failed.append((lost[0].ticket, last, failure))
         self.undoing = True

@@ -205,7 +205,7 @@ class StrongCommitQueue:
         elif isinstance(answer, SomaError):
             self._fail_group(group, lambda: answer)
         elif answer.refused == DEPOSED:
-            served = partial(SomaError, "this tick was served by another node", TOO_LATE)
+            served = partial(SomaError, "another node has already run this tick", TOO_LATE)
             self._fail_group(group, served)
         else:
             self._retry(group)

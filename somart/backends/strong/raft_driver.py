@@ -282,7 +282,7 @@ class RaftSequencer:
 
     def stalled(self) -> str:
         """Return why the log cannot currently be stored on this node, or ""."""
-        return "the disk of this node takes nothing" if self.retry_at != FAR else ""
+        return "this node cannot write to its disk" if self.retry_at != FAR else ""
 
     def store(self) -> bool:
         """Write what `drive` has queued, and return whether `drive` may have more work.

@@ -226,7 +226,7 @@ class StrongTables:
                 continue
             rows = keeper.successor(table)
             assert isinstance(table, StoredTable)
-            assert rows is not None, "the disk had room for it"
+            assert rows is not None, "the staging table must exist"
             table.replace(rows, revision, self._keepalive)
         return {(STEPS, name): staging_step(name, "take") for name in begun}
 

@@ -76,7 +76,7 @@ def lacks_quorum(failure: SomaError | Conflict | None) -> bool:
 
 def not_tried() -> SomaError:
     """Return the error of a transaction that waited for another one that found no quorum."""
-    return SomaError("no quorum: nothing was tried", NO_QUORUM)
+    return SomaError("no quorum: the transaction was not attempted", NO_QUORUM)
 
 
 def error_of(failure: ConsensusFailure) -> SomaError:

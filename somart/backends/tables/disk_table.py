@@ -314,7 +314,7 @@ class DiskTable:
     def _snapshot_items(self, moment: TableSnapshot) -> Iterator[tuple[Key, TableEntry]]:
         for page, end in self._pages(self._rows.page, None, None, False):
             if self._closed:
-                raise SomaError("all rows were replaced while they were read", STORAGE)
+                raise SomaError("the table was replaced during the scan", STORAGE)
             found = _overlay_page(page, moment.before, moment.passed, end, False)
             for key in [key for key in moment.before if end is _END or key <= end]:
                 del moment.before[key]

@@ -310,7 +310,7 @@ class TableIndexes:
 
     def _new_file(self) -> IndexFile:
         journal = self.table.journal
-        assert journal is not None, "only then may they lie on disk"
+        assert journal is not None, "indexes on disk require a journal"
         states = None if self.machine is None else (self.machine.name, self.initial)
         ends = ["entries may end"] if self.table.rules.timed else []
         sources = [self.table] if self.machine is None else [self.table, self.machine]

@@ -173,7 +173,7 @@ class TableReader:
 
     def victims(self, table: Table) -> Iterator[Key]:
         self._open(table)
-        assert table.order is not None, "`evict` gives a table an order"
+        assert table.order is not None, "a table with `evict` has an eviction order"
         return Victims(table.order, table.rng, self.clock)
 
     def abort(self) -> None:

@@ -34,8 +34,8 @@ BATCH_BYTES = 256 * 1024
 FAREWELL_SECONDS = 1.0
 """How long a graceful close may take to send the queued messages."""
 
-HUNG_UP = "it hung up during the handshake"
-_NO_TLS = "no TLS that both sides accept"
+HUNG_UP = "connection closed during the handshake"
+_NO_TLS = "TLS handshake failed"
 _OPTIONS = (
     ("TCP_KEEPIDLE", 10),
     ("TCP_KEEPINTVL", 5),
@@ -136,7 +136,7 @@ class Channel:
         count = len(self._frames) + len(self._held.bodies)
         if count < self._most_frames and waiting < self._most_bytes:
             return False
-        self.close(f"it reads too slowly: {count} frames, {waiting} bytes wait")
+        self.close(f"peer reads too slowly: {count} frames ({waiting} bytes) are queued")
         return True
 
     def flush(self) -> None:
@@ -227,7 +227,7 @@ class Channel:
         if self._finishing:  # losing the last messages of a closing link is not an error
             self._scope.cancel()
         else:
-            self.close("the connection broke")
+            self.close("connection lost")
 
     async def _write(self, link: trio.CancelScope) -> None:
         seconds = self._config.send_ms / 1000
@@ -243,7 +243,7 @@ class Channel:
                     self._more = None
             await self._close_gracefully(link)
         except trio.TooSlowError:
-            self.close(f"nothing could be sent for {seconds:g} s")
+            self.close(f"send timed out after {seconds:g} s")
         except _LOST:
             self._on_broken()
 
@@ -284,7 +284,7 @@ async def dial(
     """Connect to the bus at `host:port`. Raises LinkError."""
     found = split_address(address)
     if found is None:
-        raise LinkError(f"'{address}' is no address")
+        raise LinkError(f"'{address}' is not a valid address")
     try:
         with trio.fail_after(config.handshake_ms / 1000):
             stream = await trio.open_tcp_stream(*found)
@@ -325,7 +325,7 @@ async def perform_handshake(
         await trio.aclose_forcefully(stream)
         http = dials and (reader.beginning.startswith(b"HTTP/") or _is_plain_http(error))
         if isinstance(error, trio.TooSlowError):
-            raise LinkError("the handshake took too long") from error
+            raise LinkError("handshake timed out") from error
         if isinstance(error, (HandshakeError, FrameError, *_LOST)):
             raise LinkError(_failure_reason(error, protection, http), http) from error
         raise
@@ -363,12 +363,16 @@ def _is_plain_http(error: BaseException) -> bool:
 
 def _failure_reason(error: BaseException, protection: BusSecurity, http: bool) -> str:
     if http:
-        return "there is a web server, no bus"
+        return "the port serves HTTP, not the bus"
     if not isinstance(error, _LOST):
         return str(error)
     cause = error.__cause__
     if isinstance(cause, ssl.SSLError) or protection.tls is not None:
-        detail = getattr(cause, "verify_message", "") or getattr(cause, "reason", "") or "hung up"
+        detail = (
+            getattr(cause, "verify_message", "")
+            or getattr(cause, "reason", "")
+            or "connection closed"
+        )
         return f"{_NO_TLS} ({str(detail).replace('_', ' ').lower()})"
     return HUNG_UP
 

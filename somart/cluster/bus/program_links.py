@@ -144,8 +144,8 @@ class Links:
             return True
         if signal.hops > self._config.hops:
             self._log_once(
-                f"warning: [bus] '{event.name}' is not sent on: signals that cause each other have crossed "
-                f"{self._config.hops} links"
+                f"warning: [bus] '{event.name}' was not forwarded: the chain of signals reached "
+                f"the limit of {self._config.hops} hops"
             )
             return True
         for channel in list(self._channels):
@@ -208,7 +208,8 @@ class Links:
             self._link_ended = trio.Event()
         if channel.reason is not None:
             self._log(
-                f"warning: [bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}"
+                f"warning: [bus] link with {_peer_label(channel)} closed: "
+                f"{printable(channel.reason)}"
             )
 
     def find(self, signal: Signal, dialled: bool) -> str:
@@ -227,7 +228,7 @@ class Links:
         """
         args = parse_json(signal.args, exact=True)
         if type(args) is not list:
-            raise InvalidJSON("no list of arguments")
+            raise InvalidJSON("arguments must be a list")
         sender = Principal(is_peer=self._protection.authenticates)
         return self._dispatcher.admit(cell, signal.name, sender, args)
 
@@ -314,7 +315,7 @@ class Links:
             except LinkError as error:
                 channel = None
                 if not said:
-                    self._log(f"warning: [bus] cannot connect to {address}: {error}; trying on")
+                    self._log(f"warning: [bus] cannot connect to {address}: {error}; retrying")
                 said = True
                 await trio.sleep(backoff.pause())
             else:
@@ -325,7 +326,7 @@ class Links:
         return await dial(address, self._me, self._protection, self._config, self._rejection_reason)
 
     def _rejection_reason(self, peer: Hello) -> str | None:
-        return "it is this process itself" if peer.instance == self._me.instance else None
+        return "a process cannot connect to itself" if peer.instance == self._me.instance else None
 
 
 class _Link:
@@ -360,7 +361,7 @@ class _Link:
             if isinstance(message, Signal):
                 await self._handle(message)
             elif not isinstance(message, Handled):
-                self._channel.close(f"{type(message).__name__} is nothing for a link")
+                self._channel.close(f"unexpected message {type(message).__name__} on a link")
                 return
         if not self._running:
             self._send_ack()

@@ -320,7 +320,7 @@ class Bus:
             await self._serve(channel)
         elif scope.cancelled_caught and not self._stopping:
             self._complaints.say(
-                f"warning: bus: refused {host}: too many connections wait to be trusted"
+                f"warning: bus: rejected {host}: too many unauthenticated connections"
             )
 
     def _log_rejection(self, host: str, reason: str) -> None:
@@ -330,7 +330,7 @@ class Bus:
             return  # a duplicate link, a port probe, or already logged
         if reason in self._strangers:
             self._strangers[reason] = now + REMINDER_SECONDS
-        self._complaints.say(f"warning: bus: refused {host}: {printable(reason)}")
+        self._complaints.say(f"warning: bus: rejected {host}: {printable(reason)}")
 
     def _judge(self, peer: Hello, host: str) -> str | None:
         """Return why an authenticated peer is rejected, or None to accept it."""
@@ -340,15 +340,15 @@ class Bus:
             return self._validate_peer(peer)
         if peer.role == "link":
             if self._links is None:
-                return "no links here"
+                return "this node does not accept links"
             mine = peer.instance in (self._me.instance, self._links.instance)
-            return "it is this process itself" if mine else None
+            return "a process cannot connect to itself" if mine else None
         if not self._protection.authenticates and not is_loopback(host):
-            action = "command" if peer.role == "admin" else "watch"
-            return f"only this machine may {action} a bus without secret and TLS"
+            action = "administer" if peer.role == "admin" else "watch"
+            return f"only local clients may {action} a bus that has neither a secret nor TLS"
         offered = self._backup if peer.role == "admin" else self._status
         if peer.role in ("status", "admin") and offered is None:
-            return "not a node of a cluster"
+            return "not a cluster node"
         return None
 
     async def _serve(self, channel: Channel, dialled: str = "") -> None:
@@ -397,7 +397,7 @@ class Bus:
                         return
                     await trio.lowlevel.checkpoint()  # let client requests run between chunks
                     continue
-                refused = Done("this is not a node of a cluster", True)
+                refused = Done("this is not a cluster node", True)
                 done = refused if self._command is None else await self._command(message)
                 channel.send(done)
                 channel.finish()
@@ -431,9 +431,9 @@ class Bus:
 
     def _validate_peer(self, peer: Hello, dialled: str = "") -> str | None:
         if self._core is None:
-            return "not a node of a cluster"
+            return "not a cluster node"
         if peer.role != "node":
-            return f"'{peer.role}' instead of a node"
+            return f"expected a node, found '{peer.role}'"
         if self._cluster_identity is None:
             reason = peer_rejection_reason(self._me, peer)
         else:
@@ -556,13 +556,15 @@ class Bus:
         """Record why a dial was rejected, for the readiness status. Ignore unreachable peers."""
         refusal = reason.removeprefix("refused: ")
         if refusal == NOT_AUTHENTICATED:
-            self.distrust = f"{address} has another cluster secret than this node"
+            self.distrust = f"{address} uses a different cluster secret"
         elif is_certificate_failure(reason):
             self.distrust = f"{address}: {reason}"
         elif reason == HUNG_UP and self._protection.tls is not None:
-            self.distrust = f"{address} hangs up, as who does not trust a certificate"
+            self.distrust = (
+                f"{address} closed the connection; it may not trust this node's certificate"
+            )
         elif refusal != reason and refusal not in (DUPLICATE, ITSELF):
-            self.refused_by = f"{address} refuses this node: {refusal}"
+            self.refused_by = f"{address} rejected this node: {refusal}"
 
     async def _dial(self, target: str, address: str) -> Channel:
         """Dial `target`: `address` itself, or its bus address if it is an HTTP port."""

@@ -89,12 +89,14 @@ class ClusterIdentity:
         if reason is not None or not (self.newcomer or peer.cluster):
             return reason
         if self.newcomer and not dialled:
-            waits = f"'{self._me}' has yet to join"
+            waits = f"'{self._me}' has not joined a cluster"
             return (
-                waits if peer.cluster else f"{waits}, too: start one node without --join and seeds"
+                waits if peer.cluster else f"{waits} either: start one node without --join or seeds"
             )
         if not (self.newcomer or self.name or self._is_known_peer(peer, dialled)):
-            return f"'{peer.id}' belongs to {peer.cluster}, a cluster that '{self._me}' never met"
+            return (
+                f"'{peer.id}' belongs to cluster {peer.cluster}, which is unknown to '{self._me}'"
+            )
         self.newcomer = False
         self.name = self.name or peer.cluster
         self._told = self.greeting()  # the new link sends its own greeting

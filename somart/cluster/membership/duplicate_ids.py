@@ -67,7 +67,7 @@ class DuplicateIdDetector:
         """Return the rejection reason for a duplicate process, logging it once per process."""
         if self._refused.get(id) != boot:
             self._outputs.append(
-                LogLine(f"warning: cluster: refused a second process with the id '{id}'")
+                LogLine(f"warning: cluster: rejected a second process with the id '{id}'")
             )
         self._refused[id] = boot
         return _id_in_use_message(id)
@@ -96,4 +96,6 @@ class DuplicateIdDetector:
         silent = 2 * self._config.probe_timeout_ms
         heard = None if member is None else self._clock.monotonic() - member.heard
         if heard is not None and peer in self._links and heard >= silent:
-            self._outputs.append(DropLink(peer, "silent, and its id is wanted by another process"))
+            self._outputs.append(
+                DropLink(peer, "not responding, and another process has claimed its id")
+            )

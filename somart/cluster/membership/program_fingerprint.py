@@ -142,9 +142,12 @@ def _extends(newer: Mapping[str, str], older: Mapping[str, str]) -> bool:
 
 
 def _describe_mismatch(name: str, mine: Mapping[str, str], theirs: Mapping[str, str]) -> str:
+    # The names are compared between nodes, so they keep the terms of earlier versions.
+    kind, space, rest = name.partition(" ")
+    shown = {"arrow": "transition", "lifecycle": "state machine"}.get(kind, kind) + space + rest
     if name not in theirs:
-        return f"{name} is missing there"
-    return f"{name} is missing here" if name not in mine else f"{name} differs"
+        return f"{shown} is missing on the other node"
+    return f"{shown} is missing on this node" if name not in mine else f"{shown} differs"
 
 
 def is_cluster_mismatch(refusal: str) -> bool:
@@ -160,8 +163,8 @@ def peer_rejection_reason(me: Hello, peer: Hello) -> str | None:
         # The ids may be equal. Both sides log this message, so it names both explicitly.
         return f"'{peer.id}' {_BELONGS} {peer.cluster}, '{me.id}' to {me.cluster}"
     if peer.id == me.id:
-        return f"another process has the id '{me.id}' of this node"
+        return f"another process is using this node's id '{me.id}'"
     differs = difference(me.digests, peer.digests)
     if differs is None:
         return None
-    return f"'{peer.id}' runs a program that does not fit this node's: {differs}"
+    return f"'{peer.id}' runs an incompatible program: {differs}"

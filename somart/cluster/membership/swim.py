@@ -353,9 +353,12 @@ class Membership:
             return f"there is no member '{id}'"
         if member.state.status == SUSPECT:
             seconds = self.config.dead_ms / 1000
-            return f"'{id}' may be alive: try again when it has been silent for {seconds:g} s"
+            return (
+                f"'{id}' may still be running: retry when it has been unreachable for {seconds:g} "
+                "s"
+            )
         if is_live(member.state):
-            return f"'{id}' is {member.state.status}: stop it first, or let it leave for good"
+            return f"'{id}' is {member.state.status}: stop it first, or use `soma cluster leave`"
         self.bell.rung = True
         self._expel(member.state)
         return ""
@@ -396,7 +399,7 @@ class Membership:
         if member is None:
             if not self._full:
                 self._full = True
-                self._warn(f"there are too many members to take in '{state.id}' and others")
+                self._warn(f"too many members: ignoring '{state.id}' and further nodes")
             return
         if news:
             self._enqueue_gossip(state.id)
@@ -447,7 +450,7 @@ class Membership:
                 case MemberLeft(id):
                     self._emit_log(f"node '{id}' left")
                 case MemberRemoved(id):
-                    self._emit_log(f"node '{id}' is out of the ring until it joins anew")
+                    self._emit_log(f"node '{id}' was removed from the ring and must rejoin")
                 case _:
                     pass
 
@@ -459,7 +462,7 @@ class Membership:
         if id not in self._links:
             return
         if self._now() - self.members[id].heard >= self.config.suspicion_ms:
-            self._outputs.append(DropLink(id, "no sign of life"))
+            self._outputs.append(DropLink(id, "no heartbeat"))
         else:
             self._notify_if_gone(id)
 
@@ -499,7 +502,7 @@ class Membership:
         self.agenda.close()
         self._changes.append(Superseded(other))
         where = other.address
-        self._warn(f"another process has taken the id '{self.id}' (at {where}); this node stops")
+        self._warn(f"another process has taken the id '{self.id}' (at {where}); shutting down")
         for peer in self._links:
             self._outputs.append(DropLink(peer, f"superseded by the process at {where}"))
 
@@ -513,7 +516,7 @@ class Membership:
         for residents in self._dialling.shared():
             before = self._now() - self.config.dead_ms
             for id, heir in list(predecessors(self.members, residents, before)):
-                self._emit_log(f"node '{heir}' takes the place of '{id}' at their address")
+                self._emit_log(f"node '{heir}' replaces '{id}' at the same address")
                 self._expel(self.members[id].state)
 
     def on_probe_timeout(self, id: str) -> None:

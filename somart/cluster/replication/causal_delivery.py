@@ -130,7 +130,9 @@ class Causality:
         try:
             return _decode(urlsafe_b64decode(token + "=" * (-len(token) % 4)))
         except (ValueError, msgspec.MsgspecError) as error:
-            raise SomaError("cluster: not a token of this cluster", "ClusterError") from error
+            raise SomaError(
+                "cluster: the token is not valid for this cluster", "ClusterError"
+            ) from error
 
     def has(self) -> VectorWire:
         """Return, per origin, the last batch whose writes for this node have all arrived."""
@@ -162,7 +164,7 @@ class Causality:
         vector = self.read_token(token) if token else {}
 
         def waited(ok: bool) -> None:
-            late = "cluster: this node has not yet seen what the client has; try again"
+            late = "cluster: this node has not caught up with the client's token; try again"
             answer(None if ok else SomaError(late, UNAVAILABLE))
 
         self.wait(vector if self._context.causal else {}, waited)

@@ -145,7 +145,7 @@ class ClusterCore:
             self._known,
             host.is_called_on,
         )
-        self._anew = "was taken out of the ring"
+        self._anew = "was removed from the ring"
         """The reason to log if this node rejoins."""
         engine.ids.attach(context, self.restore_guard)
         engine.attach(self)
@@ -378,17 +378,17 @@ class ClusterCore:
         if not evidence:
             return
         self.restore_guard.abandon_origin()  # peers must not wait for more batches from it
-        older = f"warning: cluster: the data of this node are an older copy: {evidence}"
+        older = f"warning: cluster: this node's data is an outdated copy: {evidence}"
         if self.membership.me.ring == JOINING:
             return
         if not any(id in self.context.linked for id in self._ready_ring().ids):
-            self.context.note(f"{older}; no other member is ready, so it goes on with them")
+            self.context.note(f"{older}; continuing with it, because no other member is ready")
             return
-        self.context.note(f"{older}; it joins as a newcomer and keeps what only it has")
-        self._anew = "went back to an older copy"
+        self.context.note(f"{older}; rejoining as a new member and keeping unreplicated writes")
+        self._anew = "was restored from an outdated copy"
         self.membership.rejoin()
         for peer in self.context.linked:  # their stream positions are no longer valid
-            self.context.outputs.append(DropLink(peer, "this node joins anew"))
+            self.context.outputs.append(DropLink(peer, "this node is rejoining"))
         self._apply_membership()
 
     def _on_origin_changed(self) -> None:
@@ -406,8 +406,9 @@ class ClusterCore:
         self.store.record({(RECEIVED, origin): None for origin in self.store.rows(RECEIVED)})
         self.inbox.reset()
         self.context.note(
-            f"warning: cluster: this node {self._anew} and joins anew: {len(self.aside)} "
-            f"entries are compared with the others', {kept} writes that nobody else has are sent"
+            f"warning: cluster: this node {self._anew} and is rejoining: comparing "
+            f"{len(self.aside)} entries with other replicas, and sending {kept} unreplicated "
+            "writes"
         )
 
     # --- commits ---------------------------------------------------------------------------------

@@ -9,11 +9,11 @@ from .core import ClusterCore
 def decommission_blocker(core: ClusterCore) -> str:
     """Return why the node cannot be decommissioned, or "" if it can."""
     if len(core.membership.live()) < 2:
-        return "it is the only one alive: nobody would have the data"
+        return "it is the only live member, so its data would be lost"
     replica = core.context.replica
     single = sorted(table for table in replica.tables if replica.copies(table) == 1)
     if single:
-        return f"the only copies of a part of {', '.join(single)} lie here (tolerance: 0)"
+        return f"this node holds the only copy of part of {', '.join(single)} (tolerance: 0)"
     return _unreachable_member(core)
 
 
@@ -23,10 +23,11 @@ def _unreachable_member(core: ClusterCore) -> str:
         state = core.membership.members[id].state
         if state.status != ALIVE:
             return (
-                f"'{id}' is {state.status} and may lack what lies here: remove it, or wait for it"
+                f"'{id}' is {state.status} and may not have this node's data: remove it, or wait "
+                "for it"
             )
         if state.ring != READY:
-            return f"'{id}' has only just joined and may lack what lies here: wait for it"
+            return f"'{id}' has just joined and may not have this node's data yet: wait for it"
     return ""
 
 

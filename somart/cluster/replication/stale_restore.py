@@ -83,7 +83,10 @@ class StaleRestoreGuard:
             return ""
         last = self._journal.last if self._store.origin == self._former else self._last
         if message.number > last:
-            return f"'{peer}' has its commits up to number {message.number}, here are {last}"
+            return (
+                f"'{peer}' has this node's commits up to number {message.number}, but the local "
+                f"data ends at {last}"
+            )
         self._heard[peer] = True
         if all(other in self._heard for other in self.others()):
             self._certain, self.asking = True, False
@@ -100,7 +103,10 @@ class StaleRestoreGuard:
         if not self._resumed or peer in self._met or message.acknowledged <= have:
             self._met[peer] = True
             return ""
-        return f"it has had {message.acknowledged} commits of '{peer}', here are {have}"
+        return (
+            f"it had received {message.acknowledged} commits from '{peer}', but the local data "
+            f"has {have}"
+        )
 
     # --- this node's origin -----------------------------------------------------------------------
 

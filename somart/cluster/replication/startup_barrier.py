@@ -91,10 +91,10 @@ class StartupGate:
     def waits_for(self) -> str:
         """Return why the node should get no requests yet, or ""."""
         if self.founding:
-            return "founding a cluster, unless members of an earlier one dial this node"
+            return "bootstrapping a cluster, unless members of an existing one connect"
         restore_guard = self._restore_guard
         if restore_guard.asking or (restore_guard.recently_started and self._ids.is_awaiting_block):
-            return "asking the other members what they know of this node"
+            return "checking this node's state with the other members"
         return ""
 
     def hold(self, peer: str, request: IdRequest) -> None:

@@ -90,8 +90,8 @@ class CellMigrations:
             )
         if fence.done < self._lacking:
             raise WrongVersion(
-                f"the stored data still needs migration {self._lacking} of {name}, which this"
-                " version of the program no longer has, or has empty. Put its steps back",
+                f"the stored data still needs migration {self._lacking} of {name}, which is "
+                "missing or empty in this version of the program. Restore its steps",
                 UNAVAILABLE,
             )
         return fence, entry is not None

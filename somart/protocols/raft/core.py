@@ -350,7 +350,7 @@ class Raft:
         Call this only if the log `lacks` the snapshot.
         """
         self.now = now
-        assert self.lacks(chunk), "a snapshot never replaces what was acknowledged"
+        assert self.lacks(chunk), "a snapshot never replaces acknowledged entries"
         self.log.reset(chunk.index, chunk.index_term, chunk.configuration)
         self.stable = self.commit = self.applied = chunk.index
         self.out.truncate, self.out.entries, self.out.apply = None, [], []

@@ -681,4 +681,6 @@ def _ignore_events(_events: tuple[Emitted, ...], _own: bool) -> None:
 def _timeout_failure(entry: _PendingCommand) -> ConsensusFailure:
     if not entry.open:
         return ConsensusFailure("no quorum: the write was not proposed", definite=True)
-    return ConsensusFailure("no answer from a quorum: the write may have happened", definite=False)
+    return ConsensusFailure(
+        "no response from a quorum: the write may have happened", definite=False
+    )

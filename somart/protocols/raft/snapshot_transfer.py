@@ -91,7 +91,7 @@ class SnapshotTransfers:
             sending, offset = self._take_snapshot(), 0
             self._sent[to] = sending
             piece = sending.read_chunk(0, size)
-        assert piece is not None, "each snapshot has a beginning"
+        assert piece is not None, "a snapshot has at least one chunk"
         chunk = SnapshotChunk(
             raft.term,
             raft.node,

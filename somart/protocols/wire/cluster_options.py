@@ -55,34 +55,45 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="HOST:PORT",
         action="append",
         default=[],
-        help="become a node of the cluster of this member: its bus (HTTP port + 2) or HTTP address",
+        help="join the cluster of the member at this bus (HTTP port + 2) or HTTP address",
     )
     add("--cluster-secret-file", type=Path, metavar="FILE", help="a secret that all nodes share")
     add("--tls-cert", type=Path, metavar="FILE", help="this node's certificate for the bus (PEM)")
     add("--tls-key", type=Path, metavar="FILE", help="the key of that certificate (PEM)")
-    add("--tls-ca", type=Path, metavar="FILE", help="the authority that signs all nodes' (PEM)")
+    add(
+        "--tls-ca",
+        type=Path,
+        metavar="FILE",
+        help="the CA certificate that signs all node certificates (PEM)",
+    )
     add(
         "--insecure",
         action="store_true",
-        help="let the bus listen on other addresses than loopback without secret and TLS",
+        help="allow the bus to listen on non-loopback addresses without a secret or TLS",
     )
     add(
         "--advertise",
         type=_parse_host,
         metavar="HOST",
-        help="the address at which other nodes find this one, without a port",
+        help="the address that other nodes use to reach this one, without a port",
     )
     add(
         "--dead-after",
         type=_parse_interval,
         metavar="SECONDS",
-        help="a member that is dead or gone for so long gives up its place and its vote "
-        f"(default {ClusterConfig().forget_ms // 1000})",
+        help=(
+            "remove a member from the ring and the voters after it is down this long (default "
+            f"{ClusterConfig().forget_ms // 1000})"
+        ),
     )
     data = group.add_mutually_exclusive_group()
-    data.add_argument("--merge", action="store_true", help="bring this node's own data along")
     data.add_argument(
-        "--discard-local", action="store_true", help="set this node's own data aside, and join"
+        "--merge", action="store_true", help="merge this node's existing data into the cluster"
+    )
+    data.add_argument(
+        "--discard-local",
+        action="store_true",
+        help="archive this node's existing data before joining",
     )
 
 
@@ -101,14 +112,17 @@ def cluster_options_of(
     given = tuple(found.join) or _split_commas(environment.get("SOMA_SEEDS", "")) or seeds
     for address in given:
         if split_address(address) is None:
-            parser.error(f"'{address}' is no address: HOST:PORT, the port from 1 to {MAX_PORT}")
+            parser.error(
+                f"'{address}' is not a valid address: expected HOST:PORT with a port from 1 to "
+                f"{MAX_PORT}"
+            )
     own = http_port + BUS_OFFSET
     here = found.advertise or found.host
     joined = tuple(address for address in given if not _is_own(address, own, here))
     if not found.join and here and given and _is_own(given[0], own, here):
         joined = ()  # all nodes share the list, and its first node founds the cluster
     if found.join and not joined:
-        parser.error("a node cannot join itself: --join takes the address of another one")
+        parser.error("a node cannot join itself: --join takes the address of another node")
     if found.dead_after is not None:
         intervals = {**intervals, "forget_ms": found.dead_after}
     try:
@@ -118,7 +132,7 @@ def cluster_options_of(
     kept: LocalData = "merge" if found.merge else "discard" if found.discard_local else "ask"
     if kept != "ask" and not given:
         option = "--merge" if found.merge else "--discard-local"
-        parser.error(f"{option} is for a node that joins others: add --join HOST:PORT")
+        parser.error(f"{option} applies only when joining a cluster: add --join HOST:PORT")
     return ClusterOptions(
         join=joined,
         secret=_secret(parser, found.cluster_secret_file),
@@ -139,7 +153,7 @@ def _parse_host(word: str) -> str:
             ip_address(host)
         except ValueError:
             raise argparse.ArgumentTypeError(
-                f"'{word}' is no host: a name or an address, without a port (it is the node's own)"
+                f"'{word}' is not a valid host: expected a name or an address without a port"
             ) from None
     return host
 
@@ -151,7 +165,7 @@ def _parse_interval(word: str) -> int:
     except (ValueError, OverflowError):
         milliseconds = 0
     if milliseconds < 1:
-        raise argparse.ArgumentTypeError(f"'{word}' is not a number of seconds above 0")
+        raise argparse.ArgumentTypeError(f"'{word}' is not a positive number of seconds")
     return milliseconds
 
 

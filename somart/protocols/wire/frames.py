@@ -105,31 +105,31 @@ class FrameReader:
         self._pieces.append(piece.data)
         self._gathered += len(piece.data)
         if self._gathered > MESSAGE_BYTES:
-            raise FrameError(f"a message of more than {MESSAGE_BYTES} bytes")
+            raise FrameError(f"message exceeds {MESSAGE_BYTES} bytes")
         if not piece.last:
             return None
         size, body = self._gathered, b"".join(self._pieces)
         self._pieces, self._gathered = [], 0
         message = _decode_body(body)[1]
         if isinstance(message, Piece):
-            raise FrameError("a piece within pieces")
+            raise FrameError("nested message chunk")
         return message, size
 
     def _frame_end(self, buffer: bytearray, at: int) -> int:
         length: int = HEADER.unpack_from(buffer, at)[0]
         if length > self._most:
-            raise FrameError(f"a frame of {length} bytes, {self._most} are allowed")
+            raise FrameError(f"frame of {length} bytes exceeds the limit of {self._most}")
         return at + HEADER.size + length
 
     def _verify_and_decode(self, body: memoryview) -> Message:
         if self._key is not None:
             sealed = body[:-SEAL_BYTES]
             if not hmac.compare_digest(_compute_mac(self._key, sealed), body[-SEAL_BYTES:]):
-                raise FrameError("a frame whose seal is wrong")
+                raise FrameError("invalid frame MAC")
             body = sealed
         number, message = _decode_body(body)
         if number != self._expected:
-            raise FrameError(f"frame {number} instead of {self._expected}")
+            raise FrameError(f"received frame {number}, expected {self._expected}")
         self._expected += 1
         return message
 
@@ -138,7 +138,7 @@ def _decode_body(body: bytes | memoryview) -> tuple[int, Message]:
     try:
         return decode(body)
     except ValueError as error:
-        raise FrameError(f"no message: {error}") from error
+        raise FrameError(f"invalid message: {error}") from error
 
 
 class FrameWriter:

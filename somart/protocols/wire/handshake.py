@@ -182,7 +182,7 @@ class Handshake:
         try:
             message = decoder.decode(body)
         except (MsgspecError, UnicodeError, RecursionError) as error:
-            raise HandshakeError(f"no handshake: {error}") from error
+            raise HandshakeError(f"invalid handshake: {error}") from error
         match message, len(self._said):
             case Opening(), 0:
                 return self._challenge(message, body)
@@ -195,7 +195,7 @@ class Handshake:
                 return None
             case Refused(), _:
                 raise HandshakeError(f"refused: {message.reason}")
-        raise HandshakeError(f"no handshake: {type(message).__name__} out of turn")
+        raise HandshakeError(f"invalid handshake: unexpected {type(message).__name__}")
 
     # --- the acceptor ----------------------------------------------------------------------------
 
@@ -203,7 +203,9 @@ class Handshake:
         version = min(opening.newest, VERSIONS[1])
         if version < max(opening.oldest, VERSIONS[0]):
             theirs = f"{opening.oldest} to {opening.newest}"
-            reason = f"protocol {theirs}, this side speaks {VERSIONS[0]} to {VERSIONS[1]}"
+            reason = (
+                f"unsupported protocol version {theirs}: expected {VERSIONS[0]} to {VERSIONS[1]}"
+            )
             raise HandshakeError(reason, _encoder.encode(Refused(reason)))
         self._said.append(body)
         self._salt = opening.nonce + self._nonce
@@ -224,7 +226,7 @@ class Handshake:
 
     def _introduce(self, challenge: Challenge, body: bytes) -> bytes:
         if not VERSIONS[0] <= challenge.version <= VERSIONS[1]:
-            raise HandshakeError(f"no handshake: version {challenge.version} was not offered")
+            raise HandshakeError(f"invalid handshake: version {challenge.version} was not offered")
         self._said += [body, self._me]
         self._salt = self._nonce + challenge.nonce
         return _encoder.encode(Introduction(self._me, self._proof("dialler", self._secret)))
@@ -263,8 +265,8 @@ class Handshake:
                 self._secret = secret
                 return None
         if self._secret is None:
-            return "the other side has a cluster secret, this one has none"
-        return "the other side does not know the cluster secret"
+            return "the peer requires a cluster secret, but none is configured"
+        return "the peer does not know the cluster secret"
 
     def _finish(self, peer: Hello) -> None:
         if self._secret is not None:
@@ -281,4 +283,4 @@ def _decode_hello(body: bytes) -> Hello:
     try:
         return _hello.decode(body)
     except (MsgspecError, UnicodeError) as error:
-        raise HandshakeError(f"no handshake: {error}") from error
+        raise HandshakeError(f"invalid handshake: {error}") from error

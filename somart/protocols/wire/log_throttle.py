@@ -24,7 +24,7 @@ class RateLimitedLog:
         now = self._clock.monotonic()
         if now - self._began >= INTERVAL_MS:
             if self._withheld:
-                self._log(f"warning: bus: {self._withheld} more lines like these were left out")
+                self._log(f"warning: bus: {self._withheld} similar messages suppressed")
             self._began = now
             self._said = self._withheld = 0
         if self._said < LINES:

@@ -151,8 +151,9 @@ def check_bus_security(host: str, secret: bytes | None, tls: bool, insecure: boo
     if secret is not None or tls or insecure or is_loopback(host):
         return None
     return (
-        f"the bus on {host} would let anybody in: give all nodes --cluster-secret-file FILE, or "
-        "--tls-cert, --tls-key and --tls-ca; --insecure if nobody else reaches this network"
+        f"the bus on {host} would accept unauthenticated connections: give all nodes "
+        "--cluster-secret-file FILE, or --tls-cert, --tls-key and --tls-ca; use --insecure only "
+        "on a trusted network"
     )
 
 
@@ -178,5 +179,5 @@ def _contexts_of(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
             context.load_verify_locations(files.authority)
         except (OSError, ValueError) as error:
             named = f"{files.certificate}, {files.key}, {files.authority}"
-            raise BusSecurityError(f"TLS files do not fit ({named}): {error}") from error
+            raise BusSecurityError(f"invalid TLS files ({named}): {error}") from error
     return server, client
