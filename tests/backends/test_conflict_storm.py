@@ -25,7 +25,7 @@ def several(request: pytest.FixtureRequest, tmp_path: Path) -> Host:
     return of_three(tmp_path)
 
 
-def test_a_storm_ends_with_the_right_sum(several: Host, spec: ProgramSpec) -> None:
+def test_concurrent_increments_of_one_key_sum_correctly(several: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         acknowledged = 0
         errors: Counter[str] = Counter()
@@ -51,7 +51,7 @@ def test_a_storm_ends_with_the_right_sum(several: Host, spec: ProgramSpec) -> No
     run(several, spec, test, seconds=60)
 
 
-def test_in_a_storm_every_commit_has_emitted_once(several: Host, spec: ProgramSpec) -> None:
+def test_each_commit_emits_once_under_contention(several: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         heard = [Heard(app) for app in call.apps]
         await call("put", "x", 60)

@@ -20,7 +20,7 @@ from somart.model.slot_properties import SlotRules
 
 
 @pytest.mark.parametrize("before", [[], ["a"], ["a", "__x", "__y"]])
-def test_triggers_keep_the_numbers_of_any_table(before: list[str]) -> None:
+def test_triggers_maintain_row_counts(before: list[str]) -> None:
     base = apsw.Connection(":memory:")
     base.execute("CREATE TABLE t1(key PRIMARY KEY, value, type, written, expires)")
 
@@ -66,7 +66,7 @@ class Shelf(Cell):
 SPEC = ProgramSpec("shelf", (Shelf,))
 
 
-def test_a_table_that_outgrows_the_memory_is_not_read_to_be_counted(tmp_path: Path) -> None:
+def test_moving_a_table_to_disk_does_not_scan_it_for_its_count(tmp_path: Path) -> None:
     """The commit that moves it has yet to add, replace and delete rows."""
     old = [*(f"k{number}" for number in range(3_000)), "__kept", "__gone", "__replaced"]
     new = [*(f"n{number}" for number in range(300)), "it's\0é", "__new", "k1", "__replaced"]
@@ -89,7 +89,7 @@ def test_a_table_that_outgrows_the_memory_is_not_read_to_be_counted(tmp_path: Pa
         assert app.call("Shelf", "size") == 3_300
 
 
-def test_young_objects_are_collected_while_rows_make_space_for_others(
+def test_cache_eviction_triggers_young_generation_gc(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "COLLECT_ROWS", 10)

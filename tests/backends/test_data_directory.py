@@ -116,7 +116,7 @@ def test_loading_does_not_block_other_tasks(folder: Path, monkeypatch: pytest.Mo
         assert app.call("Shelf", "count", ["b"]) == 2
 
 
-def test_a_handler_that_comes_while_a_table_is_loaded_sees_all_of_it(folder: Path) -> None:
+def test_a_handler_sees_all_rows_of_a_table_that_is_still_loading(folder: Path) -> None:
     with App(SPEC, StandaloneEngine(folder)) as app:
         table = app.engine.table("Shelf.large", app.top_level[0].large.rules)
         assert table.load_some(10)
@@ -182,7 +182,7 @@ def test_a_damaged_table_is_reported_and_others_continue(folder: Path, damage: o
         assert app.call("Shelf", "count", ["c"]) == 3
 
 
-def test_damage_that_a_write_meets_costs_only_writes_to_that_table(folder: Path) -> None:
+def test_corruption_fails_only_writes_to_the_damaged_table(folder: Path) -> None:
     """Keys are found by an index, which is not needed to load the rows."""
     overwrite(folder, b"k1500", other=b'"number"')
     lines: list[str] = []
@@ -201,14 +201,14 @@ def test_damage_that_a_write_meets_costs_only_writes_to_that_table(folder: Path)
 # --- keys ----------------------------------------------------------------------------------------
 
 
-def test_an_empty_key_file_is_filled_while_nothing_is_encrypted(tmp_path: Path) -> None:
+def test_an_empty_key_file_is_initialized_if_nothing_is_encrypted(tmp_path: Path) -> None:
     tmp_path.joinpath("soma.key").touch()
     with App(SPEC, StandaloneEngine(tmp_path)) as app:
         app.call("Shelf", "fill")
     assert len(tmp_path.joinpath("soma.key").read_bytes()) == 32
 
 
-def test_an_empty_key_file_is_not_filled_once_something_is(folder: Path) -> None:
+def test_an_empty_key_file_is_rejected_if_data_is_encrypted(folder: Path) -> None:
     folder.joinpath("soma.key").write_bytes(b"")
     with pytest.raises(SomaError, match=r"is empty: restore it from a backup"):
         App(SPEC, StandaloneEngine(folder))

@@ -32,7 +32,7 @@ def test_slots_keep_what_was_written(host: Host, spec: ProgramSpec) -> None:
     run(host, spec, test)
 
 
-def test_values_round_trip_and_of_their_type(host: Host, spec: ProgramSpec) -> None:
+def test_values_round_trip_with_their_types(host: Host, spec: ProgramSpec) -> None:
     thing = {
         "z": 1,
         "a": 2.0,
@@ -92,7 +92,7 @@ def test_ttls_expire(host: Host, spec: ProgramSpec) -> None:
     run(host, spec, test)
 
 
-def test_capacity_is_kept_and_the_first_entry_makes_space(host: Host, spec: ProgramSpec) -> None:
+def test_a_full_slot_evicts_its_oldest_entry(host: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         for name in ("a", "b", "a", "c", "d"):
             await call("remember", name)
@@ -107,7 +107,7 @@ def test_capacity_is_kept_and_the_first_entry_makes_space(host: Host, spec: Prog
     run(host, spec, test)
 
 
-def test_capacity_is_kept_when_all_come_at_once(host: Host, spec: ProgramSpec) -> None:
+def test_capacity_holds_under_concurrent_inserts(host: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         refused = 0
 

@@ -33,7 +33,7 @@ def test_a_handler_that_fails_has_no_effect(host: Host, spec: ProgramSpec) -> No
     run(host, spec, test)
 
 
-def test_a_try_undoes_what_was_tried_and_nothing_else(host: Host, spec: ProgramSpec) -> None:
+def test_try_rolls_back_only_its_own_writes(host: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         heard = Heard(call.apps[0])
         await call("put", "b", 1)
@@ -136,7 +136,7 @@ def test_only_one_concurrent_transition_succeeds(host: Host, spec: ProgramSpec) 
     run(host, spec, test)
 
 
-def test_ids_are_given_once_and_rise(host: Host, spec: ProgramSpec) -> None:
+def test_ids_are_unique_and_increasing(host: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         found: list[list[int]] = [[] for _ in call.apps]
 
@@ -177,7 +177,7 @@ def test_a_handler_and_those_it_delegates_to_are_one_transaction(
     run(host, spec, test)
 
 
-def test_two_cells_change_together_whoever_else_writes(host: Host, spec: ProgramSpec) -> None:
+def test_writes_to_two_cells_are_atomic_under_concurrency(host: Host, spec: ProgramSpec) -> None:
     async def test(call: Calls) -> None:
         seen: list[list[int]] = []
 

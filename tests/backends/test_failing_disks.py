@@ -73,9 +73,7 @@ def after_a_kill(folder: Path, copy: Path) -> Value:
         return app.call("Book", "all")
 
 
-def test_a_write_that_was_definitely_rejected_never_comes_back(
-    tmp_path: Path, disk: FailingDisk
-) -> None:
+def test_a_definitely_rejected_write_never_reappears(tmp_path: Path, disk: FailingDisk) -> None:
     folder, copy = tmp_path / "data", tmp_path / "copy"
     with App(SPEC, StandaloneEngine(folder)) as app:
         app.call("Book", "put", ["x", 1])
@@ -147,9 +145,7 @@ def test_writes_queued_behind_a_failed_one_are_not_on_disk(
 # --- full disks ----------------------------------------------------------------------------------
 
 
-def test_a_node_starts_on_a_full_disk_answers_reads_and_continues_when_there_is_space(
-    tmp_path: Path, disk: FailingDisk
-) -> None:
+def test_a_node_on_a_full_disk_serves_reads_and_recovers(tmp_path: Path, disk: FailingDisk) -> None:
     lines: list[str] = []
     with App(SPEC, StandaloneEngine(tmp_path)) as app:
         app.call("Book", "put", ["x", 1])
@@ -168,7 +164,7 @@ def test_a_node_starts_on_a_full_disk_answers_reads_and_continues_when_there_is_
         assert app.call("Book", "all") == {"x": 3}
 
 
-def test_tables_that_a_full_disk_had_no_space_for_come_later(
+def test_table_creation_is_deferred_while_the_disk_is_full(
     tmp_path: Path, disk: FailingDisk
 ) -> None:
     class More(Cell):
@@ -202,7 +198,7 @@ def test_tables_that_a_full_disk_had_no_space_for_come_later(
 
 
 @pytest.mark.slow
-def test_a_deletion_finds_space_in_the_log(tmp_path: Path, disk: FailingDisk) -> None:
+def test_a_deletion_reuses_wal_space_on_a_full_disk(tmp_path: Path, disk: FailingDisk) -> None:
     """Files that must not grow any more, while what they have may be written again."""
     for value in ("x", "y"):  # the first time the database grows, the second time only the log
         app = App(SPEC, StandaloneEngine(tmp_path))
@@ -224,7 +220,9 @@ def test_a_deletion_finds_space_in_the_log(tmp_path: Path, disk: FailingDisk) ->
         assert sum(outcomes) > 40
 
 
-def test_a_step_that_was_rejected_is_in_no_history(disk: FailingDisk, tmp_path: Path) -> None:
+def test_a_rejected_transition_is_not_recorded_in_the_history(
+    disk: FailingDisk, tmp_path: Path
+) -> None:
     with App(SPEC, StandaloneEngine(tmp_path / "data")) as app:
 
         def states() -> list[str]:

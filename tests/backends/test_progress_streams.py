@@ -160,7 +160,7 @@ def test_a_stop_ends_the_attempt_at_its_next_progress(spec):
     run(standalone, spec, test)
 
 
-def test_attempts_count_upwards_and_a_superseded_one_is_silenced(spec):
+def test_attempt_numbers_increase_and_superseded_attempts_cannot_publish(spec):
     async def test(call):
         app = call.apps[0]
         first, reset = Source("a", "job", 1), Source("b", "job", 1)

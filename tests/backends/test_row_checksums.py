@@ -110,7 +110,7 @@ def test_rows_of_an_abandoned_load_are_not_cached_unchecked(tmp_path):
 
 
 @pytest.mark.parametrize("damage", DAMAGE)
-def test_the_scrub_finds_what_nobody_reads(tmp_path, damage):
+def test_scrubbing_finds_corruption_in_unread_rows(tmp_path, damage):
     fill(tmp_path)
     sql(tmp_path, DAMAGE[damage].replace("k02", "k39"))
     assert scrubbed(tmp_path) == "damaged data: Bank.rows"
@@ -149,7 +149,7 @@ def test_a_standalone_directory_has_no_checksums(tmp_path):
     assert sql(tmp_path, "SELECT name FROM sqlite_master WHERE name LIKE 'soma_sums%'") == []
 
 
-def test_the_rows_of_a_snapshot_bring_their_checksums(tmp_path):
+def test_snapshot_rows_get_checksums(tmp_path):
     fill(tmp_path)
     name = "Bank.rows"
     with closing(Database(tmp_path)) as database:

@@ -67,7 +67,7 @@ def tables_of(node: Node) -> list[str]:
 
 
 @pytest.mark.parametrize("given_up", [True, False])
-def test_a_snapshot_that_is_not_whole_changes_nothing(tmp_path: Path, given_up: bool) -> None:
+def test_an_incomplete_snapshot_changes_nothing(tmp_path: Path, given_up: bool) -> None:
     node = Node(tmp_path)
     node.write(3)
     before = node.rows()
@@ -86,7 +86,7 @@ def test_a_snapshot_that_is_not_whole_changes_nothing(tmp_path: Path, given_up: 
     node.database.close()
 
 
-def test_a_whole_snapshot_replaces_everything(tmp_path: Path) -> None:
+def test_a_complete_snapshot_replaces_all_rows(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.write(3)
     node.tables.write("C.data", "unstored", ("old", "string", 1, 0), 2)
@@ -109,7 +109,7 @@ def test_a_whole_snapshot_replaces_everything(tmp_path: Path) -> None:
     node.database.close()
 
 
-def test_a_table_that_comes_while_a_snapshot_does_is_emptied(tmp_path: Path) -> None:
+def test_a_table_created_during_a_snapshot_transfer_is_emptied(tmp_path: Path) -> None:
     """The log of before may still have written to it; the snapshot knows nothing of it."""
     node = Node(tmp_path)
     node.stage()

@@ -320,7 +320,7 @@ LAWS = [
 
 
 @pytest.mark.parametrize("name", BACKENDS)
-def test_the_backend_obeys_every_law(name, request, monkeypatch):
+def test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch):
     """The laws share one start of the backend, which takes longer than all of them."""
     monkeypatch.setattr(limits, "VERSIONS_PER_SLOT", 3)
     monkeypatch.setattr(limits, "INDEXED_ROWS", 2)

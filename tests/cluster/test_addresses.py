@@ -47,7 +47,7 @@ def is_linked(node: Node, others: int) -> bool:
     return sum(bool(one.get("linked")) for one in node.status()["members"]) == others
 
 
-def test_nodes_behind_nat_find_each_other_by_what_they_advertise(
+def test_nodes_behind_nat_use_advertised_addresses(
     cluster: MakeCluster, network: Network, tmp_path: Path
 ) -> None:
     if shutil.which("nft") is None:
@@ -92,7 +92,7 @@ def mount(folder: Path, secret: bytes, authorities: bytes, signer: Authority) ->
     (folder / "next").replace(folder / "mounted")
 
 
-def test_a_node_that_never_stops_takes_a_new_secret_and_new_certificates(
+def test_secrets_and_certificates_rotate_without_a_restart(
     cluster: MakeCluster, tmp_path: Path
 ) -> None:
     """Links outlast the files, so the other node restarts: it knows nothing but the new ones."""

@@ -112,7 +112,7 @@ def test_a_run_continues_after_a_crash_and_repeats_no_finished_step(node, provid
 
 
 @NEEDED
-def test_the_page_streams_stops_and_shows_text_as_text(node, provider):
+def test_the_page_streams_stops_and_escapes_html(node, provider):
     prompt = "<img src=x onerror=alert(1)> & <b>A17</b>"
     with opened_browser() as browser:
         page = browser.new_page()

@@ -224,7 +224,7 @@ def test_a_truncated_or_modified_backup_is_not_restored(
         (lambda text: text.replace(b'"k1"', b'"k9"'), "is damaged"),
     ],
 )
-def test_one_message_says_what_is_wrong(
+def test_an_invalid_backup_gives_one_clear_error(
     written: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], change: object, said: str
 ) -> None:
     assert callable(change)
@@ -259,7 +259,7 @@ restore.restore(Path(sys.argv[1]), Path(sys.argv[2]))
 
 @pytest.mark.slow
 @pytest.mark.parametrize("exists", [True, False])
-def test_a_restore_that_was_killed_reports_it_and_begins_again(
+def test_an_interrupted_restore_is_reported_and_can_be_repeated(
     written: Path, tmp_path: Path, exists: bool
 ) -> None:
     folder = tmp_path / "second"
@@ -292,7 +292,7 @@ def test_a_restore_without_space_leaves_nothing(
     assert not (tmp_path / "new").exists()
 
 
-def test_nothing_is_restored_over_data(written: Path, tmp_path: Path) -> None:
+def test_restore_never_overwrites_data(written: Path, tmp_path: Path) -> None:
     with pytest.raises(BackupError, match="is not empty"):
         restore(written, tmp_path / "first")
     (tmp_path / "empty").mkdir()
@@ -385,7 +385,7 @@ class Movers:
 
 
 @pytest.mark.slow
-def test_from_three_nodes_under_load_to_one_and_two(package: Path, tmp_path: Path) -> None:
+def test_a_backup_under_load_restores_to_smaller_clusters(package: Path, tmp_path: Path) -> None:
     file = tmp_path / "backup"
     with Cluster(package, tmp_path / "old") as cluster:
         nodes = list(cluster.of(3))

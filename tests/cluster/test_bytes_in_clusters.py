@@ -31,7 +31,7 @@ def ask(node: Node, path: str, body: bytes | None = None) -> bytes:
         return found
 
 
-def test_bytes_reach_all_nodes_and_survive_them(tmp_path: Path) -> None:
+def test_bytes_are_replicated_and_durable(tmp_path: Path) -> None:
     source = "".join(
         CELL.replace("NAME", name).replace("LEVEL", level) for name, level in LEVELS.items()
     )

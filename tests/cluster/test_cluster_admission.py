@@ -25,7 +25,7 @@ def secret(folder: Path, name: str) -> str:
     return str(file)
 
 
-def test_a_wrong_secret_learns_and_changes_nothing(cluster: MakeCluster, tmp_path: Path) -> None:
+def test_a_peer_with_a_wrong_secret_has_no_access(cluster: MakeCluster, tmp_path: Path) -> None:
     nodes = cluster("eventual")
     ours = secret(tmp_path, "ours")
     one = nodes.grow("--cluster-secret-file", ours)
@@ -54,7 +54,7 @@ def options(files: TlsFiles) -> list[str]:
     return [word for pair in words for word in pair] + ["--tls-ca", str(files.authority)]
 
 
-def test_a_certificate_of_another_authority_learns_and_changes_nothing(
+def test_a_peer_with_an_untrusted_certificate_has_no_access(
     cluster: MakeCluster, tmp_path: Path
 ) -> None:
     nodes = cluster("eventual")
@@ -106,7 +106,7 @@ def somac(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.usefixtures("own_network")
-def test_no_bus_on_other_addresses_without_protection(cluster: MakeCluster, tmp_path: Path) -> None:
+def test_an_unprotected_bus_listens_only_on_loopback(cluster: MakeCluster, tmp_path: Path) -> None:
     nodes = cluster("eventual")
     node = nodes.add()
     node.start("--host", "0.0.0.0")
@@ -119,7 +119,9 @@ def test_no_bus_on_other_addresses_without_protection(cluster: MakeCluster, tmp_
         node.stop()
 
 
-def test_others_do_not_see_the_cluster(own_network: str, cluster: MakeCluster) -> None:
+def test_remote_clients_cannot_see_the_cluster_status(
+    own_network: str, cluster: MakeCluster
+) -> None:
     """The page of the members is for this machine only, like the status page."""
     nodes = cluster("eventual")
     here = nodes.add()

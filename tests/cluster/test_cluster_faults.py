@@ -27,7 +27,7 @@ MakeDisk = Callable[[Path, int], None]
 # --- a full disk ---------------------------------------------------------------------------------
 
 
-def test_a_full_disk_costs_no_acknowledged_write(cluster: MakeCluster, disk: MakeDisk) -> None:
+def test_a_full_disk_loses_no_acknowledged_write(cluster: MakeCluster, disk: MakeDisk) -> None:
     nodes = cluster("eventual")
     one = nodes.grow()
     two = nodes.add()

@@ -29,7 +29,7 @@ def look(node: Node, key: str) -> object:
 
 
 @pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "strong"))
-def test_an_address_passes_from_one_cluster_to_another(
+def test_an_address_can_be_reused_by_another_cluster(
     consistency: str, cluster: MakeCluster
 ) -> None:
     nodes = cluster(consistency)
@@ -83,7 +83,9 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
     assert lost.request("POST", "/put/a/1").status == 200
 
 
-def test_nodes_that_share_nothing_are_no_cluster(cluster: MakeCluster, tmp_path: Path) -> None:
+def test_a_program_without_replicas_cannot_join_a_cluster(
+    cluster: MakeCluster, tmp_path: Path
+) -> None:
     nodes = cluster("eventual")
     one = nodes.grow()
     source = "cell Pay { memory { log: Map<String, Int> [persistent] } SCALE on get() { log.len } }"
@@ -163,7 +165,7 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
 
 
 @pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "eventual"))
-def test_a_restored_cluster_keeps_nodes_of_the_old_one_out(
+def test_a_restored_cluster_rejects_nodes_of_the_old_one(
     consistency: str, cluster: MakeCluster, tmp_path: Path
 ) -> None:
     nodes = cluster(consistency)
@@ -186,7 +188,7 @@ def test_a_restored_cluster_keeps_nodes_of_the_old_one_out(
         until(lambda: helps in old.request("GET", "/__soma/ready").body["reason"], "it says so")
 
 
-def test_a_node_under_a_new_name_replaces_the_one_before(cluster: MakeCluster) -> None:
+def test_a_node_with_a_new_id_replaces_its_predecessor(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one, two, old = nodes.of(3)
     assert one.request("POST", "/put/a/1").status == 200

@@ -30,7 +30,7 @@ def hits(node: Node, key: str) -> object:
     return node.request("GET", f"/hits_of/{key}").body.get("result")
 
 
-def test_two_nodes_see_each_others_writes_and_themselves(cluster: MakeCluster) -> None:
+def test_two_nodes_share_writes_and_membership(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one, two = nodes.of(2)
     one.request("POST", "/put/a/1")
@@ -62,7 +62,7 @@ def test_two_nodes_see_each_others_writes_and_themselves(cluster: MakeCluster) -
     assert one.observe_change() == {"n1": "alive"}
 
 
-def test_kill_and_return_with_and_without_the_disk(cluster: MakeCluster) -> None:
+def test_a_killed_node_rejoins_with_or_without_its_data(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one, two, three = nodes.of(3)
     for node in (one, two, three):
@@ -91,7 +91,7 @@ def test_kill_and_return_with_and_without_the_disk(cluster: MakeCluster) -> None
     assert len(ids) == 11
 
 
-def test_a_stopped_process_is_dead_and_then_alive_again(cluster: MakeCluster) -> None:
+def test_a_suspended_node_is_declared_dead_and_recovers(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one, two, three = nodes.of(3)
     two.signal(signal.SIGSTOP)  # its links stay open: only silence tells
@@ -137,7 +137,7 @@ def one_more(token: str) -> str:
     return urlsafe_b64encode(msgspec.msgpack.encode(later)).decode().rstrip("=")
 
 
-def test_existing_data_is_merged_or_set_aside_only_on_request(cluster: MakeCluster) -> None:
+def test_existing_data_is_merged_or_archived_only_on_request(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one = nodes.grow()
     one.request("POST", "/put/ours/1")
@@ -167,7 +167,7 @@ def test_existing_data_is_merged_or_set_aside_only_on_request(cluster: MakeClust
     assert any((nodes.nodes[-1].data / "set-aside-1").iterdir())
 
 
-def test_a_node_that_cannot_join_reports_it_and_stops_when_told(cluster: MakeCluster) -> None:
+def test_a_node_that_cannot_join_logs_why_and_can_be_stopped(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     lonely = nodes.add()
     lonely.start("--join", "127.0.0.1:9")  # nobody listens there

@@ -32,7 +32,7 @@ def three(cluster: MakeCluster) -> list[Node]:
     return nodes
 
 
-def test_three_become_two_and_one(cluster: MakeCluster) -> None:
+def test_a_cluster_shrinks_from_three_nodes_to_one(cluster: MakeCluster) -> None:
     """The leader leaves first, then either node. The remaining ones accept writes immediately."""
     nodes = three(cluster)
     for round_number in range(2):
@@ -60,7 +60,7 @@ def test_three_become_two_and_one(cluster: MakeCluster) -> None:
     assert last.get("/look/a")["result"] == 3
 
 
-def test_two_of_two_cannot_leave_at_once(cluster: MakeCluster) -> None:
+def test_the_last_two_nodes_cannot_both_leave(cluster: MakeCluster) -> None:
     nodes = list(cluster("strong").of(2))
     until(lambda: voters(nodes[0]) == ["n1", "n2"], "both vote")
     with ThreadPoolExecutor(2) as pool:

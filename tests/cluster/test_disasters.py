@@ -43,7 +43,7 @@ def three(nodes: Cluster) -> tuple[Node, Node, Node]:
     return one, two, three
 
 
-def test_one_node_continues_when_the_majority_is_gone(cluster: MakeCluster) -> None:
+def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> None:
     nodes = cluster("strong")
     one, two, lost = three(nodes)
     for key in range(5):

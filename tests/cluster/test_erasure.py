@@ -23,7 +23,7 @@ def history(node, name):
 
 
 @pytest.mark.parametrize(("scale", "count"), SETUPS)
-def test_a_purge_leaves_deleted_data_in_no_file(scale, count, tmp_path):
+def test_a_purge_erases_deleted_data_from_all_files(scale, count, tmp_path):
     with Cluster(build(people(scale), tmp_path / "app"), tmp_path) as cluster:
         nodes = cluster.of(count, "--cache", "1MiB")
         node, folders = nodes[-1], [one.data for one in nodes]

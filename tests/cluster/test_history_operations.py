@@ -161,7 +161,7 @@ def test_a_definite_failure_that_took_effect_is_a_violation(handler: str) -> Non
     assert wrong_with(told_by(Store(), lie))
 
 
-def test_money_that_comes_from_nowhere_is_seen() -> None:
+def test_an_unbalanced_transfer_is_detected() -> None:
     def gift(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
         if number % 50 == 0 and store.accounts:
             name = max(store.accounts)

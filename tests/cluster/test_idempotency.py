@@ -119,7 +119,9 @@ def test_status_and_headers_are_kept(purses: Purses) -> None:
 @pytest.mark.parametrize(
     ("target", "body"), [("/give/6", b""), ("/show", b""), ("/give/5", b'{"amount": 5}')]
 )
-def test_a_key_belongs_to_one_request(purses: Purses, target: str, body: bytes) -> None:
+def test_a_key_cannot_be_reused_for_another_request(
+    purses: Purses, target: str, body: bytes
+) -> None:
     purses.ask("/give/5", "one")
     answer = purses.ask(target, "one", body)
     assert answer.status == 422
@@ -135,7 +137,7 @@ def test_invalid_keys(purses: Purses, key: str) -> None:
     assert purses.total() is None
 
 
-def test_a_handler_that_fails_leaves_no_response(purses: Purses) -> None:
+def test_a_failed_handler_stores_no_response(purses: Purses) -> None:
     for _ in range(2):
         assert purses.ask("/give/13", "one").status == 500
     assert purses.total() is None
@@ -163,7 +165,7 @@ def test_responses_expire_after_a_day(purses: Purses, clock: Clock) -> None:
     assert not purses.engine.table(NEAR, SlotRules()).visible()
 
 
-def test_errors_report_whether_anything_has_happened() -> None:
+def test_errors_report_whether_they_are_definite() -> None:
     for kind in (CONFLICT, NO_QUORUM, UNAVAILABLE, DEPOSED):
         assert SomaError("no", kind).definite is True
     assert SomaError("perhaps", UNKNOWN).definite is False
@@ -210,7 +212,7 @@ def retried(node: Node, key: str, amount: int = 5) -> Answer:
 
 
 @pytest.mark.slow
-def test_responses_survive_the_leader_and_a_restart(package: Path, tmp_path: Path) -> None:
+def test_responses_survive_failover_and_restart(package: Path, tmp_path: Path) -> None:
     with Cluster(package, tmp_path) as cluster:
         nodes = list(cluster.of(3))
         until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
@@ -237,7 +239,7 @@ def test_responses_survive_the_leader_and_a_restart(package: Path, tmp_path: Pat
 
 
 @pytest.mark.slow
-def test_errors_of_a_minority_report_whether_anything_has_happened(
+def test_errors_in_a_minority_partition_report_whether_they_are_definite(
     package: Path, tmp_path: Path
 ) -> None:
     """Two of three nodes die: what was on its way may have happened, what comes later has not."""

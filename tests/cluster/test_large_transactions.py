@@ -54,7 +54,7 @@ class Client(threading.Thread):
                 self.statuses[self.node.request(method, path).status] += 1
 
 
-def test_the_largest_transaction_costs_no_election(nodes: list[Node]) -> None:
+def test_the_largest_transaction_causes_no_election(nodes: list[Node]) -> None:
     leader, term = nodes[0].status()["leader"], nodes[0].status()["term"]
     clients = [Client(node) for node in nodes]
     for client in clients:
@@ -79,7 +79,7 @@ def test_the_largest_transaction_costs_no_election(nodes: list[Node]) -> None:
         assert client.statuses.keys() == {200}, client.statuses
 
 
-def test_what_is_larger_is_stored_in_steps(nodes: list[Node]) -> None:
+def test_larger_writes_succeed_in_batches(nodes: list[Node]) -> None:
     leader, term = nodes[0].status()["leader"], nodes[0].status()["term"]
     follower = next(node for node in nodes if node.name != leader)
     clients = [Client(node) for node in nodes]

@@ -34,9 +34,7 @@ cell Shop {
 
 
 @pytest.mark.parametrize("consistency", ci_keeps(["strong", "eventual"], "strong"))
-def test_each_order_is_paid_though_the_node_that_took_it_is_gone(
-    consistency: str, tmp_path: Path
-) -> None:
+def test_each_order_is_paid_after_its_node_dies(consistency: str, tmp_path: Path) -> None:
     with provider() as bank:
         source = SHOP.replace("CONSISTENCY", consistency).replace("URL", bank.url)
         package = build(source, tmp_path / "program")

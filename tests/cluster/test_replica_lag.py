@@ -45,7 +45,7 @@ def live_an_hour_ago(source: Path, data: Path) -> None:
                 app.call("Notes", "move", [key, state])
 
 
-def test_five_faults_are_on_the_page_of_any_node(tmp_path: Path) -> None:
+def test_the_dashboard_of_any_node_shows_five_kinds_of_fault(tmp_path: Path) -> None:
     with (
         Cluster(build(PROGRAM, tmp_path / "built"), tmp_path) as nodes,
         opened_browser() as browser,

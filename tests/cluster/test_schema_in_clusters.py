@@ -29,7 +29,7 @@ DECLARED = (
 
 @pytest.mark.soak
 @pytest.mark.parametrize("level", ["strong", "eventual"])
-def test_a_rename_is_refused_until_it_is_declared(level, tmp_path, capsys):
+def test_a_rename_is_rejected_until_it_is_declared(level, tmp_path, capsys):
     manifest = MANIFEST.replace("[package]", '[package]\nedition = "2027"')
     old, renamed, declared = (
         build(text.replace("LEVEL", level), tmp_path / str(at), manifest)

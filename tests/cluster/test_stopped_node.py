@@ -30,7 +30,7 @@ SLACK = 1.0
 
 
 @pytest.mark.soak
-def test_a_node_stopped_for_20_s_is_dead_returns_and_nothing_is_lost(tmp_path: Path) -> None:
+def test_a_node_suspended_for_20_s_rejoins_without_data_loss(tmp_path: Path) -> None:
     package = build(PROGRAM, tmp_path / "built", USUAL)
     with Cluster(package, tmp_path) as cluster:
         one, two, three = cluster.of(3)

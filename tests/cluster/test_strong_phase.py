@@ -10,7 +10,7 @@ from processes import until
 
 
 @pytest.mark.slow
-def test_a_majority_continues_and_a_minority_says_that_it_is_partitioned(
+def test_a_majority_continues_and_a_minority_reports_the_partition(
     cluster: MakeCluster, tmp_path: Path
 ) -> None:
     nodes = cluster("strong")

@@ -67,7 +67,7 @@ class Node:
         self.app.close()
 
 
-def test_unknown_rows_are_kept_and_sent_on(tmp_path: Path) -> None:
+def test_unknown_rows_are_stored_and_forwarded(tmp_path: Path) -> None:
     node = Node(OLD, tmp_path)
     node.write(ROWS)
     assert node.rows() == ROWS
@@ -100,7 +100,7 @@ def test_unknown_rows_survive_a_rollback_to_the_old_version(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("stored", [True, False])
-def test_a_snapshot_brings_tables_that_are_not_known(tmp_path: Path, stored: bool) -> None:
+def test_a_snapshot_includes_unknown_tables(tmp_path: Path, stored: bool) -> None:
     node = Node(OLD, tmp_path if stored else None)
     node.engine.log.tables.replace(ROWS, 5)
     assert node.rows() == ROWS
@@ -116,6 +116,6 @@ def test_rows_are_skipped_without_a_table_factory() -> None:
     assert tables.next_key("Bank.owners#log") == 1
 
 
-def test_both_versions_fit() -> None:
+def test_both_versions_are_compatible() -> None:
     assert difference(digests_of(OLD), digests_of(NEW)) is None
     assert difference(digests_of(NEW), digests_of(OLD)) is None

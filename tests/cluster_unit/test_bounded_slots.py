@@ -40,7 +40,7 @@ class Shop(Cell):
 SPEC = ProgramSpec("shop", (Shop,))
 
 
-def test_what_a_node_evicts_is_deleted_for_all() -> None:
+def test_evictions_are_replicated() -> None:
     net = cluster(3, spec=SPEC)
     one, two, _ = net.living
     for number, key in enumerate("abc"):
@@ -52,7 +52,7 @@ def test_what_a_node_evicts_is_deleted_for_all() -> None:
     net.until(lambda: all(host.held("recent") == left for host in net.living))
 
 
-def test_writes_accepted_by_two_nodes_both_stay() -> None:
+def test_concurrent_inserts_on_two_nodes_are_both_kept() -> None:
     """Each write was valid when it was acknowledged, and acknowledgements are never revoked."""
     net = cluster(3, spec=SPEC)
     one, two, _ = net.living

@@ -17,7 +17,7 @@ from somart.protocols.wire.transport_security import check_bus_security, is_loop
 
 
 @pytest.mark.parametrize("secret", [None, SECRET])
-def test_two_nodes_talk(secret: bytes | None) -> None:
+def test_two_nodes_exchange_messages(secret: bytes | None) -> None:
     async def test() -> None:
         a, b = Memo(), Memo()
         b.echo = lambda peer, message: [Send(peer, Alive(message.number, "b", []))]  # type: ignore
@@ -39,7 +39,7 @@ def test_two_nodes_talk(secret: bytes | None) -> None:
     run(test)
 
 
-def test_a_seed_that_comes_later_is_found_and_found_again() -> None:
+def test_a_late_seed_is_connected_and_reconnected() -> None:
     async def test() -> None:
         a = Memo()
         async with running_bus() as reserved:
@@ -52,7 +52,10 @@ def test_a_seed_that_comes_later_is_found_and_found_again() -> None:
                     await until(lambda: a.hellos)
                 await until(lambda: not a.hellos)
             assert a.events == ["+b", "-b", "+b", "-b"]
-            refused = f"warning: bus: cannot link with 127.0.0.1:{port}: Connection refused (os error 111)"
+            refused = (
+                f"warning: bus: cannot link with 127.0.0.1:{port}: "
+                "Connection refused (os error 111)"
+            )
             assert on_a.log[0] == refused
             assert on_a.log.count(refused) <= 3  # once per absence, not once per attempt
 
@@ -60,7 +63,7 @@ def test_a_seed_that_comes_later_is_found_and_found_again() -> None:
 
 
 @pytest.mark.parametrize("attempt", range(5))
-def test_of_two_links_that_cross_one_is_kept(attempt: int) -> None:
+def test_simultaneous_connections_are_deduplicated(attempt: int) -> None:
     async def test() -> None:
         a, b = Memo(), Memo()
         async with running_bus(a, id="a") as on_a, running_bus(b, id="b") as on_b:
@@ -118,7 +121,7 @@ def test_undial_and_drop() -> None:
     run(test)
 
 
-def test_the_core_is_woken_when_it_wants() -> None:
+def test_the_core_is_woken_at_its_deadline() -> None:
     async def test() -> None:
         a = Memo()
         async with running_bus(a) as on_a:
@@ -159,7 +162,7 @@ def test_rejected_peers_and_reasons() -> None:
     run(test)
 
 
-def test_dialling_itself_ends() -> None:
+def test_a_node_stops_dialing_itself() -> None:
     async def test() -> None:
         a = Memo()
         async with running_bus(a, id="a") as on_a:
@@ -172,7 +175,7 @@ def test_dialling_itself_ends() -> None:
     run(test)
 
 
-def test_the_http_address_of_a_node_will_do() -> None:
+def test_a_seed_may_be_an_http_address() -> None:
     async def web(stream: trio.SocketStream) -> None:
         await stream.receive_some()
         await stream.send_all(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
@@ -227,7 +230,7 @@ def test_a_slow_reader_loses_its_link_and_memory_stays_bounded() -> None:
     run(test)
 
 
-def test_what_is_queued_is_sent_before_a_node_stops() -> None:
+def test_queued_messages_are_sent_before_shutdown() -> None:
     async def test() -> None:
         a, b = Memo(), Memo()
         async with running_bus(b, id="b") as on_b, running_bus(a, id="a") as on_a:
@@ -244,7 +247,7 @@ def test_what_is_queued_is_sent_before_a_node_stops() -> None:
     run(test)
 
 
-def test_a_bus_that_stops_dials_nobody_any_more() -> None:
+def test_a_stopping_bus_opens_no_connections() -> None:
     async def test() -> None:
         a, b = Memo(), Memo()
         async with running_bus(b, id="b") as on_b, running_bus(a, id="a") as on_a:
@@ -270,7 +273,7 @@ def test_a_port_probe_is_not_logged() -> None:
     run(test)
 
 
-def test_a_fault_of_the_core_costs_one_link() -> None:
+def test_an_internal_error_closes_only_one_link() -> None:
     async def test() -> None:
         a = Memo()
         a.echo = lambda peer, message: [][1]

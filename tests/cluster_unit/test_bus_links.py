@@ -179,7 +179,7 @@ async def settled(*programs: Linked) -> None:
         await trio.sleep(0.03)
 
 
-def test_arguments_arrive_as_they_were() -> None:
+def test_arguments_round_trip() -> None:
     async def test() -> None:
         async with program("a", SECRET) as a, program("b", SECRET) as b:
             await a.links.connect(b.address)
@@ -199,7 +199,7 @@ def test_arguments_arrive_as_they_were() -> None:
 
 
 @pytest.mark.slow
-def test_a_burst_of_one_handler_arrives_whole() -> None:
+def test_a_burst_of_signals_arrives_completely() -> None:
     async def test() -> None:
         async with program("a") as a, program("b") as b:
             await a.links.connect(b.address)
@@ -267,7 +267,7 @@ def test_senders_cannot_forge_a_request_and_auth_needs_a_secure_bus() -> None:
     run(test)
 
 
-def test_a_signal_may_omit_what_has_a_default_beside_a_request() -> None:
+def test_a_signal_may_omit_defaults_and_the_request_parameter() -> None:
     async def test() -> None:
         async with program("a") as a, program("b") as b:
             await a.links.connect(b.address)
@@ -284,7 +284,7 @@ def test_a_signal_may_omit_what_has_a_default_beside_a_request() -> None:
     run(test)
 
 
-def test_the_dialling_side_reaches_all_its_cells_the_other_only_the_served_one() -> None:
+def test_outbound_links_reach_all_cells_and_inbound_links_the_served_one() -> None:
     async def test() -> None:
         async with program("a") as a, program("b") as b:
             await a.links.connect(b.address)
@@ -317,7 +317,7 @@ def test_two_links_between_the_same_programs_deliver_once() -> None:
     run(test)
 
 
-def test_a_signal_that_is_emitted_again_reaches_everybody_once() -> None:
+def test_a_reemitted_signal_reaches_each_peer_once() -> None:
     """Four programs in a ring, each of which passes on what it hears."""
 
     async def test() -> None:
@@ -336,7 +336,7 @@ def test_a_signal_that_is_emitted_again_reaches_everybody_once() -> None:
     run(test)
 
 
-def test_requests_are_answered_over_a_link() -> None:
+def test_requests_get_responses_over_a_link() -> None:
     async def test() -> None:
         async with program("a") as a, program("b") as b:
             await a.links.connect(b.address)
@@ -371,7 +371,10 @@ def test_links_reconnect() -> None:
                 port = b.port
                 await a.links.connect(b.address)
             await until(lambda: a.log)
-            refused = f"warning: [bus] cannot connect to 127.0.0.1:{port}: Connection refused (os error 111)"
+            refused = (
+                f"warning: [bus] cannot connect to 127.0.0.1:{port}: "
+                "Connection refused (os error 111)"
+            )
             await until(lambda: f"{refused}; retrying" in a.log)
             async with program("c") as c:  # a different program; b's address is kept for its return
                 with pytest.raises(LinkError, match=r"^Connection refused"):
@@ -406,9 +409,7 @@ def test_a_node_cannot_link_with_another_secret() -> None:
 
 
 @pytest.mark.parametrize("persistent", [False, True])
-def test_signals_are_answered_when_their_commits_are_durable(
-    persistent: bool, tmp_path: Path
-) -> None:
+def test_signals_are_acknowledged_once_durable(persistent: bool, tmp_path: Path) -> None:
     """In order, also where handlers that wait, fail or are unknown come in between."""
 
     async def test() -> None:

@@ -114,7 +114,7 @@ def node(folder: Path, *options: str, manifest: str = "") -> Iterator[Node]:
         yield Node(process)
 
 
-def test_peers_hear_each_other_and_a_watcher_hears_both(tmp_path: Path) -> None:
+def test_peers_exchange_signals_and_a_watcher_sees_both(tmp_path: Path) -> None:
     with node(tmp_path / "b") as b:
         peers = f'[peers]\nfriend = "localhost:{b.bus}"\n'
         with (
@@ -154,7 +154,7 @@ def test_without_protection_other_machines_do_not_reach_the_bus(tmp_path: Path) 
 
 
 @pytest.mark.usefixtures("own_network")
-def test_a_secret_opens_the_bus_to_those_who_know_it(tmp_path: Path) -> None:
+def test_a_secret_admits_authenticated_peers(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("a long enough secret of this test\n")
     options = ("--host", "0.0.0.0", "--cluster-secret-file", str(secret))

@@ -79,7 +79,7 @@ def test_an_untrusted_peer_learns_nothing_and_changes_nothing() -> None:
     run(test)
 
 
-def test_a_recorded_handshake_opens_nothing() -> None:
+def test_a_replayed_handshake_is_rejected() -> None:
     async def test() -> None:
         core = Memo()
         said: list[bytes] = []
@@ -152,7 +152,7 @@ def test_an_oversize_frame_is_not_buffered() -> None:
 @pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.binary(min_size=1, max_size=300), min_size=1, max_size=4), st.booleans())
-def test_garbage_is_closed_with_one_line(pieces: list[bytes], framed: bool) -> None:
+def test_garbage_closes_the_connection_and_logs_one_line(pieces: list[bytes], framed: bool) -> None:
     async def test() -> None:
         core = Memo()
         config = ClusterConfig(handshake_ms=40)  # an incomplete frame may wait for its rest
@@ -171,7 +171,7 @@ def test_garbage_is_closed_with_one_line(pieces: list[bytes], framed: bool) -> N
 
 
 @pytest.mark.slow
-def test_half_open_handshakes_are_few_and_short() -> None:
+def test_half_open_handshakes_are_limited_in_number_and_time() -> None:
     config = ClusterConfig(pending_links=8, handshake_ms=300)
 
     async def test() -> None:
@@ -194,7 +194,7 @@ def test_half_open_handshakes_are_few_and_short() -> None:
     run(test)
 
 
-def test_a_handshake_that_drips_ends_in_time() -> None:
+def test_a_slow_handshake_times_out() -> None:
     config = ClusterConfig(handshake_ms=100)
 
     async def test() -> None:
@@ -220,7 +220,7 @@ class Hand:
         return self.now
 
 
-def test_complaints_are_counted_when_there_are_too_many() -> None:
+def test_rejection_logs_are_rate_limited() -> None:
     clock, lines = Hand(), []
     complaints = RateLimitedLog(clock, lines.append)
     for number in range(LINES + 7):
@@ -271,7 +271,7 @@ def test_tls_files_that_are_invalid_are_rejected(tmp_path: Path) -> None:
         MutualTls(TlsFiles(a.certificate, a.key, tmp_path / "missing.pem"))
 
 
-def test_renewed_certificates_count_without_a_restart(tmp_path: Path) -> None:
+def test_renewed_certificates_apply_without_a_restart(tmp_path: Path) -> None:
     ours, theirs = Authority(tmp_path, "ours"), Authority(tmp_path, "theirs")
     files, stranger = ours.node("a"), theirs.node("b")
     renewing = MutualTls(files)
@@ -298,7 +298,7 @@ def test_renewed_certificates_count_without_a_restart(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_secret_and_an_authority_are_replaced_while_all_nodes_run(tmp_path: Path) -> None:
+def test_the_secret_and_ca_rotate_without_downtime(tmp_path: Path) -> None:
     """Follows docs/guides/cluster-security.md: three rounds, each one node at a time."""
     old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")
     both = old.file.read_bytes() + new.file.read_bytes()

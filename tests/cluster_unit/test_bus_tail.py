@@ -31,7 +31,7 @@ def nothing_concealed(_table: str) -> bool:
     return False
 
 
-def test_summaries_say_what_matters_in_one_line() -> None:
+def test_message_summaries_are_one_line() -> None:
     def of(message: Any) -> str:
         return summarise(message, lambda table: table == "Q.keys")
 
@@ -79,7 +79,7 @@ class Stopped:
         return 1_000
 
 
-def test_what_a_slow_watcher_misses_is_counted() -> None:
+def test_messages_dropped_for_a_slow_watcher_are_counted() -> None:
     watchers = TrafficWatchers(Stopped(), nothing_concealed)
     assert not watchers.sinks
     seen: list[Traffic] = []

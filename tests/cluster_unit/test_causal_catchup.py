@@ -62,7 +62,7 @@ def test_a_node_partitioned_during_a_fetch_vouches_for_nothing() -> None:
     assert of(evidence) == {"w": 4}
 
 
-def test_lost_batches_count_as_seen_once_all_members_were_asked() -> None:
+def test_lost_batches_are_skipped_after_all_members_were_queried() -> None:
     evidence = newcomer()
     evidence.add_peer_coverage(PeerCoverage({"w": 4}, DROPPED), {TABLE: [1, 2]})
     evidence.add_peer_coverage(PeerCoverage({"w": 6}, DROPPED), {})
@@ -118,7 +118,7 @@ class Member:
 @pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(st.integers(0, 1 << 40))
-def test_nothing_counts_as_seen_that_has_not_come(seed: int) -> None:
+def test_unreceived_batches_are_not_marked_as_seen(seed: int) -> None:
     rng = Random(seed)
     names = "abcdef"[: rng.randrange(2, 7)]
     segments = range(rng.randrange(1, 5))

@@ -89,7 +89,7 @@ def test_held_writes_are_offered_to_owners_when_the_writer_is_silent() -> None:
 
 
 @pytest.mark.slow
-def test_what_a_node_may_have_dropped_is_known_after_a_restart() -> None:
+def test_the_record_of_dropped_data_survives_a_restart() -> None:
     net = causal(4)
     two, three = net.hosts["n2"], net.hosts["n3"]
     key = key_of(net, "n3", "n4")

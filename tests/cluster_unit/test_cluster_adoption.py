@@ -63,7 +63,7 @@ def fill(folder: Path) -> None:
         assert [app.call("Shop", "fresh") for _ in range(3)] == [1, 2, 3]
 
 
-def test_what_a_standalone_node_has_stored_gets_old_versions(tmp_path: Path) -> None:
+def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
     fill(tmp_path)
     node, other = Node("a", tmp_path), Node("b")
     inventory = describe_local_data(node.engine.shared)
@@ -90,7 +90,7 @@ def test_what_a_standalone_node_has_stored_gets_old_versions(tmp_path: Path) -> 
     node.close()
 
 
-def test_opening_again_adopts_nothing_again(tmp_path: Path) -> None:
+def test_importing_is_idempotent(tmp_path: Path) -> None:
     fill(tmp_path)
     node = Node("a", tmp_path)
     node.call("say", "later")
@@ -133,7 +133,7 @@ def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> 
     again.close()
 
 
-def test_an_empty_clustered_log_takes_records_of_a_standalone_node(tmp_path: Path) -> None:
+def test_a_standalone_node_can_append_to_an_empty_cluster_log(tmp_path: Path) -> None:
     Node("a", tmp_path).close()
     with alone(tmp_path) as app:
         for index in range(12):
@@ -144,7 +144,7 @@ def test_an_empty_clustered_log_takes_records_of_a_standalone_node(tmp_path: Pat
     node.close()
 
 
-def test_a_directory_that_is_set_aside_is_kept(tmp_path: Path) -> None:
+def test_a_discarded_directory_is_archived(tmp_path: Path) -> None:
     assert quarantine_database(tmp_path) is None
     fill(tmp_path)
     kept = quarantine_database(tmp_path)
@@ -193,7 +193,7 @@ def test_encrypted_rows_are_adopted_and_stay_encrypted(tmp_path: Path) -> None:
     assert b"secret words" not in (tmp_path / "soma.db").read_bytes()
 
 
-def test_a_full_disk_at_the_first_opening_leaves_the_directory_as_it_was(
+def test_a_full_disk_during_import_leaves_the_directory_unchanged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fill(tmp_path)

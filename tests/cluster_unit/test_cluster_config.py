@@ -26,13 +26,13 @@ def test_derived_intervals_scale_with_the_configured_one() -> None:
     assert stated.suspicion_ms == 1_000
 
 
-def test_death_takes_a_few_heartbeats() -> None:
+def test_the_failure_timeout_must_span_several_heartbeats() -> None:
     with pytest.raises(ValueError, match=r"dead_ms \(3000\) must be at least twice"):
         ClusterConfig().adjusted({"dead_ms": 3_000})
 
 
 @pytest.mark.parametrize("heartbeat", [100, 1_000])
-def test_a_users_dead_ms_is_when_members_die(heartbeat: int) -> None:
+def test_dead_ms_sets_the_failure_timeout(heartbeat: int) -> None:
     net = cluster(3, config=ClusterConfig().adjusted({"heartbeat_ms": heartbeat, "dead_ms": 3_500}))
     net.run(2_000)
     at = net.now

@@ -13,7 +13,7 @@ from somart.backends.eventual.replica_state import SystemRows
 from somart.protocols.wire.messages import Write
 
 
-def test_a_commit_makes_one_batch_with_one_timestamp_and_a_row_of_the_core(tmp_path: Path) -> None:
+def test_a_commit_creates_one_batch_with_one_timestamp_and_a_system_row(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
     node.call("put", "notes", "k", "v")
     node.call("move", "o1", "paid")
@@ -35,7 +35,7 @@ def test_local_memory_and_failed_handlers_make_no_batch(tmp_path: Path) -> None:
     node.close()
 
 
-def test_two_nodes_converge_whatever_came_first() -> None:
+def test_two_nodes_converge_in_any_order() -> None:
     clock = ManualClock()
     a, b = Node("a", clock=clock), Node("b", clock=clock)
     for index, node in enumerate((a, b)):
@@ -52,7 +52,7 @@ def test_two_nodes_converge_whatever_came_first() -> None:
         assert node.call("trail_", 0) == ["hello 0", "hello 1"]
 
 
-def test_what_was_stored_returns_with_its_version(tmp_path: Path) -> None:
+def test_rows_and_versions_survive_a_restart(tmp_path: Path) -> None:
     node, other = Node("a", tmp_path), Node("b")
     node.call("put", "notes", "k", "v")
     node.call("put", "notes", "gone", "v")
@@ -102,7 +102,7 @@ def test_a_group_that_cannot_be_stored_leaves_no_version_behind(
     node.close()
 
 
-def test_callbacks_come_in_the_order_of_tickets_and_late_ones_at_once(tmp_path: Path) -> None:
+def test_durability_callbacks_run_in_ticket_order(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
     heard: list[str] = []
     first = node.engine.shared.record({("t", "1"): "x"})
@@ -115,7 +115,7 @@ def test_callbacks_come_in_the_order_of_tickets_and_late_ones_at_once(tmp_path: 
     node.close()
 
 
-def test_reserved_keys_travel_but_are_not_listed() -> None:
+def test_reserved_keys_are_replicated_but_not_listed() -> None:
     a, b = Node("a"), Node("b")
     a.call("put", "notes", "__sys", "x")
     a.tell(b)
@@ -125,7 +125,7 @@ def test_reserved_keys_travel_but_are_not_listed() -> None:
     assert b.replica.count("Shop.notes", segment) == 0
 
 
-def test_a_transaction_that_read_what_a_merge_changed_is_retried() -> None:
+def test_a_merge_conflicts_with_a_concurrent_reader() -> None:
     a, b = Node("a"), Node("b")
     b.call("put", "notes", "k", "remote")
     runs = []
@@ -145,7 +145,7 @@ def test_a_transaction_that_read_what_a_merge_changed_is_retried() -> None:
     assert a.call("get", "notes", "copy") == "remote"
 
 
-def test_increments_in_one_handler_are_one_increment() -> None:
+def test_increments_in_one_handler_are_coalesced() -> None:
     a, b = Node("a"), Node("b")
 
     async def body() -> None:

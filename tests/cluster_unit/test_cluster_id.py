@@ -59,7 +59,7 @@ def test_a_new_node_adopts_the_cluster_name_only_from_its_seed() -> None:
     assert new.cluster_identity.name == theirs.cluster_identity.name
 
 
-def test_clusters_whose_nodes_are_called_alike_are_two() -> None:
+def test_clusters_with_equal_node_ids_stay_separate() -> None:
     one, two = node("n1"), node("n1")
     two.cluster_identity.name = "n1-other"
     assert "belongs to the cluster" in str(shake(one, two))
@@ -76,7 +76,7 @@ def known(id: str) -> MemberState:
     return MemberState(id, f"{id}:1", "", 3, "alive", "ready", f"boot-{id}", 1)
 
 
-def test_a_member_without_a_name_takes_that_of_members_it_knows() -> None:
+def test_an_unnamed_member_adopts_the_cluster_name_of_known_peers() -> None:
     late = node("n3", record=known("n3"), known=[known("n1")])
     assert late.cluster_identity.name == ""
     stranger, member = node("x1"), node("n1")
@@ -85,7 +85,7 @@ def test_a_member_without_a_name_takes_that_of_members_it_knows() -> None:
     assert late.cluster_identity.name == member.cluster_identity.name
 
 
-def test_a_cluster_is_named_when_all_members_say_the_same() -> None:
+def test_a_cluster_is_named_when_all_members_agree() -> None:
     one = node("n1", record=known("n1"), known=[known("n2"), known("n3")])
     proposal, named = one.cluster_identity.greeting()
     assert not named
@@ -106,7 +106,7 @@ def test_a_lone_old_bootstrap_node_names_its_cluster_at_once() -> None:
     assert alone.cluster_identity.name.startswith("n1-")
 
 
-def test_only_a_fresh_bootstrap_node_is_missed_and_only_under_its_id() -> None:
+def test_only_a_wiped_bootstrap_node_with_the_same_id_is_recognized() -> None:
     member = node("n2", record=known("n2"), known=[known("n1")], cluster="ours")
     missed: list[str] = []
 

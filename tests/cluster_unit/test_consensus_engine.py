@@ -127,7 +127,7 @@ def solo(body: Callable[[Solo], Awaitable[None]], data: Path | None = None) -> N
     trio.run(main)
 
 
-def test_what_was_put_is_read() -> None:
+def test_a_read_returns_the_last_write() -> None:
     async def body(node: Solo) -> None:
         await node.call("put", "stock", "x", 5)
         assert await node.call("get", "stock", "x") == 5
@@ -138,7 +138,7 @@ def test_what_was_put_is_read() -> None:
     solo(body)
 
 
-def test_handlers_at_once_do_not_lose_each_other_s_writes() -> None:
+def test_concurrent_handlers_lose_no_writes() -> None:
     async def body(node: Solo) -> None:
         async with trio.open_nursery() as nursery:
             for _ in range(30):
@@ -149,7 +149,7 @@ def test_handlers_at_once_do_not_lose_each_other_s_writes() -> None:
     solo(body)
 
 
-def test_a_failed_handler_leaves_nothing_and_tells_why() -> None:
+def test_a_failed_handler_rolls_back_and_returns_its_error() -> None:
     async def body(node: Solo) -> None:
         with pytest.raises(SomaError, match="ZeroDivisionError"):
             await node.call("fail", "k")
@@ -197,7 +197,7 @@ def test_events_are_delivered_locally_and_through_the_log_elsewhere() -> None:
     solo(body)
 
 
-def test_a_state_machine_takes_one_edge() -> None:
+def test_only_one_concurrent_transition_succeeds() -> None:
     async def body(node: Solo) -> None:
         failed: list[SomaError] = []
 
@@ -216,7 +216,7 @@ def test_a_state_machine_takes_one_edge() -> None:
     solo(body)
 
 
-def test_everything_is_there_after_a_restart(tmp_path: Path) -> None:
+def test_data_survives_a_restart(tmp_path: Path) -> None:
     async def write(node: Solo) -> None:
         for number in range(20):
             await node.call("put", "stock", f"k{number}", number)
@@ -250,7 +250,7 @@ def test_expired_entries_are_hidden_until_the_leader_deletes_them() -> None:
     solo(body)
 
 
-def test_a_due_time_is_served_once() -> None:
+def test_a_scheduled_run_commits_once() -> None:
     async def tick(node: Solo, due: int, term: int, since: int = -1) -> str:
         token = TICK.set(Tick("t", due, term, since))
         try:
@@ -273,7 +273,7 @@ def test_a_due_time_is_served_once() -> None:
     solo(body)
 
 
-def test_a_node_whose_disk_is_full_definitely_rejects_until_there_is_space(
+def test_a_full_disk_rejects_writes_until_space_is_freed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(_: Database, changes: Changes) -> None:
@@ -304,7 +304,7 @@ def test_a_node_whose_disk_is_full_definitely_rejects_until_there_is_space(
     solo(body, tmp_path)
 
 
-def test_a_node_outside_of_any_group_definitely_rejects() -> None:
+def test_a_node_without_a_raft_group_rejects_writes() -> None:
     async def body(node: Solo) -> None:
         node.engine.log.service = None
         for name, args in (("put", ("stock", "x", 1)), ("get", ("stock", "x"))):
@@ -315,7 +315,7 @@ def test_a_node_outside_of_any_group_definitely_rejects() -> None:
     solo(body)
 
 
-def test_a_bootstrap_node_begins_its_log_when_the_disk_is_free(tmp_path: Path, monkeypatch) -> None:
+def test_bootstrap_waits_until_the_disk_is_idle(tmp_path: Path, monkeypatch) -> None:
     """Its first entry is stored synchronously, which is impossible during a group write."""
 
     async def main() -> None:

@@ -43,7 +43,7 @@ def test_an_effect_waits_for_its_cause_on_a_third_node() -> None:
 
 
 @pytest.mark.slow
-def test_each_batch_states_only_what_is_new_to_its_stream() -> None:
+def test_a_batch_carries_only_new_dependencies() -> None:
     net = causal(3)
     said: list[Any] = []
     net.watch = lambda a, b, message: said.append((a, b, message)) is None
@@ -59,7 +59,7 @@ def test_each_batch_states_only_what_is_new_to_its_stream() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
-def test_chains_of_causes_are_never_seen_broken(seed: int) -> None:
+def test_causal_chains_are_observed_in_order(seed: int) -> None:
     """Link n of a chain is written by a node that has seen link n - 1.
 
     A node that shows a link must always show all earlier ones, despite loss, partitions, crashes

@@ -66,14 +66,14 @@ def test_every_node_reads_every_key_and_holds_only_its_own() -> None:
     assert sum(len(host.held("stock")) for host in net.living) == 2 * 40
 
 
-def test_a_key_that_nobody_has_is_absent_not_an_error() -> None:
+def test_a_missing_key_is_not_an_error() -> None:
     net = stocked(3, 3)
     for host in net.living:
         assert get(net, host.id, "nothing") is None
 
 
 @pytest.mark.slow
-def test_a_write_is_read_back_at_once_where_it_was_made() -> None:
+def test_a_node_reads_its_own_writes() -> None:
     net = stocked(4, 4)
     host = net.hosts[stranger(net, "new")]
     net.watch = lambda one, other, message: False  # nothing arrives anywhere
@@ -89,7 +89,7 @@ def test_a_write_is_read_back_at_once_where_it_was_made() -> None:
 
 
 @pytest.mark.slow
-def test_a_dead_owner_is_replaced_by_the_other_one() -> None:
+def test_reads_fail_over_from_a_dead_owner() -> None:
     net = stocked(4, 40)
     net.hosts["n2"].crash()
     for id in ("n1", "n3", "n4"):
@@ -98,7 +98,7 @@ def test_a_dead_owner_is_replaced_by_the_other_one() -> None:
 
 
 @pytest.mark.slow
-def test_a_silent_owner_is_replaced_within_the_timeout() -> None:
+def test_reads_fail_over_from_an_unresponsive_owner() -> None:
     net = stocked(4, 40)
     net.watch = lambda one, other, message: one != "n2"  # receives but never responds
     assert keys(net, "n1") == sorted(f"item{n}" for n in range(40))
@@ -158,7 +158,7 @@ def missed(net: CoreNetwork, late: str, action: str, key: str, *args: object) ->
 @pytest.mark.slow
 @pytest.mark.parametrize("asker", ["stranger", "late", "other"])
 @pytest.mark.parametrize("stale", [0, 1])
-def test_lists_show_what_one_owner_has_missed(stale: int, asker: str) -> None:
+def test_scans_include_rows_that_one_owner_missed(stale: int, asker: str) -> None:
     net = stocked(4, 8)
     late, other = owners(net, "new")[stale], owners(net, "new")[1 - stale]
     host = {"stranger": stranger(net, "new"), "late": late, "other": other}[asker]
@@ -174,7 +174,7 @@ def test_lists_show_what_one_owner_has_missed(stale: int, asker: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("stale", [0, 1])
-def test_lists_do_not_show_what_one_owner_has_seen_deleted(stale: int) -> None:
+def test_scans_omit_rows_that_one_owner_has_deleted(stale: int) -> None:
     net = stocked(4, 8)
     late = owners(net, "item3")[stale]
     missed(net, late, "cut", "item3")
@@ -187,7 +187,7 @@ def test_lists_do_not_show_what_one_owner_has_seen_deleted(stale: int) -> None:
 
 
 @pytest.mark.slow
-def test_lists_join_the_increments_of_owners() -> None:
+def test_scans_merge_the_increments_of_owners() -> None:
     net = stocked(4, 8)
     net.watch = lambda one, other, message: type(message).__name__ != "Batch"
     for n, id in enumerate(owners(net, "item3")):
@@ -196,7 +196,7 @@ def test_lists_join_the_increments_of_owners() -> None:
 
 
 @pytest.mark.slow
-def test_owners_that_cannot_reach_each_other_are_both_asked() -> None:
+def test_partitioned_owners_are_both_queried() -> None:
     net = stocked(4, 8)
     first, second = owners(net, "new")
     net.cut([first], [second])
@@ -205,7 +205,7 @@ def test_owners_that_cannot_reach_each_other_are_both_asked() -> None:
     assert keys(net, stranger(net, "new")) == [*(f"item{n}" for n in range(8)), "new"]
 
 
-def test_two_nodes_that_both_hold_everything_compare_too() -> None:
+def test_scans_also_compare_two_full_replicas() -> None:
     net = cluster(2)
     net.hosts["n1"].call("put", "stock", "old", 1)
     net.run(1_000)
@@ -262,7 +262,7 @@ def test_pages_are_bounded_and_complete() -> None:
 
 
 @pytest.mark.slow
-def test_a_page_that_comes_twice_and_a_response_after_the_end_change_nothing() -> None:
+def test_duplicate_pages_and_late_responses_are_ignored() -> None:
     net = stocked(4, 40)
     net.twice = 1.0
     assert keys(net, "n1") == sorted(f"item{n}" for n in range(40))
@@ -271,7 +271,7 @@ def test_a_page_that_comes_twice_and_a_response_after_the_end_change_nothing() -
     assert net.hosts["n1"].core.reads.open == {}
 
 
-def test_a_node_that_joins_asks_those_who_have_the_data() -> None:
+def test_a_joining_node_reads_from_the_previous_owners() -> None:
     net = cluster(2)
     for n in range(10):
         net.hosts["n1"].call("put", "notes", f"k{n}", str(n))
@@ -323,7 +323,7 @@ def the_disk_refuses(net: CoreNetwork, host: Host) -> None:
 
 
 @pytest.mark.parametrize("asker", ["owner", "stranger"])
-def test_a_read_does_not_spread_what_the_disk_rejects_meanwhile(asker: str) -> None:
+def test_read_repair_does_not_spread_writes_that_failed_to_persist(asker: str) -> None:
     net = stocked(3, 8)
     key = "item3"
     host = net.hosts[owners(net, key)[0] if asker == "owner" else stranger(net, key)]
@@ -334,7 +334,7 @@ def test_a_read_does_not_spread_what_the_disk_rejects_meanwhile(asker: str) -> N
     assert [net.hosts[id].value("stock", key) for id in owners(net, key)] == [3, 3]
 
 
-def test_anti_entropy_does_not_repeat_what_the_disk_has_rejected() -> None:
+def test_anti_entropy_does_not_spread_writes_that_failed_to_persist() -> None:
     net = stocked(3, 8)
     key = "item3"
     first, second = owners(net, key)

@@ -114,7 +114,7 @@ def test_after_a_week_only_the_delta_is_sent_and_nothing_is_resurrected(
 
 
 @pytest.mark.slow
-def test_under_causal_it_fetches_the_difference_from_everybody() -> None:
+def test_a_causal_node_fetches_missed_writes_from_all_members() -> None:
     net = cluster(3, spec=CAUSAL_SHOP, config=QUICK)
     for n in range(200):
         net.living[n % 3].call("put", "notes", f"k{n}", TEXT)
@@ -173,7 +173,7 @@ def test_the_last_writes_before_an_absence_may_be_deleted_permanently() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("deleted_meanwhile", [False, True])
-def test_segments_whose_owners_were_all_taken_out_come_back_with_them(
+def test_segments_are_recovered_when_their_removed_owners_rejoin(
     deleted_meanwhile: bool,
 ) -> None:
     """The exception is when it is no longer known whether a key was deleted."""
@@ -207,7 +207,7 @@ def test_segments_whose_owners_were_all_taken_out_come_back_with_them(
 
 
 @pytest.mark.slow
-def test_own_writes_that_the_journal_gave_up_are_not_lost() -> None:
+def test_writes_truncated_from_the_journal_are_not_lost() -> None:
     net = filled(10, config=replace(QUICK, journal_batches=10))
     three = net.hosts["n3"]
     net.cut(["n3"], ["n1", "n2"])

@@ -22,7 +22,7 @@ def rate_at_rest(size: int) -> tuple[float, float]:
 
 
 @pytest.mark.slow
-def test_48_nodes_send_no_more_than_12() -> None:
+def test_traffic_per_node_does_not_grow_with_the_cluster() -> None:
     messages, weight = rate_at_rest(12)
     more, heavier = rate_at_rest(48)
     assert messages < 1.0

@@ -42,7 +42,7 @@ def test_an_after_timer_runs_once_and_only_on_the_leader() -> None:
     assert not b.after_due("t")
 
 
-def test_a_new_leader_runs_what_was_due_and_not_announced() -> None:
+def test_a_new_leader_runs_overdue_timers() -> None:
     leader = "a"
     b = TimerOwnership("b", lambda: leader)
     assert b.take_over_timers() == []
@@ -57,7 +57,7 @@ def test_a_new_leader_runs_what_was_due_and_not_announced() -> None:
     assert b.announcements() == [TimerRan("run"), TimerRan("lost")]
 
 
-def test_a_leader_that_returns_to_lead_runs_what_came_due_meanwhile() -> None:
+def test_a_reelected_leader_runs_overdue_timers() -> None:
     leader = "b"
     b = TimerOwnership("b", lambda: leader)
     assert b.take_over_timers() == []
@@ -110,7 +110,7 @@ def test_the_status_shows_members_lag_and_phase() -> None:
     assert net.hosts["n1"].core.status()["outbox"] == 0
 
 
-def test_a_single_node_is_single() -> None:
+def test_a_single_node_reports_the_single_phase() -> None:
     net = cluster(1)
     assert net.hosts["n1"].core.status()["phase"] == "single"
     net.hosts["n1"].call("put", "notes", "k", "v")

@@ -134,7 +134,7 @@ def test_one_owner_suffices_and_none_is_an_error(how):
 
 
 @pytest.mark.slow
-def test_a_scan_is_needed_for_mixed_types_and_beside_an_older_node():
+def test_mixed_types_and_older_peers_require_a_scan():
     net = stocked(40)
     host = net.living[0]
     assert search(host, latest([1])) is None

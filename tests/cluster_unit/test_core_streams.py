@@ -83,7 +83,7 @@ def test_a_batch_that_is_lost_is_resent_though_the_one_before_it_is_acknowledged
     assert not one.core.journal.batches
 
 
-def test_a_batch_leaves_when_it_is_durable_and_its_acknowledgement_too() -> None:
+def test_batches_and_acks_are_sent_only_when_durable() -> None:
     net = cluster(2)
     one, two = net.living
     one._flush = lambda life: None  # type: ignore[method-assign]  # the disk of n1 stands still

@@ -33,7 +33,7 @@ def total(net: CoreNetwork) -> int:
     return sum(net.bytes[name] for name in net.bytes if name.startswith("Sync"))
 
 
-def test_versions_know_what_they_lack() -> None:
+def test_version_comparison_detects_missing_writes() -> None:
     old, new = VersionWire((1, 0, "a")), VersionWire((1, 0, "b"))
     assert lacks(None, old)
     assert lacks(old, new)
@@ -48,7 +48,7 @@ def test_versions_know_what_they_lack() -> None:
     assert not lacks(new, more)
 
 
-def test_entries_go_both_ways_and_the_newer_one_wins() -> None:
+def test_sync_is_bidirectional_and_the_newer_entry_wins() -> None:
     net = cluster(2)
     one, two = net.living
     plant(one, [write("a", 10), write("both", 10, "old"), write("gone", 20, None)])
@@ -94,7 +94,7 @@ def test_the_traffic_of_ten_differences_among_100000_keys_is_small() -> None:
     assert total(net) < 40_000, net.bytes
 
 
-def test_pages_are_bounded_and_the_rest_follows() -> None:
+def test_sync_is_paginated() -> None:
     net = cluster(2, config=replace(ClusterConfig(), page_bytes=4_096))
     plant(net.hosts["n1"], [write(f"k{n}", n + 1, "x" * 500) for n in range(150)])
     plant(net.hosts["n2"], [write(f"j{n}", n + 1, "x" * 500) for n in range(150)])
@@ -169,7 +169,7 @@ def test_a_journal_that_is_full_leaves_the_rest_to_anti_entropy() -> None:
 
 
 @pytest.mark.slow
-def test_a_node_that_was_away_gets_only_what_it_missed() -> None:
+def test_a_returning_node_receives_only_missed_writes() -> None:
     net = cluster(3)
     for n in range(300):
         net.hosts["n1"].call("put", "notes", f"k{n}", "x" * 100)
@@ -187,7 +187,7 @@ def test_a_node_that_was_away_gets_only_what_it_missed() -> None:
 
 
 @pytest.mark.slow
-def test_a_wiped_node_is_filled_again_and_its_new_writes_count() -> None:
+def test_a_wiped_node_resyncs_and_its_new_writes_replicate() -> None:
     net = cluster(3)
     two = net.hosts["n2"]
     for n in range(20):
@@ -217,7 +217,7 @@ def test_far_future_timestamps_are_rejected_and_logged() -> None:
     assert len(net.hosts["n2"].core.journal.batches) == 1
 
 
-def test_a_clock_that_was_far_ahead_tells_when_others_take_its_writes() -> None:
+def test_clock_skew_errors_report_when_writes_will_be_accepted() -> None:
     net = cluster(2)
     one, two = net.hosts["n1"], net.hosts["n2"]
     replica = two.core.context.replica

@@ -43,7 +43,7 @@ def test_an_event_goes_to_every_linked_node_with_its_arguments() -> None:
     assert other.sent == []
 
 
-def test_the_numbers_of_a_restarted_node_continue() -> None:
+def test_event_numbers_continue_after_a_restart() -> None:
     before, after, other = Node("a~1", boot=1), Node("a~1", boot=2), Node("b~1")
     before.hub.deliver([Event("x", ())])
     after.hub.deliver([Event("y", ())])

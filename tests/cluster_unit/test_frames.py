@@ -94,7 +94,7 @@ def test_one_flipped_bit_breaks_the_mac(data: st.DataObject) -> None:
         receiver.messages()
 
 
-def test_a_frame_too_long_is_rejected_before_it_is_there() -> None:
+def test_an_oversized_frame_is_rejected_from_its_header() -> None:
     receiver = reader(most=100)
     receiver.feed(HEADER.pack(101))
     with pytest.raises(FrameError, match="frame of 101 bytes exceeds the limit of 100"):
@@ -107,7 +107,7 @@ def test_a_frame_too_long_is_rejected_before_it_is_there() -> None:
 
 @pytest.mark.parametrize("key", [None, KEY])
 @pytest.mark.parametrize("change", ["left out", "repeated", "swapped"])
-def test_frames_come_in_order_and_once(key: bytes | None, change: str) -> None:
+def test_reordered_and_replayed_frames_are_rejected(key: bytes | None, change: str) -> None:
     writer = FrameWriter(MOST, key)
     first, second, third = (writer.frame(Handled(n)) for n in range(3))
     sent = {
@@ -128,14 +128,14 @@ def test_a_mac_of_the_other_direction_is_invalid() -> None:
         receiver.messages()
 
 
-def test_an_unsealed_frame_is_no_sealed_one() -> None:
+def test_a_frame_without_a_mac_is_rejected() -> None:
     receiver = reader(KEY)
     receiver.feed(FrameWriter(MOST).frame(Handled(1)) + frame(b""))
     with pytest.raises(FrameError, match="MAC"):
         receiver.messages()
 
 
-def test_bodies_are_taken_one_by_one() -> None:
+def test_frame_bodies_are_read_one_by_one() -> None:
     receiver = FrameReader(MOST)
     receiver.feed(frame(b"one") + frame(b"") + b"\0\0")
     assert [receiver.body(), receiver.body(), receiver.body()] == [b"one", b"", None]

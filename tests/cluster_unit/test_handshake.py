@@ -64,7 +64,7 @@ def refusal(act: Callable[[], object]) -> HandshakeError:
 
 
 @pytest.mark.parametrize("secret", [SECRET, None])
-def test_both_know_each_other_in_the_end(secret: bytes | None) -> None:
+def test_a_handshake_identifies_both_peers(secret: bytes | None) -> None:
     dialler, acceptor = sides(secret, secret)
     said = shake(dialler, acceptor)
     assert len(said) == 4
@@ -73,7 +73,7 @@ def test_both_know_each_other_in_the_end(secret: bytes | None) -> None:
     assert (dialler.keys is None) == (secret is None)
 
 
-def test_keys_fit_crosswise_and_differ_between_sessions_and_directions() -> None:
+def test_session_keys_match_and_differ_by_session_and_direction() -> None:
     dialler, acceptor = sides()
     shake(dialler, acceptor)
     other = Handshake(ALICE, True, SECRET, b"e" * NONCE_BYTES, anybody)
@@ -119,7 +119,7 @@ def test_a_secret_on_one_side_only(
     assert str(refusal(lambda: shake(*sides(of_dialler, of_acceptor)))) == reason
 
 
-def test_the_acceptor_has_to_prove_itself_too() -> None:
+def test_the_acceptor_must_authenticate_too() -> None:
     dialler, acceptor = sides()
     said = shake(dialler, acceptor)
     impostor_said = shake(*sides(None, None))
@@ -129,14 +129,14 @@ def test_the_acceptor_has_to_prove_itself_too() -> None:
     assert "does not know" in str(refusal(lambda: again.receive(impostor_said[3])))
 
 
-def test_a_recorded_handshake_is_worth_nothing() -> None:
+def test_a_replayed_handshake_is_rejected() -> None:
     said = shake(*sides())
     fresh = Handshake(BOB, False, SECRET, b"b" * NONCE_BYTES, anybody)
     fresh.receive(said[0])
     assert "does not know" in str(refusal(lambda: fresh.receive(said[2])))
 
 
-def test_a_proof_cannot_be_sent_back() -> None:
+def test_a_reflected_proof_is_rejected() -> None:
     """Reflection: who does not know the secret has the acceptor's own words, and no proof."""
     victim = Handshake(BOB, False, SECRET, b"b" * NONCE_BYTES, anybody)
     said = shake(*sides())
@@ -146,7 +146,7 @@ def test_a_proof_cannot_be_sent_back() -> None:
     assert not victim.done
 
 
-def test_frames_out_of_turn_are_rejected() -> None:
+def test_out_of_order_frames_are_rejected() -> None:
     said = shake(*sides())
     for number in (1, 2, 3):
         acceptor = sides()[1]
@@ -178,7 +178,7 @@ def test_a_rejected_peer_learns_why_after_authenticating() -> None:
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(st.lists(st.binary(max_size=80), min_size=1, max_size=3), st.booleans())
-def test_garbage_never_gets_in(bodies: list[bytes], dials: bool) -> None:
+def test_garbage_is_rejected(bodies: list[bytes], dials: bool) -> None:
     side = Handshake(BOB, dials, SECRET, b"n" * NONCE_BYTES, anybody)
     side.start()
     for body in bodies:
@@ -214,7 +214,7 @@ def test_mismatches_are_reported() -> None:
     assert (difference({}, many) or "").endswith("and 6 more")
 
 
-def test_which_nodes_are_rejected() -> None:
+def test_incompatible_nodes_are_rejected() -> None:
     assert peer_rejection_reason(ALICE, BOB) is None
     assert peer_rejection_reason(ALICE, ALICE) == ITSELF
     twin = Hello("node", "alice", "i-other")

@@ -23,7 +23,7 @@ def test_a_prefix_can_be_hashed_once() -> None:
     assert fnv1a(b"bar", fnv1a(b"foo")) == fnv1a(b"foobar")
 
 
-def test_the_finaliser_is_murmurs() -> None:
+def test_the_finalizer_matches_murmur3() -> None:
     assert fmix64(0) == 0
     assert fmix64(1) == 0xB456BCFC34C2CB2C
     assert fmix64(2) == 0x3ABF2A20650683E7
@@ -39,7 +39,7 @@ def test_each_bit_of_the_input_flips_half_of_the_output() -> None:
     assert min(flipped) > 12
 
 
-def test_plain_fnv_puts_similar_keys_into_one_place_and_ours_spreads_them() -> None:
+def test_the_ring_hash_spreads_similar_keys() -> None:
     assert len({fnv1a(key.encode()) >> 52 for key in SIMILAR}) < 60
     assert len({segment_of(key) for key in SIMILAR}) > 850  # of 887 that chance would give
     quarters = [sum(segment_of(key) // 1_024 == n for key in SIMILAR) for n in range(4)]
@@ -50,16 +50,16 @@ def test_plain_fnv_puts_similar_keys_into_one_place_and_ours_spreads_them() -> N
 
 @settings(max_examples=60, deadline=None)
 @given(st.text())
-def test_every_text_has_a_segment(key: str) -> None:
+def test_every_string_maps_to_a_segment(key: str) -> None:
     assert 0 <= segment_of(key) < SEGMENTS
     assert segment_of(key) == hash64(key) // 2**52
 
 
-def test_lone_surrogates_have_one_too() -> None:
+def test_lone_surrogates_map_to_a_segment() -> None:
     assert 0 <= segment_of("\ud800") < SEGMENTS
 
 
-def test_segments_are_quick() -> None:
+def test_segment_lookup_is_fast() -> None:
     keys = [f"key-{number}" for number in range(20_000)]
     begin = time.process_time()
     for key in keys:

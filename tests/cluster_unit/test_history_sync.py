@@ -53,7 +53,7 @@ def stream(node: Node, other: Node) -> list[tuple[str, str]]:
 
 @settings(deadline=None, max_examples=25)
 @given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.tell, stream]))
-def test_all_nodes_end_with_the_same_histories(actions: list[tuple[str, str]], tell) -> None:
+def test_histories_converge(actions: list[tuple[str, str]], tell) -> None:
     clock = ManualClock()
     nodes = {name: Node(name, clock=clock) for name in NAMES}
     for number, (name, action) in enumerate(actions):
@@ -74,7 +74,7 @@ def test_all_nodes_end_with_the_same_histories(actions: list[tuple[str, str]], t
         assert len(first) <= KEEP
 
 
-def test_a_node_whose_clock_is_behind_continues_a_history_at_its_end() -> None:
+def test_history_order_survives_a_slow_clock() -> None:
     node, late = Node("a"), Node("b")
     node.clock.now += 5_000
     move(node, "o1")
@@ -84,7 +84,7 @@ def test_a_node_whose_clock_is_behind_continues_a_history_at_its_end() -> None:
     assert told == [(5_000, "paid"), (0, "sent")]
 
 
-def test_a_batch_has_one_step_and_shows_that_another_was_missed() -> None:
+def test_a_batch_reveals_a_missed_transition() -> None:
     node, other = Node("a"), Node("b")
     move(node, "o1")
     move(node, "o1")
@@ -103,7 +103,7 @@ def test_a_history_that_came_from_another_node_is_stored(tmp_path: Path) -> None
     again.close()
 
 
-def test_nodes_with_and_without_histories_understand_each_other() -> None:
+def test_nodes_with_and_without_histories_interoperate() -> None:
     node, other = Node("a"), Node("b")
     node.call("move", "o1", "paid")
     [[write]] = node.batches

@@ -188,12 +188,12 @@ class Net:
                 self.peers[to].ids.receive(sender, message)
 
 
-def test_the_bootstrap_node_counts_as_a_single_node_does() -> None:
+def test_the_bootstrap_node_allocates_sequential_ids() -> None:
     net = Net(1, Random(0))
     assert [net.peers["a"].next_id() for _ in range(20)] == list(range(1, 21))
 
 
-def test_others_get_blocks_of_the_frontier_and_a_region_of_their_own() -> None:
+def test_joining_nodes_get_id_blocks_and_their_own_region() -> None:
     net = Net(3, Random(0))
     net.settle()
     a, b, c = net.peers.values()
@@ -216,7 +216,7 @@ def test_a_node_that_is_partitioned_continues_in_its_region() -> None:
 NOW = 1_800_000_000_000
 
 
-def test_a_restored_cluster_counts_on_from_its_new_frontier() -> None:
+def test_a_restored_cluster_allocates_from_its_new_frontier() -> None:
     first = first_id_after_restore(NOW, 500, Random(0))
     net = Net(3, Random(0))
     a, b, c = net.peers.values()
@@ -242,21 +242,21 @@ def test_a_restored_cluster_counts_on_from_its_new_frontier() -> None:
 
 
 @pytest.mark.parametrize("now", [0, NOW - 1])
-def test_a_restore_with_a_clock_that_is_behind_skips_ids_all_the_same(now: int) -> None:
+def test_a_restore_skips_ids_even_with_a_slow_clock(now: int) -> None:
     highest = first_id_after_restore(NOW, 0, Random(0))
     one, other = (first_id_after_restore(now, highest, Random(seed)) for seed in (1, 2))
     assert min(one, other) > highest + 10**9
     assert abs(one - other) > 10**6
 
 
-def test_a_node_without_any_ids_says_that_it_is_joining() -> None:
+def test_a_node_without_ids_reports_that_it_is_joining() -> None:
     peer = Peer("b", ManualClock())
     assert not peer.ids.has_ids_available
     with pytest.raises(SomaError, match="still joining"):
         peer.next_id()
 
 
-def test_a_repeated_response_is_taken_once_and_a_repeated_request_gets_other_ids() -> None:
+def test_duplicate_requests_and_responses_never_reuse_ids() -> None:
     net = Net(2, Random(0))
     net.collect()
     requests = [(s, t, m) for s, t, m in net.wire if isinstance(m, IdRequest)]
@@ -290,7 +290,7 @@ def test_a_block_is_not_sent_before_it_is_stored() -> None:
     assert net.wire == []
 
 
-def test_regions_of_joiners_of_joiners_do_not_meet() -> None:
+def test_nested_id_regions_do_not_overlap() -> None:
     spans: list[tuple[int, int]] = []
     clock = ManualClock()
     giver = Peer("a", clock)
@@ -354,7 +354,7 @@ def test_a_decommissioned_node_hands_over_the_id_allocator() -> None:
     assert max(b.next_id(), c.next_id()) < REGION_FIRST
 
 
-def test_a_node_with_ids_of_its_own_pushes_the_frontier() -> None:
+def test_existing_ids_of_a_joining_node_advance_the_frontier() -> None:
     clock = ManualClock()
     net = Net(1, Random(0))
     joiner = Peer("z", clock)
@@ -387,7 +387,7 @@ def test_a_full_disk_does_not_set_the_region_back() -> None:
 @settings(max_examples=60, deadline=None)
 @given(st.integers(0, 1 << 30), st.integers(2, 5))
 @example(16827515, 2)  # a block came after a full disk: stored without the end of the one before
-def test_no_id_is_ever_given_out_twice(seed: int, count: int) -> None:
+def test_no_id_is_allocated_twice(seed: int, count: int) -> None:
     rng = Random(seed)
     net = Net(count, rng)
     durable: list[int] = []
@@ -421,7 +421,7 @@ def test_no_id_is_ever_given_out_twice(seed: int, count: int) -> None:
 
 
 @pytest.mark.slow
-def test_an_engine_counts_on_after_a_restart(tmp_path: Path) -> None:
+def test_ids_continue_after_a_restart(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
     node.engine.shared.ids.found()
     assert [node.call("fresh") for _ in range(70)] == list(range(1, 71))

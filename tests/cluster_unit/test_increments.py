@@ -69,7 +69,7 @@ def on_node(spec: ProgramSpec) -> App:
     return app
 
 
-def test_increments_do_what_the_source_says(spec: ProgramSpec, tmp_path: Path) -> None:
+def test_increments_match_read_modify_write(spec: ProgramSpec, tmp_path: Path) -> None:
     plain = compiled(SOURCE.read_text("utf-8").replace("eventual", "strong"), tmp_path)
     expected = list(outcomes(App(plain, StandaloneEngine())))
     assert list(outcomes(App(spec, StandaloneEngine()))) == expected

@@ -71,7 +71,7 @@ def talk(sent: list[Message], pieces: bool, config: ClusterConfig) -> tuple[list
     return found, trio.run(run)
 
 
-def test_a_heartbeat_overtakes_and_nothing_else_does() -> None:
+def test_only_heartbeats_overtake_a_large_message() -> None:
     sent = [LARGE, AFTER, BEAT, Alive(1, "a", [])]
     found, reason = talk(sent, pieces=True, config=ClusterConfig())
     assert (found, reason) == ([BEAT, Alive(1, "a", []), LARGE, AFTER], "")
@@ -82,7 +82,7 @@ def test_older_peers_get_one_frame() -> None:
     assert talk(sent, pieces=False, config=ClusterConfig()) == (sent, "")
 
 
-def test_one_message_may_be_larger_than_all_that_may_wait() -> None:
+def test_one_message_may_exceed_the_queue_limit() -> None:
     config = ClusterConfig(queue_bytes=1024 * 1024, frame_bytes=PIECE_BYTES * 2)
     assert talk([LARGE, AFTER, BEAT], pieces=True, config=config)[1] == ""
     found, reason = talk([LARGE, LARGE, AFTER], pieces=True, config=config)

@@ -64,7 +64,7 @@ def test_a_cell_without_scale_runs_its_blocks_on_every_node() -> None:
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "causal"])
-def test_without_consensus_the_lowest_live_id_runs_them(consistency: str) -> None:
+def test_without_consensus_the_lowest_live_id_runs_timers(consistency: str) -> None:
     node = Node()
     assert node.gate.judge(timer("every", consistency), None) == RUN
     node.leader = "0"
@@ -94,7 +94,7 @@ def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
     assert node.gate.judge(block, None).run
 
 
-def test_ticks_lie_on_a_grid_and_each_due_time_is_served_once() -> None:
+def test_ticks_are_aligned_and_each_runs_once() -> None:
     node = Node()
     block = timer("every", "strong")
     node.ticks["Made._every_1"] = (1_000_000, 4)
@@ -106,7 +106,7 @@ def test_ticks_lie_on_a_grid_and_each_due_time_is_served_once() -> None:
     assert (second.tick.due, second.tick.since, second.then) == (1_001_000, 1_000_000, 750)
 
 
-def test_leaders_whose_clocks_differ_mean_the_same_due_times() -> None:
+def test_leaders_with_skewed_clocks_agree_on_due_times() -> None:
     old, new = Node(), Node()
     old.clock.now, new.clock.now = 1_000_010, 1_000_900
     old.ticks["Made._every_1"] = new.ticks["Made._every_1"] = (999_000, 3)
@@ -125,7 +125,7 @@ def test_the_last_missed_run_of_a_rare_schedule_is_caught_up_however_late() -> N
     assert next_due(10 * hour + 7, 10 * hour + 8, hourly) == 11 * hour
 
 
-def test_leaders_agree_on_times_of_the_calendar() -> None:
+def test_leaders_agree_on_calendar_times() -> None:
     def due(text: str) -> int:
         return int(datetime.fromisoformat(text).timestamp() * 1000)
 

@@ -51,7 +51,7 @@ def test_a_star_of_joins_becomes_a_full_mesh(size: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_any_topology_of_seeds_will_do(seed: int) -> None:
+def test_any_seed_topology_forms_a_cluster(seed: int) -> None:
     """A chain, given in any order: each knows its neighbour, which may not run yet."""
     net = TinyNetwork(seed)
     order = list(range(1, 7))
@@ -73,7 +73,7 @@ def test_a_seed_serves_before_anyone_has_joined_and_may_name_itself() -> None:
     assert place.dialling == {"n9:1"}
 
 
-def test_another_name_of_the_seed_is_dialled_once() -> None:
+def test_an_alias_of_the_seed_is_dialed_once() -> None:
     net = TinyNetwork()
     first = net.start("n1", founder=True)
     net.places["alias:1"] = first
@@ -86,7 +86,7 @@ def test_another_name_of_the_seed_is_dialled_once() -> None:
     assert second.dialling == {"alias:1", "n1:1"}
 
 
-def test_a_new_node_is_joining_until_it_says_ready() -> None:
+def test_a_new_node_is_joining_until_it_reports_ready() -> None:
     net = cluster(3)
     joiner = net.places["n2:1"]
     assert joiner.node is not None
@@ -107,7 +107,7 @@ def test_a_new_node_is_joining_until_it_says_ready() -> None:
 
 
 @pytest.mark.parametrize("size", [2, 3, 5, 7])
-def test_a_killed_node_is_dead_in_time_and_keeps_its_segments(size: int) -> None:
+def test_a_killed_node_is_detected_in_time_and_keeps_its_segments(size: int) -> None:
     net = cluster(size)
     net.run(7_000)
     victim, at = net.places["n2:1"], net.now
@@ -125,7 +125,7 @@ def test_a_killed_node_is_dead_in_time_and_keeps_its_segments(size: int) -> None
         assert place.node.count_reachable() == (size, size - 1)
 
 
-def test_the_next_lowest_takes_over() -> None:
+def test_the_next_lowest_id_becomes_leader() -> None:
     net = cluster(3)
     net.kill(net.places["n1:1"])
     net.run(25_000)
@@ -133,7 +133,7 @@ def test_the_next_lowest_takes_over() -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_stopped_process_is_dead_not_sooner_and_hardly_later(seed: int) -> None:
+def test_a_suspended_node_is_declared_dead_at_the_timeout(seed: int) -> None:
     """SIGSTOP: its links stay up, so that only probes tell."""
     net = cluster(4, seed)
     net.run(net.rng.randrange(10_000))
@@ -147,7 +147,7 @@ def test_a_stopped_process_is_dead_not_sooner_and_hardly_later(seed: int) -> Non
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_pause_of_twenty_seconds_is_refuted_and_blames_nobody(seed: int) -> None:
+def test_a_paused_node_refutes_its_death_and_suspects_no_peer(seed: int) -> None:
     net = cluster(5, seed)
     net.run(10_000)
     paused = net.places["n3:1"]
@@ -209,7 +209,7 @@ def test_without_any_path_back_a_node_is_dead() -> None:
 
 
 @pytest.mark.parametrize(("size", "split"), [(2, 1), (3, 1), (5, 2), (7, 3), (6, 3)])
-def test_partitions_are_seen_and_heal(size: int, split: int) -> None:
+def test_partitions_are_detected_and_heal(size: int, split: int) -> None:
     net = cluster(size)
     places = list(net.places.values())
     one, other = places[:split], places[split:]
@@ -242,7 +242,7 @@ def test_a_partial_partition_marks_no_node_dead() -> None:
     net.run(10_000, until=net.formed)
 
 
-def test_news_crosses_a_partial_partition() -> None:
+def test_gossip_crosses_a_partial_partition() -> None:
     net = cluster(4)
     net.cut([net.places["n1:1"]], [net.places["n4:1"]])
     net.run(10_000)
@@ -281,7 +281,7 @@ def test_leaving_permanently_takes_the_segments_out_of_the_ring() -> None:
         assert place.of(RingChanged)[-1][1] == RingChanged(("n1", "n2", "n3"), ("n1", "n2"))
 
 
-def test_the_dead_are_forgotten_where_most_are_alive_and_join_again() -> None:
+def test_a_majority_removes_dead_members_and_they_can_rejoin() -> None:
     net = cluster(3, config=SHORT)
     victim = net.places["n3:1"]
     net.do(victim, victim.life, lambda node: node.ready())
@@ -303,7 +303,7 @@ def test_the_dead_are_forgotten_where_most_are_alive_and_join_again() -> None:
     assert victim.record.ring == "joining"  # it was ready in its previous epoch
 
 
-def test_time_until_removal_begins_again_with_each_absence() -> None:
+def test_the_removal_timeout_restarts_with_each_outage() -> None:
     net = cluster(3, config=SHORT)
     victim = net.places["n3:1"]
     net.kill(victim)
@@ -337,7 +337,7 @@ def test_the_minority_of_a_long_partition_removes_no_member(size: int, split: in
         assert place.node.me.ring == ("ready" if place in greater else "joining")
 
 
-def test_an_operator_removes_the_dead_only() -> None:
+def test_only_dead_members_can_be_removed() -> None:
     net = cluster(3)
     node = net.places["n1:1"].node
     assert node is not None

@@ -39,7 +39,7 @@ def test_a_restarted_node_rejoins(after: int, wipe: bool) -> None:
     assert net.formed()
 
 
-def test_a_bootstrap_node_that_lost_its_data_is_given_them_by_those_who_dial_it() -> None:
+def test_a_wiped_bootstrap_node_resyncs_from_inbound_peers() -> None:
     net = cluster(3)
     founder = net.places["n1:1"]
     net.run(5_000)
@@ -106,7 +106,7 @@ def test_another_node_at_the_same_address_is_another_member() -> None:
     assert net.places["n1:1"].node.ring.ids == ("n1", "n2", "n3", "x1")
 
 
-def test_rolling_restarts_lose_nobody() -> None:
+def test_rolling_restarts_lose_no_member() -> None:
     net = cluster(5)
     for number in range(1, 6):
         net.leave(net.places[f"n{number}:1"])
@@ -129,7 +129,7 @@ def test_a_late_message_of_an_earlier_epoch_is_refuted() -> None:
     assert not place.node.superseded
 
 
-def test_identity_is_given_out_before_it_is_used() -> None:
+def test_identity_is_persisted_before_use() -> None:
     net = TinyNetwork()
     place = net.start("n1", founder=True)
     assert place.changes[0][1] == OwnRecordChanged(place.node.me) if place.node else False
@@ -185,7 +185,7 @@ def test_a_restart_is_admitted_while_the_previous_epochs_link_is_up() -> None:
         assert not place.of(MemberDied)
 
 
-def test_of_two_processes_that_met_late_the_earlier_one_stops() -> None:
+def test_the_older_of_two_duplicate_processes_stops() -> None:
     """A double was let in on the other side of a partition."""
     net = cluster(4)
     net.run(5_000)

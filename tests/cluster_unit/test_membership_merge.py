@@ -127,7 +127,7 @@ def test_digest_and_views_follow_the_table(news: list[MemberState]) -> None:
     assert table.live() == tuple(s.id for s in table.states() if in_ring(s) and is_live(s))
 
 
-def test_digests_tell_states_apart_but_forget_the_removed() -> None:
+def test_digests_distinguish_states_and_ignore_removed_members() -> None:
     state = MemberState("n", "a:1", "", 1, "alive", "ready", "b", 1, 0)
     worse = MemberState("n", "a:1", "", 1, "suspect", "ready", "b", 1, 0)
     gone = MemberState("n", "a:1", "", 1, "removed", "ready", "b", 1, 1)
@@ -135,7 +135,7 @@ def test_digests_tell_states_apart_but_forget_the_removed() -> None:
     assert state_digest(gone) == 0
 
 
-def test_a_full_table_forgets_who_was_removed_longest_ago_and_nobody_else() -> None:
+def test_a_full_table_evicts_the_oldest_removed_member() -> None:
     table = MemberTable(2)
     gone = MemberState("gone", "a:1", "", 1, "removed", "ready", "", 1, 1)
     assert table.put(gone, 0) is not None
@@ -157,7 +157,7 @@ def test_unknown_statuses_are_ignored() -> None:
     assert _others(node) == []
 
 
-def test_a_flood_of_members_is_bounded_and_noted_once() -> None:
+def test_a_flood_of_members_is_bounded_and_logged_once() -> None:
     record = MemberState("z", "z:1", "", 0, "alive", "ready")
     config = ClusterConfig(members_most=10)
     node = Membership(record, config, _Still(), Random(1))
@@ -168,7 +168,7 @@ def test_a_flood_of_members_is_bounded_and_noted_once() -> None:
     assert sum("too many members" in str(output) for output in outputs) == 1
 
 
-def test_messages_are_bounded_whatever_there_is_to_tell() -> None:
+def test_gossip_messages_are_bounded() -> None:
     node = _node(1)
     many = [MemberState(f"n{n}", f"n{n}:1", "", 1, "alive", "ready", "", 1) for n in range(150)]
     node.link_up("n1")

@@ -10,7 +10,7 @@ from somart.cluster.membership.member_table import MemberDied, MemberSuspected
 pytestmark = pytest.mark.slow
 
 
-def test_fifty_nodes_form_rest_lose_one_and_heal() -> None:
+def test_fifty_nodes_converge_and_recover_from_a_failure() -> None:
     net = cluster(50)
     assert net.formed_after < 1_000
     assert max(place.sent.total() for place in net.running) < 400

@@ -67,7 +67,7 @@ def _run(node: Membership, clock: _Clock, ms: int) -> None:
     clock.now = end
 
 
-def test_a_probe_is_answered_with_its_number() -> None:
+def test_a_probe_ack_has_the_same_sequence_number() -> None:
     node, _ = _alone(_other("a"))
     node.receive("a", Heartbeat(77, []))
     assert _answers(node, "a") == [(77, "me")]
@@ -90,7 +90,7 @@ def test_indirect_probes_are_bounded() -> None:
     assert len(_sent(node, "b")) == 256
 
 
-def test_a_member_presumed_dead_is_told_its_status_and_ours() -> None:
+def test_a_member_presumed_dead_is_notified() -> None:
     node, clock = _alone(_other("a", "dead"))
     clock.now += ClusterConfig().gossip_ms  # it was informed when it introduced itself
     node.receive("a", Gossip([]))
@@ -104,7 +104,7 @@ def test_a_member_presumed_dead_is_told_its_status_and_ours() -> None:
     assert node.live() == ("a", "me")
 
 
-def test_a_gossip_of_my_death_is_refuted_by_a_new_incarnation() -> None:
+def test_a_node_refutes_its_death_with_a_new_incarnation() -> None:
     node, _ = _alone(_other("a"))
     rumour = node.me
     for status in ("suspect", "dead", "left"):
@@ -136,7 +136,7 @@ def test_a_paused_node_suspects_no_member_for_missed_heartbeats() -> None:
     assert not [change for change in changes if isinstance(change, MemberSuspected)]
 
 
-def test_a_node_that_slept_gives_suspects_their_time() -> None:
+def test_a_pause_extends_suspicion_timeouts() -> None:
     node, clock = _alone(_other("a"), _other("b", "suspect"))
     clock.now += 60_000
     node.tick()
@@ -177,7 +177,7 @@ def test_a_silent_link_is_dropped_with_its_member() -> None:
     assert Undial("a:1") in node.take()[0]
 
 
-def test_a_superseded_node_is_silent_and_does_not_say_that_its_id_left() -> None:
+def test_a_superseded_node_does_not_announce_a_leave() -> None:
     node, clock = _alone(_other("a"))
     for incarnation in (2, 9):
         rival = MemberState("me", "x:1", "", incarnation, "alive", "ready", "rival", 1, 0)
@@ -190,7 +190,7 @@ def test_a_superseded_node_is_silent_and_does_not_say_that_its_id_left() -> None
     assert node.take() == ([], [])
 
 
-def test_a_leaving_node_says_goodbye_once_and_then_nothing() -> None:
+def test_a_leaving_node_announces_it_once() -> None:
     node, clock = _alone(_other("a"), _other("b"))
     node.leave()
     outputs, _ = node.take()
@@ -203,7 +203,7 @@ def test_a_leaving_node_says_goodbye_once_and_then_nothing() -> None:
     assert node.take() == ([], [])
 
 
-def test_a_dead_member_is_periodically_told_of_its_status() -> None:
+def test_a_dead_member_is_notified_periodically() -> None:
     node, clock = _alone(_other("a"))
     node.receive("a", Gossip([_other("a", "suspect")]))
     told = []

@@ -55,7 +55,7 @@ def test_an_id_is_on_disk_before_it_is_used(
     assert names[-1] == ID_FILE, "and has the name then"
 
 
-def test_a_given_id_need_not_be_given_again(tmp_path: Path) -> None:
+def test_an_explicit_id_is_persisted(tmp_path: Path) -> None:
     assert node_id(tmp_path, "east-1", NOW) == "east-1"
     assert node_id(tmp_path, None, NOW) == "east-1"
     assert (tmp_path / ID_FILE).read_text() == "east-1\n"
@@ -78,7 +78,7 @@ def test_generated_ids_are_unique_and_ordered_by_creation(tmp_path: Path) -> Non
     assert all(founder < other for other in others), "the lowest id leads"
 
 
-def test_an_id_that_cannot_be_read_is_not_made_again(tmp_path: Path) -> None:
+def test_an_unreadable_id_is_not_regenerated(tmp_path: Path) -> None:
     (tmp_path / ID_FILE).mkdir()
     with pytest.raises(BootError, match="cannot read"):
         node_id(tmp_path, None, NOW)

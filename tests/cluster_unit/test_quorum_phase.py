@@ -59,7 +59,7 @@ def test_losing_a_minority_is_tolerated_and_losing_a_majority_is_not() -> None:
     assert group.look() == "recovering"
 
 
-def test_a_request_from_before_a_partition_proves_nothing_after_it() -> None:
+def test_a_read_index_from_before_a_partition_is_ignored() -> None:
     group = Group("a", "b", "c")
     group.look()
     group.heard = {"a"}

@@ -118,7 +118,7 @@ def test_a_count_needs_no_keys_until_something_was_written() -> None:
     assert owners.asked == ["count", "count"]  # of the values and of the log
 
 
-def test_keys_alone_do_not_stand_for_values() -> None:
+def test_cached_keys_do_not_satisfy_a_read_of_values() -> None:
     node, owner, _ = pair()
     owner.call("put", "stock", "a", 7)
 
@@ -143,7 +143,7 @@ def test_an_unresponsive_owner_is_an_error_and_nothing_is_written() -> None:
     assert inside(node, lambda slot: slot.get("x")) is None
 
 
-def test_an_increment_continues_top_of_what_the_owners_have() -> None:
+def test_an_increment_applies_to_the_value_of_the_owners() -> None:
     node, owner, _ = pair()
     owner.call("put", "stock", "k", 10)
     node.call("add", "stock", "k", 5)
@@ -152,7 +152,7 @@ def test_an_increment_continues_top_of_what_the_owners_have() -> None:
     assert owner.call("get", "stock", "k") == 16
 
 
-def test_increments_to_keys_that_were_given_away_are_counted_on(tmp_path: Path) -> None:
+def test_increments_continue_after_a_key_is_handed_off(tmp_path: Path) -> None:
     node, owner, owners = pair(tmp_path)
     owner.call("put", "stock", "k", 10)
     stale = owner.replica.writes_of(STOCK, ["k"])
@@ -173,7 +173,7 @@ def test_increments_to_keys_that_were_given_away_are_counted_on(tmp_path: Path) 
     node.close()
 
 
-def test_a_response_that_comes_later_is_waited_for() -> None:
+def test_a_handler_waits_for_a_delayed_response() -> None:
     node, owner, owners = pair()
     owner.call("put", "stock", "k", 5)
     waiting: list[Callable[[], None]] = []
@@ -200,7 +200,7 @@ def test_a_response_that_comes_later_is_waited_for() -> None:
     assert trio.run(main) == [5]
 
 
-def test_a_slot_that_is_not_sharded_is_read_here() -> None:
+def test_an_unsharded_slot_is_read_locally() -> None:
     node, _, owners = pair()
     node.call("put", "notes", "k", "v")
     assert node.call("get", "notes", "k") == "v"

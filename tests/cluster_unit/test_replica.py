@@ -31,7 +31,7 @@ def send(sender: Node, receiver: Node, table: str, *keys: str) -> MergeResult:
     return receiver.replica.merge(msgspec.msgpack.decode(wire, type=list[Write]))
 
 
-def test_which_tables_are_replicated_and_where() -> None:
+def test_table_placement() -> None:
     node = Node("a")
     tables = node.replica.tables
     assert "Shop.mine" not in tables
@@ -58,7 +58,7 @@ def test_digests_follow_every_change_and_vanish_with_the_last_key() -> None:
     assert node.replica.segments(NOTES) == []
 
 
-def test_merging_again_does_nothing_and_says_who_is_stale() -> None:
+def test_merging_is_idempotent_and_reports_stale_senders() -> None:
     a, b = two()
     a.call("put", "notes", "k", "old")
     assert send(a, b, NOTES, "k").applied == 1
@@ -71,7 +71,7 @@ def test_merging_again_does_nothing_and_says_who_is_stale() -> None:
     assert a.call("get", "notes", "k") == "new"
 
 
-def test_increments_that_cross_are_joined_and_both_sides_are_told() -> None:
+def test_concurrent_increments_are_merged_on_both_sides() -> None:
     a, b = two()
     a.call("add", "stock", "k", 5)
     b.call("add", "stock", "k", 7)
@@ -88,7 +88,7 @@ def test_increments_that_cross_are_joined_and_both_sides_are_told() -> None:
     assert [n.call("get", "stock", "k") for n in (a, b)] == [1, 1]
 
 
-def test_an_increment_of_something_else_than_an_int_is_a_write() -> None:
+def test_an_increment_of_a_non_int_is_a_plain_write() -> None:
     a, b = two()
     a.call("add", "hits", "k", 1.5)
     version = a.replica.version("Shop.hits", "k")
@@ -190,7 +190,7 @@ def test_records_join_in_the_order_of_their_timestamps() -> None:
     assert heard == b.call("trail_", 0) == ["a0", "b0", "a1", "b1", "a2", "b2"]
 
 
-def test_rows_of_the_core_are_stored_with_what_is_merged(tmp_path: Path) -> None:
+def test_system_rows_are_stored_atomically_with_a_merge(tmp_path: Path) -> None:
     a, b = Node("a"), Node("b", tmp_path)
     a.call("put", "notes", "k", "v")
     heard: list[bool] = []
@@ -217,7 +217,7 @@ Steps = st.lists(
 @pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(Steps)
-def test_nodes_that_have_heard_of_everything_are_equal(
+def test_replicas_converge_after_receiving_all_writes(
     steps: list[tuple[int, str, str, int]],
 ) -> None:
     clock = ManualClock()
@@ -262,7 +262,7 @@ def test_an_increment_after_tombstone_collection_is_not_deleted_again(tmp_path: 
 # --- digests of what is shown --------------------------------------------------------------------
 
 
-def test_digests_of_what_is_shown_leave_deletions_out(tmp_path: Path) -> None:
+def test_digests_of_visible_rows_exclude_tombstones(tmp_path: Path) -> None:
     def of_entries(node: Node) -> dict[int, int]:
         found: dict[int, int] = {}
         for key in [f"k{n}" for n in range(30)]:

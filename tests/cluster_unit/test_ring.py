@@ -45,7 +45,7 @@ def test_the_mixed_ring_is_balanced() -> None:
 
 
 @pytest.mark.slow
-def test_two_hundred_members_hold_like_shares() -> None:
+def test_two_hundred_members_own_similar_shares() -> None:
     shares = list(HashRing(f"node-{n}" for n in range(200)).shares(3).values())
     assert mean(shares) == pytest.approx(3 / 200)
     assert stdev(shares) < 0.15 * mean(shares)
@@ -53,7 +53,7 @@ def test_two_hundred_members_hold_like_shares() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [3, 10, 50])
-def test_a_new_node_takes_its_share_and_a_leaver_gives_it_back(size: int) -> None:
+def test_joining_and_leaving_move_a_proportional_share(size: int) -> None:
     moved: list[int] = []
     for trial in range(12):
         ids = [f"t{trial}-n{number}:8082" for number in range(size + 1)]
@@ -67,7 +67,7 @@ def test_a_new_node_takes_its_share_and_a_leaver_gives_it_back(size: int) -> Non
     assert all(0.7 * share < each < 1.35 * share for each in moved)
 
 
-def test_copies_move_by_shares_too() -> None:
+def test_replicas_move_proportionally() -> None:
     before, after = HashRing(THREE), HashRing([*THREE, "n4:8082"])
     assert len(before.moved(after, 2)) == pytest.approx(SEGMENTS * 2 / 4, rel=0.15)
 
@@ -75,9 +75,7 @@ def test_copies_move_by_shares_too() -> None:
 @pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(IDS, st.integers(1, 4))
-def test_owners_are_distinct_members_and_as_many_as_there_can_be(
-    ids: list[str], copies: int
-) -> None:
+def test_owners_are_distinct_and_complete(ids: list[str], copies: int) -> None:
     ring = HashRing(ids, 16)
     for segment in range(0, SEGMENTS, 97):
         owners = ring.owners(segment, copies)

@@ -62,7 +62,7 @@ class World:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-def test_rows_on_disk_are_those_that_would_be_in_memory(seed: int, tmp_path: Path) -> None:
+def test_replicas_on_disk_match_those_in_memory(seed: int, tmp_path: Path) -> None:
     worlds = [World(tmp_path / str(cache), cache) for cache in (NO_CACHE, limits.CACHE_BYTES)]
     rngs = [Random(seed), Random(seed)]
     for number in range(60):

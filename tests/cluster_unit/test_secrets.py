@@ -43,7 +43,7 @@ def meet(dialler: bytes, acceptor: bytes) -> bool:
     return True
 
 
-def test_neighbours_in_each_step_know_each_other() -> None:
+def test_adjacent_steps_of_a_secret_rotation_are_compatible() -> None:
     steps = [OLD, BOTH_OLD, BOTH_NEW, NEW]
     for before, after in pairwise(steps):
         assert meet(before, after)
@@ -52,12 +52,12 @@ def test_neighbours_in_each_step_know_each_other() -> None:
     assert not meet(NEW, BOTH_OLD[:22])
 
 
-def test_a_secret_of_several_lines_is_one() -> None:
+def test_a_multiline_secret_is_one_secret() -> None:
     assert parse_secrets(b"one\ntwo\n") == (b"one\ntwo",)
     assert parse_secrets(b"") == ()
 
 
-def test_the_file_is_read_again_when_it_is_another_one(tmp_path: Path) -> None:
+def test_a_replaced_secret_file_is_reloaded(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     file.write_bytes(OLD)
     secrets = SecretFile(file, 16)
@@ -81,7 +81,7 @@ def test_the_file_is_read_again_when_it_is_another_one(tmp_path: Path) -> None:
         ("a:9090,b:8080", "a", ("a:9090", "b:8080")),
     ],
 )
-def test_the_first_of_all_bootstraps_the_cluster(
+def test_the_first_seed_bootstraps_the_cluster(
     seeds: str, own: str, joined: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from somart.node.options import make_parser, options_of

@@ -58,7 +58,7 @@ def test_a_fourth_node_takes_its_share_while_reads_and_writes_continue() -> None
     assert sum(len(host.held("stock")) for host in net.living) == 2 * written
 
 
-def test_a_joining_node_is_not_ready_before_what_it_fetched_is_durable() -> None:
+def test_a_joining_node_is_ready_only_when_fetched_data_is_durable() -> None:
     net = stocked(2, 10)
     late = net.add("n3", "n1")
     late._flush = lambda life: None  # type: ignore[method-assign]  # from now on the disk stands
@@ -159,7 +159,7 @@ def test_a_newly_owned_segment_is_not_dropped() -> None:
 
 
 @pytest.mark.slow
-def test_nothing_is_dropped_while_an_owner_that_is_there_has_not_confirmed() -> None:
+def test_nothing_is_dropped_until_all_live_owners_confirm() -> None:
     net = stocked(3, 60)
     before = {host.id: host.held("stock") for host in net.living}
     net.watch = lambda one, other, message: not (
@@ -279,7 +279,7 @@ def test_a_removed_member_rejoins_as_new_and_resurrects_nothing() -> None:
 
 
 @pytest.mark.slow
-def test_a_member_that_was_removed_while_it_ran_starts_again_too() -> None:
+def test_a_member_removed_while_running_rejoins() -> None:
     net = cluster(3, config=QUICK)
     net.hosts["n1"].call("put", "notes", "k", "v")
     net.run(1_000)

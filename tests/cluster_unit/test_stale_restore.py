@@ -78,7 +78,7 @@ def test_later_deletions_stay_and_unique_data_is_kept() -> None:
     assert two.held("notes") == one.held("notes") == {"own": "y"}
 
 
-def test_a_restart_continues_under_the_same_name_and_says_nothing() -> None:
+def test_a_normal_restart_is_not_mistaken_for_a_restore() -> None:
     net = cluster(3, spec=LEDGER)
     two = net.hosts["n2"]
     two.call("add", "stock", "k", 1)
@@ -95,7 +95,7 @@ def test_a_restart_continues_under_the_same_name_and_says_nothing() -> None:
 
 @pytest.mark.parametrize("name", ["n1", "n2"])
 @pytest.mark.parametrize("alone", [False, True])
-def test_ids_of_an_older_copy_do_not_come_again(name: str, alone: bool) -> None:
+def test_a_stale_restore_does_not_reuse_ids(name: str, alone: bool) -> None:
     """Tested for the allocator and for another node."""
     net = cluster(3, spec=LEDGER)
     net.run(3_000)
@@ -120,7 +120,7 @@ def test_ids_of_an_older_copy_do_not_come_again(name: str, alone: bool) -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_bootstrap_node_without_its_disk_hands_out_ids_where_it_had_left_off(seed: int) -> None:
+def test_a_wiped_bootstrap_node_continues_its_ids(seed: int) -> None:
     net = cluster(3, seed, LEDGER)
     net.run(3_000)
     found = ids_of(*net.living, each=50)

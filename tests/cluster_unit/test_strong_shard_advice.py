@@ -12,7 +12,9 @@ from somac.cli import run_command
     ("consistency", "told"),
     [("consistency: strong", True), ("", True), ("consistency: eventual", False)],
 )
-def test_a_strong_shard_is_said_to_need_postgresql(tmp_path, capsys, command, consistency, told):
+def test_a_strong_shard_is_reported_to_need_postgresql(
+    tmp_path, capsys, command, consistency, told
+):
     file = tmp_path / "app.cell"
     memory = "memory { rows: Map<String, Int> [persistent] }"
     file.write_text(f"cell A {{ {memory} scale {{ replicas: 3 shard: rows {consistency} }} }}")

@@ -31,7 +31,7 @@ def test_due_tasks_run_in_order_unless_cancelled(plan: list[tuple[int, bool]], n
     assert agenda.first == min((at for at, _ in left if at > now), default=NEVER)
 
 
-def test_a_closed_agenda_runs_nothing() -> None:
+def test_a_closed_queue_runs_nothing() -> None:
     agenda, ran = TimerQueue(), list[int]()
     agenda.add(1, partial(ran.append, 1))
     agenda.close()
@@ -40,7 +40,7 @@ def test_a_closed_agenda_runs_nothing() -> None:
     assert (ran, agenda.first) == ([], NEVER)
 
 
-def test_an_idle_core_asks_none_of_its_parts() -> None:
+def test_an_idle_core_polls_no_component() -> None:
     core = cluster(2).living[0].core
     core.take()
     entered: set[str] = set()

@@ -84,7 +84,7 @@ def test_strong_bytes_are_counted() -> None:
     solo(body)
 
 
-def test_replicated_bytes_are_counted_before_anything_is_kept(
+def test_replicated_bytes_are_checked_before_the_commit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "REPLICATED_BYTES", 2**20)
@@ -102,7 +102,7 @@ def test_replicated_bytes_are_counted_before_anything_is_kept(
 
 
 @pytest.mark.usefixtures("bank")
-def test_a_leader_sends_heartbeats_while_it_applies_much() -> None:
+def test_a_leader_sends_heartbeats_during_a_large_apply() -> None:
     async def body(node: Solo) -> None:
         said = node.shell.said
         service = node.engine.log.service

@@ -77,7 +77,7 @@ def test_no_concurrent_increment_is_lost(adds: list[tuple[int, int]]) -> None:
         assert reduce(merge, order).value == 100 + sum(amount for _, amount in adds)
 
 
-def test_a_later_write_replaces_the_value_with_what_was_added_to_it() -> None:
+def test_a_later_write_overrides_earlier_increments() -> None:
     start = KeyState(Version(HlcTimestamp(1, 0, "a")), 10)
     added = increment(start, "b", 5)
     written = KeyState(Version(HlcTimestamp(2, 0, "a")), 3)
@@ -85,7 +85,7 @@ def test_a_later_write_replaces_the_value_with_what_was_added_to_it() -> None:
     assert merge(increment(written, "b", 1), added).value == 4
 
 
-def test_a_deleted_key_counts_from_nothing_again() -> None:
+def test_a_deleted_counter_restarts_from_zero() -> None:
     deleted = KeyState(Version(HlcTimestamp(4, 0, "a")))
     one, two = increment(deleted, "a", 2), increment(deleted, "b", 3)
     assert merge(one, two).value == 5
@@ -99,14 +99,14 @@ def test_concurrent_first_increments_count_the_default_once() -> None:
     assert merge(one, increment(NEVER, "b", 3, 20)).value == 25
 
 
-def test_values_of_any_kind_are_carried() -> None:
+def test_versions_support_all_value_types() -> None:
     text = KeyState(Version(HlcTimestamp(1, 0, "a")), "x")
     assert merge(NEVER, text) == merge(text, NEVER) == text
     gone = KeyState(Version(HlcTimestamp(1, 0, "a")), ABSENT)
     assert merge(gone, text) == merge(text, gone) == text
 
 
-def test_more_increments_of_a_node_know_its_earlier_ones() -> None:
+def test_later_increments_cover_earlier_ones_of_the_same_node() -> None:
     assert merge_increments({"a": (2, 5)}, {"a": (1, 9), "b": (1, 1)}) == {"a": (2, 5), "b": (1, 1)}
     assert merge_increments(None, None) is None
 
@@ -117,7 +117,9 @@ def test_more_increments_of_a_node_know_its_earlier_ones() -> None:
     st.builds(HlcTimestamp, st.integers(0, 1 << 45), st.integers(0, 99), st.text(max_size=5)),
     st.dictionaries(st.text(max_size=5), st.tuples(st.integers(1, 99), st.integers()), max_size=3),
 )
-def test_a_version_survives_as_text(stamp: HlcTimestamp, added: dict[str, tuple[int, int]]) -> None:
+def test_a_version_round_trips_through_a_string(
+    stamp: HlcTimestamp, added: dict[str, tuple[int, int]]
+) -> None:
     version = Version(HlcTimestamp(stamp.physical, stamp.logical, "n\u00f6de~1"), added or None)
     assert decode_version(encode_version(version)) == version
     again = Version(version.stamp, dict(reversed(added.items())) or None)
@@ -127,7 +129,7 @@ def test_a_version_survives_as_text(stamp: HlcTimestamp, added: dict[str, tuple[
 @pytest.mark.slow
 @LAW
 @given(st.lists(st.tuples(st.integers(0, 1 << 47), st.integers(0, 1 << 24)), min_size=2))
-def test_keys_of_records_order_as_their_timestamps(times: list[tuple[int, int]]) -> None:
+def test_record_keys_sort_by_timestamp(times: list[tuple[int, int]]) -> None:
     stamps = [
         carry_counter_overflow(HlcTimestamp(physical, logical, "n")) for physical, logical in times
     ]
@@ -135,7 +137,7 @@ def test_keys_of_records_order_as_their_timestamps(times: list[tuple[int, int]])
     assert sorted(map(record_key, stamps)) == [record_key(stamp) for stamp in sorted(stamps)]
 
 
-def test_a_node_without_its_cluster_continues_behind_the_last_record() -> None:
+def test_a_standalone_node_appends_after_the_last_cluster_record() -> None:
     last = record_key(HlcTimestamp(5_000, 3, "zz"))
     assert later_record_key(last, 4_000) > last
     assert later_record_key(last, 6_000) > last

@@ -188,7 +188,7 @@ STORIES = {
 
 
 @pytest.mark.parametrize("story", STORIES)
-def test_rare_orders_of_events(story: str) -> None:
+def test_rare_interleavings(story: str) -> None:
     room, steps = STORIES[story]
     twins = Twins()
     twins.begin(room)
@@ -227,7 +227,7 @@ def statements(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return read
 
 
-def test_a_start_reads_the_digests_and_no_version(
+def test_startup_loads_digests_but_no_versions(
     tmp_path: Path, statements: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 16)
@@ -244,7 +244,7 @@ def test_a_start_reads_the_digests_and_no_version(
 
 
 @pytest.mark.slow
-def test_a_directory_without_the_copy_gets_it_at_startup(
+def test_a_missing_version_index_is_built_at_startup(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 16)
@@ -260,7 +260,7 @@ def test_a_directory_without_the_copy_gets_it_at_startup(
 
 
 @pytest.mark.parametrize("killed", [False, True])
-def test_a_copy_that_fails_halfway_is_made_at_the_next_start(
+def test_an_interrupted_version_index_is_rebuilt(
     killed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 16)
@@ -285,7 +285,7 @@ def test_a_copy_that_fails_halfway_is_made_at_the_next_start(
         assert known(node, NOTES) == before
 
 
-def test_the_copy_does_not_count_after_a_node_that_knows_none(tmp_path: Path) -> None:
+def test_an_older_release_invalidates_the_version_index(tmp_path: Path) -> None:
     """An earlier release writes versions and the number of its start, and leaves the copy alone."""
     filled(tmp_path, SMALL).close()
     with closing(apsw.Connection(str(tmp_path / "soma.db"))) as file:
@@ -297,7 +297,7 @@ def test_the_copy_does_not_count_after_a_node_that_knows_none(tmp_path: Path) ->
         assert node.replica.version(NOTES, "key1") == (HlcTimestamp(777, 0, "old~1"), None)
 
 
-def test_the_copy_does_not_count_after_a_process_without_a_cluster(tmp_path: Path) -> None:
+def test_standalone_use_invalidates_the_version_index(tmp_path: Path) -> None:
     filled(tmp_path, SMALL).close()
     with App(SHOP, StandaloneEngine(tmp_path)) as app:
         app.call("Shop", "put", ("notes", "alone", "x"))
@@ -306,7 +306,7 @@ def test_the_copy_does_not_count_after_a_process_without_a_cluster(tmp_path: Pat
         assert node.replica.version(NOTES, "alone") is not None
 
 
-def test_few_versions_stay_in_memory(tmp_path: Path) -> None:
+def test_small_version_tables_stay_in_memory(tmp_path: Path) -> None:
     with closing(filled(tmp_path, SMALL)) as node:
         assert all(node.replica.version(NOTES, f"key{n}") for n in range(300))
         versions = versions_of(node, NOTES)
@@ -315,7 +315,9 @@ def test_few_versions_stay_in_memory(tmp_path: Path) -> None:
         assert not versions._unstored
 
 
-def test_expired_versions_go_in_chunks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_expired_versions_are_deleted_in_chunks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(disk_versions, "EXPIRED_AT_ONCE", 40)
     clock = ManualClock()
     with closing(Node("n", tmp_path, clock, SMALL)) as node:
@@ -328,9 +330,7 @@ def test_expired_versions_go_in_chunks(tmp_path: Path, monkeypatch: pytest.Monke
 
 @pytest.mark.slow
 @pytest.mark.parametrize("cache", [SMALL, limits.CACHE_BYTES])
-def test_a_backup_has_the_versions_of_its_moment_and_rows_of_others(
-    cache: int, tmp_path: Path
-) -> None:
+def test_a_backup_has_point_in_time_versions_and_remote_rows(cache: int, tmp_path: Path) -> None:
     others = [
         write(NOTES, "far", 5),
         write(NOTES, "key1", 900, "w"),

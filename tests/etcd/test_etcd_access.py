@@ -120,7 +120,7 @@ def test_with_users_a_certificate_must_not_have_a_common_name(tmp_path: Path) ->
         member.close()
 
 
-def test_a_user_gets_in_by_its_password(tmp_path: Path) -> None:
+def test_password_authentication(tmp_path: Path) -> None:
     member = Members(tmp_path, 1)
 
     async def test() -> None:
@@ -181,9 +181,7 @@ def test_nodes_share_their_memory_over_tls(spec: ProgramSpec, tmp_path: Path) ->
         member.close()
 
 
-def test_files_that_cannot_be_used_are_found_when_a_node_starts(
-    spec: ProgramSpec, tmp_path: Path
-) -> None:
+def test_invalid_tls_files_are_reported_at_startup(spec: ProgramSpec, tmp_path: Path) -> None:
     etcd = EtcdOptions((parse_endpoint("https://127.0.0.1:1"),), tmp_path / "none.pem")
     with pytest.raises(
         BootError, match=r"\[cluster\] in soma.toml: invalid etcd TLS files: .*No such file"

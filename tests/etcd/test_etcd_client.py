@@ -91,7 +91,7 @@ def test_connections_are_reused() -> None:
     run([member], test)
 
 
-def test_a_connection_that_was_closed_at_rest_is_not_used_again() -> None:
+def test_a_closed_idle_connection_is_not_reused() -> None:
     first = Member([answered(b"{}")])  # closes after its only response
 
     async def test(client: EtcdClient) -> None:
@@ -103,7 +103,7 @@ def test_a_connection_that_was_closed_at_rest_is_not_used_again() -> None:
     run([first], test)
 
 
-def test_the_next_member_is_asked_when_one_says_nothing() -> None:
+def test_requests_fail_over_from_an_unresponsive_member() -> None:
     silent, other = Member([None, None]), Member([answered(b'{"n":2}')])
 
     async def test(client: EtcdClient) -> None:
@@ -119,9 +119,7 @@ def test_the_next_member_is_asked_when_one_says_nothing() -> None:
     ("status", "code", "sent"),
     [(b"400 Bad Request", 3, False), (b"503 Service Unavailable", 14, True)],
 )
-def test_rejections_report_whether_anything_may_have_happened(
-    status: bytes, code: int, sent: bool
-) -> None:
+def test_errors_report_whether_they_are_definite(status: bytes, code: int, sent: bool) -> None:
     body = json.dumps({"error": "why", "message": "why", "code": code}).encode()
 
     async def test(client: EtcdClient) -> None:
@@ -159,7 +157,7 @@ def test_a_refused_connection_is_a_definite_failure() -> None:
     trio.run(test)
 
 
-def test_a_token_is_renewed_when_it_is_no_longer_good() -> None:
+def test_an_expired_token_is_renewed() -> None:
     bad = json.dumps({"error": "etcdserver: invalid auth token", "code": 16}).encode()
     member = Member(
         [
@@ -178,7 +176,7 @@ def test_a_token_is_renewed_when_it_is_no_longer_good() -> None:
     run([member], test, user="u")
 
 
-def test_one_call_gets_the_new_token_for_all() -> None:
+def test_concurrent_calls_share_one_token_renewal() -> None:
     """A log-in costs etcd a tenth of a second of its processor."""
     bad = json.dumps({"error": "etcdserver: invalid auth token", "code": 16}).encode()
     tokens: list[str] = []
@@ -222,7 +220,7 @@ def test_one_call_gets_the_new_token_for_all() -> None:
     trio.run(test)
 
 
-def test_a_long_response_is_no_silence() -> None:
+def test_a_slow_response_does_not_time_out_while_data_arrives() -> None:
     async def slowly(stream: trio.SocketStream) -> None:
         await stream.receive_some()
         body = b'{"n":' + b" " * 40 + b"1}"
@@ -248,7 +246,7 @@ def test_a_long_response_is_no_silence() -> None:
     "why",
     ["rpc not supported for learner", "not leader", "not capable"],
 )
-def test_an_unavailable_member_is_not_asked_again(why: str) -> None:
+def test_an_unavailable_member_is_skipped(why: str) -> None:
     body = json.dumps({"error": f"etcdserver: {why}", "code": 9}).encode()
     learner = Member([answered(body, b"400 Bad Request")])
 
@@ -269,7 +267,7 @@ def test_an_unexpected_response_is_reported() -> None:
     run([Member([answered(said, b"400 Bad Request")])], test)
 
 
-def test_without_space_a_transaction_may_have_happened() -> None:
+def test_a_no_space_error_is_indefinite() -> None:
     body = json.dumps({"error": "etcdserver: mvcc: database space exceeded", "code": 8}).encode()
 
     async def test(client: EtcdClient) -> None:
@@ -280,7 +278,7 @@ def test_without_space_a_transaction_may_have_happened() -> None:
     run([Member([answered(body, b"429 Too Many Requests")])], test)
 
 
-def test_a_watch_gives_one_result_after_the_other() -> None:
+def test_a_watch_yields_results_in_order() -> None:
     lines = b'{"result":{"created":true}}\n{"result":{"events":[1]}}\n'
     halves = b'{"result":{"ev', b'ents":[2]}}\n'
     body = b"".join(b"%x\r\n%s\r\n" % (len(part), part) for part in (lines, *halves))
@@ -294,7 +292,7 @@ def test_a_watch_gives_one_result_after_the_other() -> None:
     run([member], test)
 
 
-def test_keys_travel_unharmed() -> None:
+def test_keys_round_trip() -> None:
     assert from_wire(to_wire("ünï/\0x")) == "ünï/\0x"
     assert from_wire(key_after(to_wire("a"))) == "a\0"
 
@@ -308,7 +306,7 @@ def test_keys_travel_unharmed() -> None:
         ("http://[::1]:5", "http://[::1]:5"),
     ],
 )
-def test_endpoints_are_read(text: str, shown: str) -> None:
+def test_endpoints_are_parsed(text: str, shown: str) -> None:
     assert str(parse_endpoint(text)) == shown
 
 
@@ -324,7 +322,7 @@ def test_the_environment_alone_does_not_select_etcd(monkeypatch) -> None:
     assert options_of(parser, parser.parse_args([])).etcd is None
 
 
-def test_the_environment_comes_before_the_manifest() -> None:
+def test_the_environment_overrides_the_manifest() -> None:
     spec = EtcdSpec(endpoints=("http://a:1",), prefix="/x/", authority="ca.pem")
     found = etcd_options_of(spec, {"SOMA_ETCD_USER": "u", "SOMA_ETCD_PASSWORD": "secret"})
     assert found is not None

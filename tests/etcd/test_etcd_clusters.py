@@ -156,9 +156,7 @@ class Served:
         self._process.wait(60)
 
 
-def test_served_nodes_share_what_they_have_in_etcd_and_one_may_die(
-    tmp_path: Path, three: Members
-) -> None:
+def test_nodes_share_data_through_etcd_and_tolerate_a_crash(tmp_path: Path, three: Members) -> None:
     source = (ROOT / "examples" / "pricing" / "app.cell").read_text("utf-8")
     (tmp_path / "app.cell").write_text(source, encoding="utf-8")
     (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")

@@ -67,9 +67,7 @@ def test_a_conflict_storm_ends_with_the_right_sum(spec: ProgramSpec, member: Mem
     run(test)
 
 
-def test_a_hundred_clients_of_one_node_all_have_their_turn(
-    spec: ProgramSpec, member: Members
-) -> None:
+def test_none_of_a_hundred_clients_starves(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 1) as (a,):
             async with trio.open_nursery() as clients:
@@ -109,7 +107,7 @@ def test_transfers_keep_the_total_at_every_read(spec: ProgramSpec, member: Membe
     run(test)
 
 
-def test_the_number_of_keys_is_part_of_what_was_read(spec: ProgramSpec, member: Members) -> None:
+def test_a_count_is_validated_at_commit(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 3) as found:
             async with trio.open_nursery() as clients:
@@ -140,7 +138,7 @@ def test_logs_have_one_order_on_all_nodes_and_after_a_restart(
     run(test)
 
 
-def test_a_deleted_key_is_gone_everywhere_and_may_come_back(
+def test_a_deletion_is_replicated_and_the_key_can_be_reinserted(
     spec: ProgramSpec, member: Members
 ) -> None:
     async def test() -> None:
@@ -154,9 +152,7 @@ def test_a_deleted_key_is_gone_everywhere_and_may_come_back(
     run(test)
 
 
-def test_entries_end_when_their_time_is_over_on_all_nodes(
-    spec: ProgramSpec, member: Members
-) -> None:
+def test_entries_expire_on_all_nodes(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 2) as (a, b):
             await call(a, "shortly", "x")
@@ -170,7 +166,7 @@ def test_entries_end_when_their_time_is_over_on_all_nodes(
     run(test)
 
 
-def test_ids_are_never_given_twice(spec: ProgramSpec, member: Members) -> None:
+def test_ids_are_unique(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         found: list[int] = []
 
@@ -189,9 +185,7 @@ def test_ids_are_never_given_twice(spec: ProgramSpec, member: Members) -> None:
     run(test)
 
 
-def test_a_transaction_beyond_etcds_limits_is_rejected_with_their_names(
-    spec: ProgramSpec, member: Members
-) -> None:
+def test_an_oversized_transaction_names_the_etcd_limit(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 1) as (a,):
             with pytest.raises(SomaError, match=r"\d+ operations, and etcd allows 128 \(--max"):
@@ -326,9 +320,7 @@ def test_pending_requests_fail_when_the_node_stops(spec: ProgramSpec, tmp_path: 
         members.close()
 
 
-def test_what_happened_while_the_history_was_compacted_is_loaded(
-    spec: ProgramSpec, member: Members
-) -> None:
+def test_a_compacted_watch_triggers_a_reload(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         prefix = fresh_prefix()
         client = client_of(member)
@@ -372,7 +364,7 @@ def test_damaged_rows_count_as_absent_and_are_reported(spec: ProgramSpec, member
     run(test)
 
 
-def test_the_keys_are_where_the_documentation_says(spec: ProgramSpec, member: Members) -> None:
+def test_the_key_layout_matches_the_documentation(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         prefix = fresh_prefix()
         client = client_of(member)
@@ -389,7 +381,7 @@ def test_the_keys_are_where_the_documentation_says(spec: ProgramSpec, member: Me
     run(test)
 
 
-def test_a_tick_that_runs_nothing_is_known_to_all(spec: ProgramSpec, member: Members) -> None:
+def test_an_empty_tick_is_replicated(spec: ProgramSpec, member: Members) -> None:
     """So a new schedule begins."""
 
     async def test() -> None:
@@ -471,7 +463,7 @@ def test_encrypted_slots_do_not_go_to_etcd(tmp_path: Path, member: Members) -> N
     assert refused.group_contains(SomaError, match=r"encrypted.*plain text")
 
 
-def test_bytes_are_stored_and_followed(tmp_path: Path, member: Members) -> None:
+def test_bytes_are_stored_and_replicated(tmp_path: Path, member: Members) -> None:
     """Large ones, too, and those of a node that is gone."""
     file = tmp_path / "album.cell"
     file.write_text(

@@ -92,9 +92,7 @@ async def alone(spec: ProgramSpec, name: str) -> list[str]:
         return [await answer(app, name, *each) for each in SESSIONS[name]]
 
 
-def test_an_example_gives_the_answers_that_one_node_gives(
-    three: Members, example: str, tmp_path: Path
-) -> None:
+def test_examples_respond_as_on_a_single_node(three: Members, example: str, tmp_path: Path) -> None:
     spec = example_of(example, tmp_path)
 
     async def test() -> None:
@@ -109,9 +107,7 @@ def test_an_example_gives_the_answers_that_one_node_gives(
 
 
 @pytest.mark.parametrize("name", ["pricing", "scaled"])
-def test_it_gives_them_when_a_member_of_etcd_and_then_a_node_die(
-    three: Members, name: str, tmp_path: Path
-) -> None:
+def test_examples_survive_etcd_and_node_failures(three: Members, name: str, tmp_path: Path) -> None:
     spec = example_of(name, tmp_path)
     session = SESSIONS[name]
     half, late = len(session) // 3, 2 * len(session) // 3

@@ -13,7 +13,7 @@ from somart.backends.etcd.id_blocks import BLOCK, MOST, IdBlocks
 @pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.sampled_from(["a", "b"]), max_size=60), st.integers(0, 50))
-def test_two_nodes_never_give_the_same_id(takes: list[str], used: int) -> None:
+def test_two_nodes_never_allocate_the_same_id(takes: list[str], used: int) -> None:
     nodes = {name: IdBlocks() for name in ("a", "b")}
     last = dict.fromkeys(nodes, 0)
     given_away = used
@@ -34,7 +34,7 @@ def test_two_nodes_never_give_the_same_id(takes: list[str], used: int) -> None:
     assert all(number > used for number in found)
 
 
-def test_without_a_block_there_is_no_id() -> None:
+def test_id_allocation_requires_a_block() -> None:
     blocks = IdBlocks()
     blocks.watch("C", 0)
     assert not blocks.ready
@@ -62,7 +62,7 @@ def test_blocks_of_a_busy_counter_grow_to_a_bound() -> None:
     assert sizes[-1] == MOST
 
 
-def test_a_new_block_is_asked_for_before_the_old_one_is_used_up() -> None:
+def test_the_next_block_is_prefetched() -> None:
     blocks = IdBlocks()
     blocks.watch("C", 0)
     blocks.took("C", 1, BLOCK)

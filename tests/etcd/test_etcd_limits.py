@@ -54,7 +54,7 @@ async def refused(node: Node, why: str, handler: str, *args: Any) -> None:
     assert trio.current_time() - began < 3
 
 
-def test_operators_may_allow_fewer_operations(spec: ProgramSpec, tmp_path: Path) -> None:
+def test_a_lower_operation_limit_is_reported(spec: ProgramSpec, tmp_path: Path) -> None:
     async def test(node: Node, client: EtcdClient) -> None:
         await refused(node, "too many operations in txn request", "fill", 50)
         await node.app.invoke("Bank", "fill", [5])
@@ -66,7 +66,7 @@ def test_operators_may_allow_fewer_operations(spec: ProgramSpec, tmp_path: Path)
 @pytest.mark.parametrize(
     ("size", "why"), [(30_000, "request is too large"), (1_300_000, "message larger than max")]
 )
-def test_operators_may_allow_fewer_bytes(
+def test_a_lower_size_limit_is_reported(
     spec: ProgramSpec, tmp_path: Path, size: int, why: str
 ) -> None:
     async def test(node: Node, client: EtcdClient) -> None:

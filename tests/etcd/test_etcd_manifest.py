@@ -23,7 +23,7 @@ etcd_key = "k.pem"
 """
 
 
-def test_a_generated_program_knows_its_etcd() -> None:
+def test_a_generated_program_has_its_etcd_settings() -> None:
     manifest, found = parse_manifest('[package]\nname = "x"\n' + WHOLE, Path("soma.toml"), "x")
     assert found == ()
     loaded = load_text("cell A { on f() { 1 } }", "a.cell")
@@ -38,7 +38,7 @@ def test_a_generated_program_knows_its_etcd() -> None:
 
 
 @pytest.mark.parametrize("engine", ["", '[cluster]\nengine = "embedded"'])
-def test_without_it_there_is_none(engine: str) -> None:
+def test_etcd_is_off_by_default(engine: str) -> None:
     manifest, found = parse_manifest(f'[package]\nname = "x"\n{engine}', Path("soma.toml"), "x")
     assert found == ()
     assert manifest.cluster.etcd is None

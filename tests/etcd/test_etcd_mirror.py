@@ -145,7 +145,7 @@ def test_members_agree_and_no_increment_is_lost(steps: list[Step]) -> None:
 
 @FEW
 @given(st.lists(st.sampled_from(["send", "repeat", "other"]), min_size=1, max_size=8))
-def test_a_request_that_is_resent_and_again_is_applied_once(events: list[str]) -> None:
+def test_a_resent_request_is_applied_once(events: list[str]) -> None:
     etcd = FakeEtcd()
     member, other = Member(etcd, "a"), Member(etcd, "b")
     plan, number, message = member.request(proposal((("C.slot", "x", row(1)),)))
@@ -163,7 +163,7 @@ def test_a_request_that_is_resent_and_again_is_applied_once(events: list[str]) -
         assert member.value("x") == 2
 
 
-def test_a_request_of_before_moves_the_lane_under_the_next_one() -> None:
+def test_a_delayed_request_invalidates_the_next_in_its_lane() -> None:
     etcd = FakeEtcd()
     member = Member(etcd, "a")
     _, _, straggler = member.request(proposal((("C.slot", "x", row(1)),)))
@@ -176,7 +176,7 @@ def test_a_request_of_before_moves_the_lane_under_the_next_one() -> None:
     assert (member.value("x"), member.value("y")) == (1, 2)
 
 
-def test_a_lane_that_has_vanished_reports_it() -> None:
+def test_a_missing_lane_is_reported() -> None:
     etcd = FakeEtcd()
     member = Member(etcd, "a")
     assert member.add("x").applied
@@ -206,7 +206,7 @@ def test_overwriting_a_concurrently_deleted_key_is_retried() -> None:
     assert slow.send(proposal((("C.slot", "x", row(7)),))).refused == "conflict"
 
 
-def test_ticks_of_another_term_or_a_served_due_time_are_rejected() -> None:
+def test_stale_and_duplicate_ticks_are_rejected() -> None:
     etcd = FakeEtcd()
     a, b = Member(etcd, "a"), Member(etcd, "b")
     leader = {"request_put": {"key": wire(f"{PREFIX}!leader"), "value": wire("a")}}
@@ -236,7 +236,7 @@ def test_damaged_rows_are_reported_and_count_as_absent() -> None:
     assert member.value("x") == 1
 
 
-def test_plans_beyond_the_limits_report_it() -> None:
+def test_oversized_transactions_are_rejected() -> None:
     member = Member(FakeEtcd())
 
     def reason(*writes: tuple[str, Key, Row | None]) -> str:
@@ -248,7 +248,7 @@ def test_plans_beyond_the_limits_report_it() -> None:
     assert "1400000" in reason(("C.slot", "k", ("x" * 1_400_000, "string", 0, 0)))
 
 
-def test_loading_again_keeps_what_is_unchanged_and_drops_what_has_gone() -> None:
+def test_a_reload_keeps_unchanged_rows_and_drops_deleted_ones() -> None:
     etcd = FakeEtcd()
     member = Member(etcd, "a")
     member.add("x")

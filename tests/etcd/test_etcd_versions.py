@@ -113,7 +113,7 @@ class Gate:
         link.cancel()
 
 
-def test_rows_of_many_megabytes_are_loaded_and_followed(
+def test_large_rows_are_loaded_and_replicated(
     spec: ProgramSpec, tmp_path: Path, program: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """etcd limits pages by rows and watches by revisions, so either can be too large."""

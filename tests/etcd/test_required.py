@@ -35,7 +35,7 @@ def test_skips_that_hide_tests_are_distinguished(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ci", ["", "true"])
-def test_such_a_skip_is_a_failure(tmp_path: Path, ci: str) -> None:
+def test_skipping_a_required_test_fails(tmp_path: Path, ci: str) -> None:
     (tmp_path / "test_it.py").write_text(
         "import pytest\n"
         "@pytest.fixture\ndef member(): pytest.skip('no `etcd` here')\n"

@@ -84,13 +84,13 @@ def decide(
         (("a", "b"), "b", {"gone": "a", "behind": "b"}, None),
     ],
 )
-def test_the_next_change(
+def test_the_next_configuration_change(
     now: Pair, present: str, options: dict[str, str], wanted: Pair | None
 ) -> None:
     assert decide(now, present, **options) == wanted  # type: ignore[arg-type]
 
 
-def test_changes_come_to_an_end() -> None:
+def test_configuration_changes_converge() -> None:
     """Step by step to the group that is wanted, with never fewer than one voter."""
     now, steps = ("a b c", "d"), 0
     while (wanted := decide(now, "a b~2 d e f", gone="c", replicas=4)) is not None:

@@ -9,7 +9,7 @@ from mutants import MUTANTS
 
 @pytest.mark.parametrize("name", HUNTS)
 @pytest.mark.slow
-def test_without_a_defect_nothing_is_found(name: str) -> None:
+def test_detectors_pass_on_correct_code(name: str) -> None:
     """The control: with the same checks and seeds, unmutated code passes."""
     HUNTS[name]()
 

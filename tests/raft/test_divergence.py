@@ -63,7 +63,7 @@ def fork(config: ServiceConfig, old: int, new: int, same_term: bool) -> tuple[Wo
     [(LONG_LOG, 10, 3), (LONG_LOG, 3, 10), (LONG_LOG, 4, 4), (LONG_LOG, 4, 0), (SHORT_LOG, 30, 2)],
     ids=["longer", "shorter", "same length", "no new writes", "compacted"],
 )
-def test_the_node_with_the_other_history_stops(config, old, new, same_term) -> None:
+def test_a_node_with_a_divergent_log_stops(config, old, new, same_term) -> None:
     world, forked = fork(config, old, new, same_term)
     forked.start()
     reads = []
@@ -78,7 +78,7 @@ def test_the_node_with_the_other_history_stops(config, old, new, same_term) -> N
     assert "later1" not in forked.tables.rows["t"]
 
 
-def test_a_survivor_applies_what_it_has_stored_but_not_seen_committed() -> None:
+def test_a_survivor_applies_stored_entries_with_unknown_commit_status() -> None:
     world = World(NAMES, 1, LONG_LOG)
     leader = elect(world)
     survivor, third = (node for node in world.nodes.values() if node is not leader)
@@ -108,7 +108,7 @@ def stopped() -> Node:
 
 
 @pytest.mark.parametrize("table", [LOG, CHANGES, META])
-def test_a_changed_bit_in_a_stored_row_of_consensus_is_found(stopped, table) -> None:
+def test_a_bit_flip_in_the_raft_log_is_detected(stopped, table) -> None:
     rows = stopped.disk.tables[table]
     key, value, *rest = rows[max(rows)]
     rows[key] = (key, value[:-1] + bytes([value[-1] ^ 1]), *rest)

@@ -60,7 +60,7 @@ def test_an_oversized_entry_is_not_proposed() -> None:
     world.until(lambda: bool(answers))
 
 
-def test_heartbeats_do_not_wait_for_the_disk_unless_their_term_does() -> None:
+def test_heartbeats_wait_for_the_disk_only_for_a_new_term() -> None:
     world = World(("a", "b", "c"), 1)
     world.until(lambda: world.leader() is not None)
     leader = world.leader()

@@ -45,7 +45,7 @@ def shake(cluster: Cluster, steps: int) -> dict[int, bytes]:
 
 @pytest.mark.parametrize("seed", range(40))
 @pytest.mark.slow
-def test_nothing_committed_is_lost_and_all_agree(seed: int) -> None:
+def test_committed_entries_survive_and_replicas_agree(seed: int) -> None:
     cluster = Cluster(NAMES[: 3 + seed % 3], seed)
     before = shake(cluster, 60)
     cluster.heal()
@@ -67,7 +67,7 @@ def test_nothing_committed_is_lost_and_all_agree(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_read_index_is_never_behind_what_was_committed_before(seed: int) -> None:
+def test_a_read_index_covers_all_earlier_commits(seed: int) -> None:
     cluster = Cluster(NAMES, seed)
     cluster.elected()
     expected: dict[tuple[str, int], int] = {}

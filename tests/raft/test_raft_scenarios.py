@@ -23,7 +23,7 @@ def test_scenario(path: Path) -> None:
     assert found == text
 
 
-def test_there_is_one_for_each_section() -> None:
+def test_each_section_has_a_scenario() -> None:
     names = " ".join(path.stem for path in SCENARIOS)
     for section in ("3.4", "3.5", "3.6.1", "3.6.2", "3.10", "4.1", "4.2.1", "4.2.3", "4.3"):
         assert f"{section}-" in names

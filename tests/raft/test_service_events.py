@@ -60,7 +60,7 @@ def applied(world: World, name: str) -> set[str]:
 
 
 @pytest.mark.slow
-def test_members_that_stay_up_hear_of_each_transaction_once() -> None:
+def test_live_members_receive_each_event_once() -> None:
     assert sum(map(given_up_and_told, range(12))) > 4
 
 
@@ -94,7 +94,7 @@ def given_up_and_told(seed: int) -> int:
     return len(late)
 
 
-def test_a_node_that_dies_with_the_response_does_not_take_the_event_along() -> None:
+def test_an_event_survives_the_crash_of_its_origin() -> None:
     world = World(("a", "b", "c"), 3, WHOLE_LOG)
     listeners = Listeners(world)
     world.until(lambda: world.leader() is not None)

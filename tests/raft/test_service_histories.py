@@ -21,7 +21,7 @@ def test_client_histories_are_linearizable(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", range(10))
 @pytest.mark.slow
-def test_with_leases_and_clocks_that_keep_to_the_assumption(seed: int) -> None:
+def test_lease_reads_are_linearizable_under_bounded_drift(seed: int) -> None:
     assert examine(seed, raft=LEASES).answered > 10
 
 
@@ -35,7 +35,7 @@ def test_power_loss_on_all_nodes_at_once() -> None:
 
 
 @pytest.mark.slow
-def test_histories_of_a_group_can_be_checked_by_others() -> None:
+def test_histories_can_be_exported() -> None:
     for history in examine(5).histories():
         lines = list(write_history(history))
         again = read_history(lines)

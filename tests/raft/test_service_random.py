@@ -53,7 +53,7 @@ def shake(world: World, steps: int, answers: Answers) -> None:
 
 @pytest.mark.parametrize("seed", range(25))
 @pytest.mark.slow
-def test_sums_are_exact_and_errors_are_honest(seed: int) -> None:
+def test_sums_are_exact_and_definite_failures_have_no_effect(seed: int) -> None:
     world = World(("a", "b", "c", "d", "e")[: 3 + seed % 3], seed)
     answers: Answers = {}
     shake(world, 150, answers)
@@ -77,7 +77,7 @@ def test_sums_are_exact_and_errors_are_honest(seed: int) -> None:
     assert len(marks) > 10
 
 
-def test_a_restarted_group_continues_where_it_was() -> None:
+def test_a_restarted_group_keeps_its_state() -> None:
     world = World(("a", "b", "c"), 5)
     answers: Answers = {}
     world.run(2_000)
@@ -111,7 +111,7 @@ def test_without_a_quorum_a_write_is_definitely_rejected() -> None:
     assert world.now - begin < 5_000
 
 
-def test_reads_wait_for_what_was_acknowledged_before() -> None:
+def test_reads_see_all_acknowledged_writes() -> None:
     world = World(("a", "b", "c"), 3)
     world.run(2_000)
     answers: Answers = {}

@@ -59,7 +59,7 @@ def test_chunks_form_one_consistent_snapshot(state, changes, rows, size) -> None
         assert (receiving.state, receiving.changes, found) == (state, changes, rows)
 
 
-def test_a_member_that_loads_gets_one_snapshot_whatever_is_written_meanwhile() -> None:
+def test_a_snapshot_transfer_is_not_restarted_by_concurrent_writes() -> None:
     """And the log goes on from there, until it has caught up."""
     service = member()
     lead(service)
@@ -92,7 +92,7 @@ def test_a_member_that_loads_gets_one_snapshot_whatever_is_written_meanwhile() -
     assert loading.awaited(10, raft.now) == raft.applied
 
 
-def test_a_chunk_that_is_asked_for_twice_asks_for_no_others() -> None:
+def test_a_duplicate_chunk_request_triggers_no_further_requests() -> None:
     """A member that responds before the first chunk has been read appears to have lost it."""
     service = member()
     lead(service)
@@ -134,7 +134,7 @@ def times_of_pieces(reading: bool) -> list[int]:
     return [time - times[0] for time in times]
 
 
-def test_chunks_are_read_one_at_a_time_and_wait_for_clients_but_not_for_long() -> None:
+def test_chunk_reads_yield_to_clients_for_a_bounded_time() -> None:
     assert times_of_pieces(reading=False) == [0, 1, 2]
     assert times_of_pieces(reading=True) == [0, YIELD_MS, 2 * YIELD_MS]
 
@@ -144,7 +144,7 @@ def test_chunks_are_not_throttled_when_compaction_is_near(monkeypatch) -> None:
     assert times_of_pieces(reading=True) == [0, 1, 2]
 
 
-def test_the_first_chunk_costs_no_more_than_others_however_much_has_changed() -> None:
+def test_the_cost_of_the_first_chunk_is_bounded() -> None:
     window = tuple(RevisionChange(revision, (("t", "k"),), ()) for revision in range(1_000))
     sending = OutgoingSnapshot(1, 1, b"", (*window, object()), 0, iter(()))  # that has no encoding
     assert len(sending.read_chunk(0, 100)[0]) == 100

@@ -13,7 +13,7 @@ from somart.protocols.raft.replicated_state import ReplicatedState
 
 
 @pytest.mark.parametrize("window", [1, 5, 40])
-def test_it_decides_like_a_reference_that_forgets_nothing(
+def test_validation_matches_an_unbounded_reference(
     window: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replicated_state, "WINDOW", window)
@@ -21,7 +21,7 @@ def test_it_decides_like_a_reference_that_forgets_nothing(
         compare(seed)
 
 
-def test_a_replica_that_has_started_again_numbers_records_like_the_others() -> None:
+def test_a_restarted_replica_numbers_records_consistently() -> None:
     """Also when the last ones are gone, by `ttl`: nothing of the table says how many there were."""
     first, again = _replica(), _replica()
     writes = [(APPENDED, RECORD), (APPENDED, RECORD), (1, None), (2, None)]

@@ -64,15 +64,17 @@ def succeeds(folder: Path, *command: str | Path) -> None:
 @pytest.mark.parametrize(
     ("version", "stage"), list(map(with_requirements, ci_keeps(STAGES, *STAGES_IN_CI)))
 )
-def test_data_are_opened_whole(version: str, stage: str, tmp_path: Path) -> None:
+def test_released_data_opens_completely(version: str, stage: str, tmp_path: Path) -> None:
     succeeds(tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *PROGRAMS_IN_CI))
-def test_programs_print_what_they_printed(version: str, program: str, tmp_path: Path) -> None:
+def test_released_programs_print_the_recorded_output(
+    version: str, program: str, tmp_path: Path
+) -> None:
     succeeds(tmp_path, VERSIONS[version] / "programs" / "run.sh", program)
 
 
-def test_there_are_data_and_programs() -> None:
+def test_all_recordings_are_collected() -> None:
     assert (len(STAGES), len(PROGRAMS)) == (11 + 10 + 6, 30 + 16 + 10)

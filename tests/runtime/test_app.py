@@ -19,7 +19,7 @@ def test_a_call_is_durable_when_it_returns(start: Start) -> None:
     assert start().call("Gauge", "get", ["t1"]) == 9
 
 
-def test_an_error_undoes_writes_transitions_ids_and_what_receivers_wrote(start: Start) -> None:
+def test_an_error_rolls_back_writes_transitions_ids_and_signal_effects(start: Start) -> None:
     app = start()
     with pytest.raises(SomaError, match=r"^require failed: no: constraint violated$"):
         app.call("Gauge", "feed_and_fail", ["t1", 4])
@@ -60,7 +60,7 @@ def test_an_error_undoes_writes_transitions_ids_and_what_receivers_wrote(start: 
         ("Gauge", "light", ["odd", "lit"], "guard must return Bool, got Int"),
     ],
 )
-def test_errors_name_what_is_wrong(
+def test_call_errors_describe_the_problem(
     start: Start, cell: str, name: str, args: list[object], message: str
 ) -> None:
     with pytest.raises(SomaError) as caught:
@@ -75,7 +75,7 @@ def test_delegate_and_emit_reach_other_cells(start: Start) -> None:
     assert app.call("Gauge", "ask", ["Siren", "all"]) == ["a", "b"]
 
 
-def test_a_transition_runs_its_effect_and_reports(start: Start) -> None:
+def test_a_transition_runs_its_effect_and_returns_the_change(start: Start) -> None:
     app = start(durable=False)
     assert app.call("Gauge", "light", [7, "lit"]) == {"id": "7", "from": "dark", "to": "lit"}
     assert app.call("Gauge", "peek", ["lit"]) == "7"
@@ -104,7 +104,7 @@ def test_a_second_owner_of_the_data_directory_is_rejected(
         start()
 
 
-def test_handlers_that_wait_work_without_a_loop_of_the_callers(start: Start) -> None:
+def test_async_handlers_run_without_an_event_loop_in_the_caller(start: Start) -> None:
     app = start()
     assert app.call("Siren", "slow_feed", ["t", 4]) == 4
     assert app.call("Gauge", "get", ["t"]) == 4

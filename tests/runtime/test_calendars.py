@@ -25,13 +25,13 @@ def due(calendar: Calendar, since: str, count: int) -> list[str]:
     return found
 
 
-def test_a_time_that_does_not_exist_is_the_moment_at_which_clocks_go_forward() -> None:
+def test_a_time_in_a_dst_gap_maps_to_the_transition() -> None:
     """In Berlin 02:00 is followed by 03:00 on 31 March 2030."""
     nightly = Calendar(("02:30",), zone="Europe/Berlin")
     assert due(nightly, "2030-03-29T12:00Z", 3) == ["03-30 01:30", "03-31 01:00", "04-01 00:30"]
 
 
-def test_a_time_that_exists_twice_is_its_first_moment() -> None:
+def test_an_ambiguous_time_maps_to_its_first_occurrence() -> None:
     """In Berlin 03:00 is followed by 02:00 on 27 October 2030."""
     nightly = Calendar(("02:30",), zone="Europe/Berlin")
     assert due(nightly, "2030-10-25T12:00Z", 3) == ["10-26 00:30", "10-27 00:30", "10-28 01:30"]

@@ -68,14 +68,14 @@ def test_rejections_and_faults_are_counted_separately_with_locations(shop: App) 
     assert "no such thing" in found["app.cell:6"].message
 
 
-def test_a_call_in_steps_counts_once_when_all_are_done(shop: App) -> None:
+def test_a_batched_call_is_counted_once(shop: App) -> None:
     trio.run(shop.invoke, "Shop", "fill", [5])
     assert shop.call_metrics.handlers[HandlerName("Shop", "fill")].calls == 1
 
 
 @pytest.mark.slow
 @given(st.lists(st.floats(0.00001, 50), min_size=1), st.floats(0.01, 0.99))
-def test_a_quantile_lies_in_the_bucket_of_the_true_one(
+def test_an_estimated_quantile_is_in_the_correct_bucket(
     latencies: list[float], share: float
 ) -> None:
     buckets = [0] * (len(BOUNDS) + 1)

@@ -65,7 +65,7 @@ jsons = st.recursive(
 @pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(jsons)
-def test_rows_are_read_as_python_reads_json(value: Any) -> None:
+def test_row_decoding_matches_the_json_module(value: Any) -> None:
     _, stored = encode([value])
     if "__variant__" not in stored and "__map__" not in stored:
         assert shape(decode("json", stored)) == shape(json.loads(stored))
@@ -76,7 +76,7 @@ def test_rows_are_read_as_python_reads_json(value: Any) -> None:
 @given(jsons)
 @example([1e16, 1e-5, 1e15, 0.0001, -0.0, 10**30, "\x7f\x1f\u2028"])
 @example({"whole": [1e15, 0.0001, -0.0, 10**30, "\x7f\x1f\u2028", {}]})
-def test_rows_are_written_as_python_writes_json(value: Any) -> None:
+def test_row_encoding_matches_the_json_module(value: Any) -> None:
     """Other versions take limits and checksums of the same text."""
     written = json.dumps([value], ensure_ascii=False, separators=(",", ":"))
     assume("\ud800" not in written and '__":' not in written)
@@ -88,13 +88,13 @@ def test_rows_are_written_as_python_writes_json(value: Any) -> None:
 @given(values)
 @example({"stamp": Variant("A", "B", (1e16, Variant("C", "D", None, {"__map__": 0.5})))})
 @example(Variant("A", "B", ({"x": [Variant("C", "D")]},)))
-def test_variants_are_written_alike_by_both_encoders(value: Any) -> None:
+def test_both_encoders_encode_variants_identically(value: Any) -> None:
     fast = encode(value)
     with patch.object(value_codec, "_USUAL_DEPTH", 0):
         assert encode(value) == fast
 
 
-def test_rows_share_the_names_of_their_fields() -> None:
+def test_field_names_are_interned() -> None:
     one, other = (decode("json", f'{{"a name":{number}}}') for number in (1, 2))
     assert next(iter(one)) is next(iter(other))
     stored = encode(Variant("Shape", "Square", None, {"a side": 1}))
@@ -110,7 +110,7 @@ def test_special_floats_survive_at_any_depth(value: float) -> None:
     assert repr(decode(*encode([{"a": value}]))) == repr([{"a": value}])
 
 
-def test_lambdas_become_text_and_nothing_else_is_copied() -> None:
+def test_storable_converts_lambdas_to_strings_without_copying_other_values() -> None:
     plain = [1, {"a": [2]}]
     assert storable(plain) is plain
     square = Lambda("x", lambda x: x * x)
@@ -144,13 +144,13 @@ def test_a_damaged_record_is_an_error(tag: str, stored: str) -> None:
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(st.lists(values, max_size=3), st.booleans())
-def test_records_that_are_read_together_are_the_same(some: list[Any], listed: bool) -> None:
+def test_batch_decoding_equals_single_decoding(some: list[Any], listed: bool) -> None:
     records = [encode(storable([value] if listed else value)) for value in some]
     found = decode_batch([tag for tag, _ in records], [stored for _, stored in records])
     assert found is None or shape(list(found)) == shape([decode(*record) for record in records])
 
 
-def test_usual_records_are_read_together() -> None:
+def test_common_records_are_decoded_in_batches() -> None:
     assert decode_batch(["json", "json"], ['{"a_b":1}', "[]"]) == [{"a_b": 1}, []]
     assert decode_batch(["string"], ["[]"]) == ["[]"]
     assert decode_batch(["json"], [encode({"__map__": 1})[1]]) is None

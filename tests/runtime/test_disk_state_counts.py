@@ -64,7 +64,7 @@ DEEDS = st.tuples(
 @pytest.mark.slow
 @settings(max_examples=80, deadline=None)
 @given(st.lists(DEEDS, min_size=8, max_size=40), st.sampled_from([0, 2_000]))
-def test_the_numbers_are_those_of_the_rows(actions: list[tuple[str, str]], cache: int) -> None:
+def test_state_counts_match_the_rows(actions: list[tuple[str, str]], cache: int) -> None:
     """This holds whatever changes during the count."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", 2)
@@ -112,7 +112,7 @@ def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
     assert state_counts.counts == {"dark": 0, "lit": 0, "broken": 30}
 
 
-def test_numbers_that_are_not_complete_report_it() -> None:
+def test_incomplete_counts_are_flagged() -> None:
     node = Node(0)
     node.turn("a", "lit")
     node.start()
@@ -126,7 +126,7 @@ def test_numbers_that_are_not_complete_report_it() -> None:
     assert lit() == (1, False)
 
 
-def test_an_entity_that_moves_before_it_is_stored_counts_once() -> None:
+def test_an_entity_that_transitions_before_a_flush_is_counted_once() -> None:
     node = Node(limits.CACHE_BYTES)
     node.turn("a", "lit")
     node.app.call("Lamps", "buy", ["a"])

@@ -24,7 +24,7 @@ def test_due_jobs_run_in_order_within_the_concurrency_limit() -> None:
     assert agenda.next_due() == 99
 
 
-def test_one_at_a_time_for_each_customer() -> None:
+def test_concurrency_is_limited_per_key() -> None:
     agenda: JobQueue[str] = JobQueue()
     for name in ("ann 1", "ann 2", "bob 1"):
         agenda.note(name, JobSchedule(0, concurrency_key=name[:3], at_once=1))
@@ -36,7 +36,7 @@ def test_one_at_a_time_for_each_customer() -> None:
     assert agenda.take(0, 9) == ["ann 2"]
 
 
-def test_a_rate_counts_what_has_begun() -> None:
+def test_a_rate_limit_counts_started_attempts() -> None:
     agenda: JobQueue[int] = JobQueue()
     for number in range(5):
         agenda.note(number, JobSchedule(0, concurrency_key="pay", rate=2, per=100))
@@ -86,7 +86,7 @@ LANES = [(None, 0, 0, 0), ("one", 1, 0, 0), ("two", 2, 0, 0), ("slow", 0, 2, 20)
 @pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(events)
-def test_it_does_what_a_reference_model_does(steps: list[tuple[str, int, int, int]]) -> None:
+def test_the_queue_matches_a_reference_model(steps: list[tuple[str, int, int, int]]) -> None:
     agenda: JobQueue[int] = JobQueue()
     wanted: dict[int, JobSchedule] = {}
     running: set[int] = set()
@@ -125,7 +125,7 @@ def test_it_does_what_a_reference_model_does(steps: list[tuple[str, int, int, in
                 assert all(wanted[other].due <= now for other in wanted), "nobody would look again"
 
 
-def test_the_longer_of_two_rates_that_are_counted_together_holds() -> None:
+def test_a_shared_rate_limit_uses_the_longer_window() -> None:
     agenda: JobQueue[str] = JobQueue()
     begun: list[int] = []
     for second in range(50):

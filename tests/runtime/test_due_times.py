@@ -24,7 +24,7 @@ def hours(times: list[int]) -> list[float]:
 
 
 @pytest.mark.slow
-def test_ten_restarts_within_an_hour_and_each_day_has_its_run(machine: Machine) -> None:
+def test_a_daily_timer_runs_once_a_day_despite_restarts(machine: Machine) -> None:
     spec = compiled(BILLS)
     for _ in range(3):
         machine.run(spec, hours=23.5)
@@ -56,7 +56,7 @@ def test_a_failed_run_is_not_repeated(machine: Machine) -> None:
         app.clock.move(hours=1)
 
 
-def test_a_cell_that_stores_nothing_counts_from_the_start(machine: Machine) -> None:
+def test_timers_of_a_stateless_cell_count_from_startup(machine: Machine) -> None:
     spec = compiled(
         'cell Beat { memory { n: Map<String, Int> } every 1h { n.set("n", (n.get("n") ?? 0) + 1) }'
         ' on beats() { n.get("n") ?? 0 } }'
@@ -70,7 +70,7 @@ def test_a_cell_that_stores_nothing_counts_from_the_start(machine: Machine) -> N
 
 
 @pytest.mark.parametrize("interval", ["every 1s", "every 30s"])
-def test_a_block_that_polls_often_costs_no_write(machine: Machine, interval: str) -> None:
+def test_a_frequent_timer_does_not_persist_its_schedule(machine: Machine, interval: str) -> None:
     spec = compiled(
         f"cell Poll {{ memory {{ todo: Map<String, Int> [persistent] }} {interval}"
         " { for id in todo.keys { todo.delete(id) } } }"
@@ -93,7 +93,7 @@ def test_a_clock_that_is_set_back_delays_a_timer_by_one_interval(machine: Machin
         assert len(app.Bills.all()) == 1
 
 
-def test_blocks_keep_their_times_when_the_program_changes(machine: Machine) -> None:
+def test_timer_schedules_survive_a_program_change(machine: Machine) -> None:
     """A new version has another block before it, and another interval."""
     machine.run(compiled(BILLS), hours=20)
     spec = compiled(BILLS.replace("every 1d", "every 7d { sent.append(0) } every 1d"))
@@ -119,7 +119,7 @@ cell Reports {
         ("2030-10-25T22:00", ["26T00:30", "27T00:30", "28T01:30"]),  # it comes twice on the 27th
     ],
 )
-def test_a_time_of_the_day_has_one_run_when_clocks_change(
+def test_a_daily_timer_runs_once_across_a_dst_change(
     machine: Machine, begin: str, wanted: list[str]
 ) -> None:
     """Each process runs for 25 minutes, with one minute of downtime in between."""
@@ -139,7 +139,7 @@ def test_a_time_of_the_day_has_one_run_when_clocks_change(
     assert all(timedelta(0) <= wait <= timedelta(minutes=1) for wait in late), late
 
 
-def test_a_new_time_of_the_day_waits_for_its_first_day(machine: Machine) -> None:
+def test_a_new_daily_timer_waits_for_its_first_occurrence(machine: Machine) -> None:
     spec = compiled(NIGHTLY)
     with machine.process(spec) as app:
         assert app.Reports.all() == []

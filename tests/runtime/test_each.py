@@ -108,7 +108,7 @@ def log(app: App) -> list[str]:
     return found
 
 
-def test_all_steps_and_what_follows_them(app: App) -> None:
+def test_each_runs_all_batches_and_then_the_rest_of_the_handler(app: App) -> None:
     assert app.call("Shop", "load", [[1, 2, 3, 4, 5, 6], 3]) == 5
     assert log(app) == ["begun", "done"]
 
@@ -128,20 +128,20 @@ def test_a_step_that_fails_undoes_its_own_writes_only(start: Start) -> None:
     assert log(again) == ["begun"]
 
 
-def test_what_was_done_before_stays_when_the_first_step_fails(app: App) -> None:
+def test_writes_before_each_survive_a_failed_first_batch(app: App) -> None:
     with pytest.raises(SomaError, match="0 of 1 items are stored, item 1 failed") as caught:
         app.call("Shop", "load", [[7], 3])
     assert (caught.value.stored, caught.value.definite) == (0, False)
     assert log(app) == ["begun"]
 
 
-def test_a_first_step_that_fails_has_left_nothing(app: App) -> None:
+def test_a_failed_first_batch_commits_nothing(app: App) -> None:
     with pytest.raises(SomaError) as caught:
         app.call("Shop", "only", [[7]])
     assert (caught.value.stored, caught.value.definite) == (0, None)
 
 
-def test_a_failure_behind_the_steps_reports_where(app: App) -> None:
+def test_a_failure_after_the_last_batch_reports_its_progress(app: App) -> None:
     with pytest.raises(SomaError) as caught:
         app.call("Shop", "late", [9])
     assert str(caught.value).startswith("each other: 1 of 2 items are stored, item 2 failed: ")
@@ -151,12 +151,12 @@ def test_a_failure_behind_the_steps_reports_where(app: App) -> None:
     assert caught.value.stored == 2
 
 
-def test_what_follows_continues_with_the_variables(app: App) -> None:
+def test_variables_stay_in_scope_after_each(app: App) -> None:
     assert app.call("Shop", "sums", ["a\nb\nc"]) == ["c", 4, 7]
     assert log(app) == ["a", "b", "c", "4 first", "4 none a", "4 a b", "4 b c"]
 
 
-def test_it_goes_over_what_for_goes_over(app: App) -> None:
+def test_each_accepts_the_same_iterables_as_for(app: App) -> None:
     assert app.call("Shop", "either", [5]) is None
     assert app.call("Shop", "either", [1]) == "few"
     assert app.call("Shop", "count") == 5
@@ -164,12 +164,12 @@ def test_it_goes_over_what_for_goes_over(app: App) -> None:
 
 
 @pytest.mark.parametrize("name", ["ask", "tell"])
-def test_no_other_handler_can_call_it(app: App, name: str) -> None:
+def test_a_batched_handler_cannot_be_called_by_another_handler(app: App, name: str) -> None:
     with pytest.raises(SomaError, match="has an `each`, and so is several transactions"):
         app.call("Other", name, ["fill"])
 
 
-def test_others_have_their_turn_between_the_steps(app: App) -> None:
+def test_other_calls_run_between_batches(app: App) -> None:
     counts = []
 
     async def look() -> None:
@@ -187,7 +187,7 @@ def test_others_have_their_turn_between_the_steps(app: App) -> None:
     assert all(count % 10 == 0 for count in counts)
 
 
-def test_a_step_that_meets_a_conflict_is_retried_alone(
+def test_only_the_conflicting_batch_is_retried(
     app: App, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async def main() -> Any:
@@ -217,7 +217,7 @@ def ask(app: App, target: str, body: object, key: str = "") -> Response:
     return response
 
 
-def test_a_client_learns_where_to_continue(start: Start) -> None:
+def test_the_error_reports_the_resume_position(start: Start) -> None:
     app = start(program(), durable=False)
     assert ask(app, "/load", {"ids": [1, 2], "size": 1}).body == b'{"result": 2}'
     answer = ask(app, "/load", {"ids": [1, 2, 3, 7], "size": 1})
@@ -226,7 +226,7 @@ def test_a_client_learns_where_to_continue(start: Start) -> None:
     assert told["error"].startswith("each id: 3 of 4 items are stored, item 4 failed: require")
 
 
-def test_a_key_for_one_transaction_is_rejected(start: Start) -> None:
+def test_a_batched_handler_rejects_an_idempotency_key(start: Start) -> None:
     app = start(program(), durable=False)
     answer = ask(app, "/load", {"ids": [1, 2], "size": 1}, key="one")
     assert answer.status == 400
@@ -245,7 +245,7 @@ def test_a_key_for_one_transaction_is_rejected(start: Start) -> None:
         (UNKNOWN, 4, False, "what follows them may be", False),
     ],
 )
-def test_whether_the_outcome_of_a_step_is_definite(
+def test_a_failed_batch_reports_whether_its_outcome_is_definite(
     kind: str, stored: int, begun: bool, said: str, definite: bool
 ) -> None:
     """`definite: true` invites to send the request again: only when nothing has happened."""

@@ -115,7 +115,7 @@ def test_rows_found_by_an_index_on_disk_are_read_again(tmp_path):
         ' { other.set("late", 1)  visit(row) }',
     ],
 )
-def test_the_programs_own_changes_drop_no_item(work):
+def test_writes_by_the_loop_itself_skip_no_item(work):
     assert len(seen(rows_after(work))) == ROWS
 
 

@@ -147,7 +147,7 @@ def test_tests_jobs_and_timers_are_checked(soma):
     assert (status, output.splitlines()[-1]) == (0, "3 tests: 3 passed, 0 failed"), output
 
 
-def test_older_data_blocks_only_the_writes_that_leave_it_wrong(soma):
+def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma):
     assert soma(SHOP.replace("RULE", ""), "run", "book", "a", "1", "2")[0] == 0
     calls = (("b", "1", "1"), ("a", "1", "3"), ("a", "3", "3"))
     assert [soma(shop(BALANCED), "run", "book", *call)[0] for call in calls] == [0, 1, 0]
@@ -168,7 +168,7 @@ def test_older_data_blocks_only_the_writes_that_leave_it_wrong(soma):
         ("state order", "scale { replicas: 3, consistency: causal } state order", "E116"),
     ],
 )
-def test_a_rule_that_rejection_cannot_keep_does_not_run(soma, old, new, code):
+def test_an_unenforceable_rule_is_rejected(soma, old, new, code):
     source = shop(BALANCED).replace(old, new, 1)
     assert [found.code for found in enforcement_errors(load_text(source).program)] == [code]
     status, output = soma(source, "run", "booked")

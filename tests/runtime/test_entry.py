@@ -40,7 +40,7 @@ from somart.executor.command_line_arguments import EntryCall, choose_entry, pars
         ("9" * 5000, math.inf),
     ],
 )
-def test_words_become_values(word: str, value: object) -> None:
+def test_command_line_arguments_are_parsed_as_values(word: str, value: object) -> None:
     got = parse_argument(word)
     assert got == value
     assert type(got) is type(value)
@@ -89,7 +89,7 @@ T = cell_with("T", kind="type", run=0)
         ([T], [], None, None),
     ],
 )
-def test_the_handler_that_run_calls(
+def test_run_selects_the_entry_handler(
     cells: list[type[Cell]], args: list[object], signal: str | None, entry: EntryCall | None
 ) -> None:
     assert choose_entry(ProgramSpec("p", tuple(cells)), args, signal) == entry

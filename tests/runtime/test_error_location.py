@@ -36,23 +36,23 @@ def caught() -> BaseException:
     raise AssertionError
 
 
-def test_the_innermost_generated_frame_counts(source_map: SourceMap) -> None:
+def test_the_location_is_the_innermost_generated_frame(source_map: SourceMap) -> None:
     assert locate(caught(), source_map) == Location("a.cell", 2, 5, "    fail()")
 
 
-def test_the_location_of_a_cause_is_more_exact(source_map: SourceMap) -> None:
+def test_the_location_of_the_cause_takes_precedence(source_map: SourceMap) -> None:
     outer = type_error("delegate error: …")
     outer.__cause__ = caught()
     assert locate(outer, source_map) == Location("a.cell", 2, 5, "    fail()")
 
 
-def test_files_of_other_directories_do_not_count(source_map: SourceMap) -> None:
+def test_frames_outside_the_package_are_ignored(source_map: SourceMap) -> None:
     elsewhere = SourceMap(source_map.lines, source_map.sources, "/elsewhere")
     assert locate(caught(), elsewhere) is None
     assert render_error(caught(), elsewhere) == "error: require failed: here\n"
 
 
-def test_the_layout(source_map: SourceMap) -> None:
+def test_error_location_format(source_map: SourceMap) -> None:
     assert render_error(caught(), source_map) == (
         "error: require failed: here\n"
         "  --> a.cell:2:5\n"

@@ -143,7 +143,7 @@ def a_transaction(rng: Random, app: App, model: Model, fails: bool) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("retain", [0, RETAIN])
 @pytest.mark.parametrize("policy", POLICIES)
-def test_as_the_reference_model(
+def test_eviction_matches_the_reference_model(
     policy: str, retain: int, tmp_path: Path, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: Any) -> None:
@@ -198,7 +198,7 @@ def test_random_eviction_is_fair_and_spares_retained_entries(clock: Clock) -> No
 
 
 @pytest.mark.parametrize("policy", [*POLICIES, "random"])
-def test_a_handler_may_add_far_more_than_there_is_space_for(policy: str) -> None:
+def test_one_transaction_may_insert_more_rows_than_the_capacity(policy: str) -> None:
     app = App(program(Prop("capacity", 10), Prop("evict", policy)))
     with app.transaction():
         for number in range(500):
@@ -256,7 +256,7 @@ def instructions(app: App, keys: range) -> int:
 
 @pytest.mark.parametrize("retain", [0, 5_000])
 @pytest.mark.parametrize("policy", [*POLICIES, "random"])
-def test_a_write_does_not_look_at_all_entries(policy: str, retain: int, clock: Clock) -> None:
+def test_eviction_does_not_scan_the_table(policy: str, retain: int, clock: Clock) -> None:
     found = []
     for size in (50, 5_000):
         props = [Prop("ephemeral"), Prop("capacity", size), Prop("evict", policy)]

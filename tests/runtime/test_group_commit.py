@@ -57,7 +57,7 @@ def put_all(engine: StandaloneEngine) -> None:
 
 
 @pytest.mark.parametrize("on_loop", [True, False])
-def test_callers_share_a_write(
+def test_concurrent_callers_share_a_disk_write(
     on_loop: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "INLINE_COMMIT_SECONDS", 1.0 if on_loop else -1.0)

@@ -97,7 +97,7 @@ def test_history_has_all_transitions_of_a_call_except_rolled_back_ones(
         assert history(app, "a") == told
 
 
-def test_histories_have_a_length_and_an_end(opened: Callable[..., App]) -> None:
+def test_histories_are_bounded_by_length_and_age(opened: Callable[..., App]) -> None:
     with opened(keep=3, days=1) as app:
         for _ in range(5):
             app.call("Lamps", "turn", ["a", "lit"])
@@ -113,7 +113,7 @@ def test_histories_have_a_length_and_an_end(opened: Callable[..., App]) -> None:
 @pytest.mark.slow
 @settings(deadline=None, max_examples=60)
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from(["buy", "sell", "lit", "dark"]))))
-def test_the_numbers_are_those_of_the_entities(actions: list[tuple[str, str]]) -> None:
+def test_state_counts_match_the_entities(actions: list[tuple[str, str]]) -> None:
     there: dict[str, str] = {}
     with App(SPEC) as app:
         for entity, action in actions:
@@ -132,7 +132,7 @@ def test_the_numbers_are_those_of_the_entities(actions: list[tuple[str, str]]) -
         assert {state: n for state, n in counted.items() if n} == Counter(there.values())
 
 
-def test_manual_moves_follow_declared_transitions_only(opened: Callable[..., App]) -> None:
+def test_manual_transitions_must_be_declared(opened: Callable[..., App]) -> None:
     with opened() as app:
         trio.run(manual_transition, app, app.Lamps, "lamp", "a", "lit", "ann")
         with pytest.raises(SomaError, match="invalid transition: lit → lit"):
@@ -201,9 +201,7 @@ def test_a_leader_change_is_reported_readably() -> None:
     assert told == {"3 nodes are up; n2 does not lead", "1 node is up; n2 leads"}
 
 
-def test_a_damaged_table_leaves_the_rest_of_the_state_to_be_seen(
-    opened: Callable[..., App], tmp_path: Path
-) -> None:
+def test_the_overview_survives_a_damaged_table(opened: Callable[..., App], tmp_path: Path) -> None:
     with opened() as app:
         app.call("Lamps", "turn", ["a", "lit"])
     with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:

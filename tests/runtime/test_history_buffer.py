@@ -136,7 +136,7 @@ def shrink(patch: pytest.MonkeyPatch, backlog: int) -> None:
     st.lists(st.tuples(CALLS, st.sampled_from(FATES)), min_size=5, max_size=25),
     st.sampled_from([100, 2_000, 1_000_000]),
 )
-def test_no_step_is_lost_or_told_twice(life: list[tuple[Calls, str]], most: int) -> None:
+def test_no_transition_is_lost_or_duplicated(life: list[tuple[Calls, str]], most: int) -> None:
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         shrink(patch, most)
         node = Node(Path(folder))
@@ -147,7 +147,7 @@ def test_no_step_is_lost_or_told_twice(life: list[tuple[Calls, str]], most: int)
 
 
 @pytest.mark.slow
-def test_a_group_writes_one_row_and_nothing_piles_up(
+def test_a_commit_group_writes_one_history_row(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shrink(monkeypatch, 2_000)
@@ -208,7 +208,7 @@ def test_without_a_disk_histories_take_bounded_memory(monkeypatch: pytest.Monkey
         assert sum(map(len, machine.table.beside._shares)) < 1_000
 
 
-def test_commits_behind_a_full_group_keep_their_steps_to_themselves(
+def test_history_of_queued_commits_is_not_written_with_an_earlier_group(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "BATCH_TRANSACTIONS", 1)
@@ -229,7 +229,7 @@ def test_many_transitions_in_one_millisecond_keep_their_times_and_order() -> Non
     assert [step.at for step in _parse_lines(lines.encode().decode())] == [9, 8, 8]
 
 
-def test_histories_in_rows_are_continued(tmp_path: Path) -> None:
+def test_histories_in_the_old_row_format_are_continued(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.app.close()
     with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:
@@ -242,7 +242,7 @@ def test_histories_in_rows_are_continued(tmp_path: Path) -> None:
     node.app.close()
 
 
-def test_damaged_pages_reject_transitions_and_leave_the_node_to_be_closed(tmp_path: Path) -> None:
+def test_damaged_history_pages_reject_transitions_but_allow_shutdown(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.live([(lamp, 1) for lamp in LAMPS], "stored")
     node.engine.close_database()

@@ -233,7 +233,7 @@ def play(app: App, todo: list[tuple[str, tuple[Any, ...]]]) -> Iterator[tuple[st
     max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
 @given(lives())
-def test_an_index_answers_as_the_plain_pipeline_does(
+def test_an_indexed_query_matches_the_plain_pipeline(
     todo: list[tuple[str, tuple[Any, ...]]],
 ) -> None:
     with App(SHOP, StandaloneEngine()) as app:
@@ -355,7 +355,7 @@ def fill(app: App, rows: int) -> TableIndexes:
 @pytest.mark.usefixtures("few")
 @pytest.mark.parametrize("ends", ["in order", "killed"])
 @pytest.mark.parametrize("then", ["nothing", "other version", "by hand"])
-def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
+def test_index_files_are_reused_unless_the_data_was_modified(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: str, then: str
 ) -> None:
     monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
@@ -384,7 +384,7 @@ def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
 
 
 @pytest.mark.usefixtures("few")
-def test_the_log_of_a_killed_process_has_index_keys_that_json_lacks(
+def test_the_redo_log_preserves_index_keys_that_json_cannot_encode(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
@@ -445,7 +445,7 @@ def test_an_index_file_of_format_3_is_rebuilt(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("few")
 @pytest.mark.parametrize("stored", range(5))
-def test_a_log_may_tell_of_more_than_was_stored(
+def test_recovery_tolerates_redo_records_of_unstored_commits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int
 ) -> None:
     """A process is killed between the two, or while it writes the last record."""
@@ -470,7 +470,7 @@ def test_a_log_may_tell_of_more_than_was_stored(
 
 @pytest.mark.usefixtures("few")
 @pytest.mark.parametrize("trouble", ["no room for the log", "no write succeeds"])
-def test_without_their_log_indexes_serve_only_this_process(
+def test_an_index_without_a_redo_log_is_not_reused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str
 ) -> None:
     """Until the file has all changes again."""
@@ -515,7 +515,7 @@ def test_a_query_is_planned_once() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("few")
-def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> None:
+def test_indexes_stay_complete_when_tables_move_to_disk(tmp_path: Path) -> None:
     """Rebuilding takes minutes for a large slot, during which every query scans all of it."""
     with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
         indexes = fill(app, 5)
@@ -537,7 +537,7 @@ def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> N
 
 @pytest.mark.usefixtures("few")
 @pytest.mark.parametrize("cache", [0, 8_000], ids=["states on disk", "states in memory"])
-def test_indexes_stay_whole_when_a_write_fails(
+def test_indexes_stay_complete_when_a_write_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cache: int
 ) -> None:
     monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
@@ -560,7 +560,7 @@ def test_indexes_stay_whole_when_a_write_fails(
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("few")
-def test_without_room_for_an_index_all_rows_are_read(tmp_path: Path) -> None:
+def test_queries_fall_back_to_a_scan_if_the_index_runs_out_of_space(tmp_path: Path) -> None:
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
         indexes = fill(app, 20)
         assert len(app.call("Shop", "of", ("c1",))) == 3
@@ -574,7 +574,7 @@ def test_without_room_for_an_index_all_rows_are_read(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("few")
-def test_a_node_makes_indexes_before_anybody_asks(
+def test_indexes_are_built_in_the_background(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 4)
@@ -596,7 +596,7 @@ def test_a_node_makes_indexes_before_anybody_asks(
 
 
 @pytest.mark.usefixtures("few")
-def test_what_is_encrypted_has_no_readable_copy_on_disk(tmp_path: Path) -> None:
+def test_encrypted_slots_have_no_index_file(tmp_path: Path) -> None:
     program = compiled(TEXT.replace("[ephemeral]", "[persistent, encrypted]"))
     with App(program, StandaloneEngine(tmp_path, cache=0)) as app:
         indexes = fill(app, 20)
@@ -605,7 +605,7 @@ def test_what_is_encrypted_has_no_readable_copy_on_disk(tmp_path: Path) -> None:
         assert indexes._memory is None
 
 
-def test_a_search_of_a_table_on_disk_ends_at_the_first_row(
+def test_find_on_disk_stops_at_the_first_match(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 4)
@@ -661,7 +661,7 @@ def test_values_that_share_an_index_key_are_distinguished(less: Any, more: Any) 
 
 
 @pytest.mark.usefixtures("few")
-def test_a_recorded_call_takes_its_times_as_before() -> None:
+def test_indexes_do_not_change_the_clock_reads_of_a_recorded_call() -> None:
     """Recordings of versions without indexes have a time for each row, and are replayed."""
     with App(SHOP, StandaloneEngine()) as app:
         for number in range(6):

@@ -117,7 +117,7 @@ def test_no_query_reads_all_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         assert [row["id"] for row in app.call("Shop", "oldest", ("c1", 1))] == ["k008"]
 
 
-def test_rows_that_wait_to_be_deleted_are_not_counted(tmp_path: Path) -> None:
+def test_expired_rows_are_not_counted(tmp_path: Path) -> None:
     clock = Clock()
     with started(tmp_path, clock) as app:
         assert trees(fill(app, 20))
@@ -146,7 +146,7 @@ def test_mass_expiry_does_not_block(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("trouble", ["", "no write succeeds", "the rows are damaged"])
-def test_a_node_deletes_them_all_without_being_asked(
+def test_expired_rows_are_deleted_in_the_background(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str
 ) -> None:
     """With one sweep, after which it goes on. Where it cannot, it neither stops nor hurries."""
@@ -177,7 +177,9 @@ def test_a_node_deletes_them_all_without_being_asked(
 
 
 @pytest.mark.parametrize("clock_is", ["steady", "set back"])
-def test_a_row_replaces_one_that_no_index_has(tmp_path: Path, clock_is: str) -> None:
+def test_replacing_an_unindexed_expired_row_indexes_the_new_one(
+    tmp_path: Path, clock_is: str
+) -> None:
     """The indexes were made when its time was over. The new one has the very same fields."""
     clock = Clock()
     with started(tmp_path, clock) as app:

@@ -100,7 +100,7 @@ def run(args: list[Value], folder: Any) -> tuple[str, str]:
     return out.getvalue(), err.getvalue()
 
 
-def test_the_dump_and_the_log(tmp_path: Any) -> None:
+def test_run_prints_the_state_dump_and_signal_log(tmp_path: Any) -> None:
     assert SHOP.has_interior
     out, err = run([], tmp_path)
     assert out.splitlines() == [

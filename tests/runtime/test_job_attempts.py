@@ -251,7 +251,7 @@ def test_keys_take_turns_under_a_shared_limit(run):
     run(body, source("at_once 1, fair key"))
 
 
-def test_a_handler_that_hangs_leaves_room_for_others(run, monkeypatch):
+def test_a_hung_handler_does_not_starve_others(run, monkeypatch):
     monkeypatch.setattr(limits, "CALLS_AT_ONCE", 12)
 
     async def body(cluster):
@@ -289,7 +289,7 @@ def test_a_thread_that_outlives_its_attempt_keeps_the_slot(run):
 
 @pytest.mark.parametrize(("options", "begun"), [("tries 2", 2), ("tries 20", 5)])
 @pytest.mark.parametrize("neighbours", [0, 12])
-def test_a_poison_job_is_given_up_and_its_neighbours_are_not(run, options, begun, neighbours):
+def test_only_the_poison_job_fails(run, options, begun, neighbours):
     async def body(cluster):
         def respond(id):
             if id == "poison0":
@@ -320,7 +320,7 @@ def test_a_poison_job_that_may_never_fail_becomes_a_dead_letter(run):
     run(body, source("tries forever"))
 
 
-def test_jobs_with_one_attempt_survive_a_crash_that_they_share(run):
+def test_single_attempt_jobs_survive_a_crash_caused_by_another_job(run):
     async def body(cluster):
         ids = await cluster.submit(30)
         await trio.sleep(0.5)
@@ -331,7 +331,7 @@ def test_jobs_with_one_attempt_survive_a_crash_that_they_share(run):
     run(body, source("tries 1"))
 
 
-def test_a_node_that_is_cut_off_gives_up_its_slot_before_another_takes_it(run):
+def test_a_partitioned_node_releases_its_slot_before_another_takes_it(run):
     async def body(cluster):
         cluster.seconds = 20
         ids = await cluster.submit(1)
@@ -368,7 +368,7 @@ def test_a_former_owner_cannot_report_its_result(run):
     run(body)
 
 
-def test_an_outage_of_the_store_takes_no_job_from_its_node(run):
+def test_a_store_outage_does_not_reassign_jobs(run):
     async def body(cluster):
         cluster.seconds = 40
         ids = await cluster.submit(9)
@@ -471,7 +471,7 @@ def test_a_failing_callback_of_a_cancelled_job_becomes_a_dead_letter(run):
         ('map("error", R.error)?  R', False, 2, False),
     ],
 )
-def test_a_successful_response_is_data(run, code, error, requests, end):
+def test_a_successful_response_is_passed_as_the_result(run, code, error, requests, end):
     async def body(cluster):
         def respond(_):
             ATTEMPT.get().response_bodies.append(found := {"error": error})

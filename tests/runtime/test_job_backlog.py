@@ -155,7 +155,7 @@ def test_a_limited_backlog_does_not_hold_up_another_key(restarted, delay):
     run(body)
 
 
-def test_paused_and_foreign_backlogs_are_skipped_until_they_are_this_nodes():
+def test_paused_and_foreign_backlogs_are_skipped():
     async def body(jobs):
         pause, cell = jobs.app.operator_actions.pause, jobs.app.cells["A"]
         await pause(cell, QUEUE, "A.note", "operator", on=False)
@@ -222,7 +222,7 @@ def test_cancel_finds_an_equal_map_with_another_key_order(backlog):
 
 
 @pytest.mark.parametrize("restarted", [False, True])
-def test_more_keys_than_fit_are_visited_in_turn_although_they_are_blocked(monkeypatch, restarted):
+def test_blocked_keys_beyond_the_window_are_visited_in_rotation(monkeypatch, restarted):
     monkeypatch.setattr(limits, "FAMILY_WINDOW", 64)
     monkeypatch.setattr(limits, "FAMILY_TURN_MS", 100_000)
     monkeypatch.setattr(limits, "JOB_DUTY_SECONDS", 30)

@@ -41,7 +41,7 @@ def test_the_year_9999_in_seconds_is_not_mistaken_for_the_past():
 
 
 @pytest.mark.parametrize("value", ["2030-01-01", True, float("nan")])
-def test_a_time_is_a_number(value):
+def test_a_due_time_must_be_a_number(value):
     with pytest.raises(SomaError, match="`at` takes a number"):
         due_at(NOW, None, value)
 

@@ -195,7 +195,7 @@ def run(
     return trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
-def test_it_runs_after_the_commit_and_its_value_comes_back(provider: Provider) -> None:
+def test_a_job_runs_after_the_commit_and_delivers_its_result(provider: Provider) -> None:
     async def body(shop: Shop) -> None:
         await shop.call("pay", "a")
         assert await shop.call("state_of", "a") == "paying"
@@ -409,7 +409,7 @@ def test_secret_arguments_are_redacted() -> None:
     run(body)
 
 
-def test_many_run_at_once_and_the_cell_continues(provider: Provider) -> None:
+def test_jobs_run_concurrently_without_blocking_the_cell(provider: Provider) -> None:
     async def body(shop: Shop) -> None:
         for number in range(100):
             await shop.call("pay", str(number))
@@ -437,7 +437,7 @@ def test_a_transition_effect_enqueues_a_job(provider: Provider) -> None:
 
 
 @pytest.mark.slow
-def test_a_handler_of_the_program_runs_when_its_time_has_come() -> None:
+def test_a_delayed_job_runs_when_due() -> None:
     async def body(shop: Shop) -> None:
         await shop.call("remind", "a", 1_700_000_000 + 3600)
         await shop.until(3599)
@@ -454,7 +454,7 @@ def test_a_handler_of_the_program_runs_when_its_time_has_come() -> None:
 
 
 @pytest.mark.slow
-def test_a_time_that_never_comes_is_harmless(monkeypatch) -> None:
+def test_a_far_future_due_time_is_harmless(monkeypatch) -> None:
     """No Float is that large, and such a call is there again at each start."""
     monkeypatch.setattr(limits, "JOB_DUE_YEARS", 10**400)  # version 0.1 had no limit
 
@@ -506,7 +506,7 @@ def test_backoff_holds_under_load(provider: Provider) -> None:
     run(body)
 
 
-def test_a_failed_handler_leaves_only_its_job() -> None:
+def test_a_failed_job_handler_rolls_back_and_keeps_its_job() -> None:
     async def body(shop: Shop) -> None:
         await shop.call("once", 1)
         await shop.until(60)
@@ -541,7 +541,7 @@ def test_jobs_survive_a_restart(start: Start, provider: Provider) -> None:
     run(body, start(program()))
 
 
-def test_arguments_are_as_secret_as_the_memory_beside_them(tmp_path: Path) -> None:
+def test_job_arguments_are_encrypted_if_a_slot_is(tmp_path: Path) -> None:
     source = """
     cell Cards {
         memory { cards: Map<String, String> [persistent SECRET] }

@@ -84,7 +84,7 @@ def test_explain_shows_the_range(soma):
 
 
 @pytest.mark.parametrize("key", ['"1/a/2"', '(1, "a")', '("1", "a", 2)', "(1, (), 2)"])
-def test_a_key_of_another_shape_is_an_error(soma, key):
+def test_a_key_of_the_wrong_shape_is_an_error(soma, key):
     output = soma(f"s.get(from_json(to_json({key})))")
     assert "a key of slot 's' is (Int, String, Int), got" in output
 

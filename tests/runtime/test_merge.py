@@ -51,7 +51,7 @@ def test_replicas_agree_once_each_has_every_write(
 
 @few
 @given(STAMPS, st.integers(0, 5), NODES)
-def test_a_write_is_later_than_all_that_its_node_has_seen(
+def test_a_timestamp_exceeds_all_observed_timestamps(
     last: HlcTimestamp, now: int, node: str
 ) -> None:
     stamp = tick(last, now, node)
@@ -73,7 +73,7 @@ def test_timestamps_of_a_node_ascend_though_its_clock_jumps_back(readings: list[
 @pytest.mark.slow
 @few
 @given(st.data())
-def test_causal_delivery_respects_what_the_sender_had_seen(data: st.DataObject) -> None:
+def test_causal_delivery_waits_for_dependencies(data: st.DataObject) -> None:
     known: dict[str, dict[str, int]] = {"n1": {}, "n2": {}}
     messages: list[tuple[str, dict[str, int]]] = []
     for node in data.draw(st.lists(st.sampled_from(["n1", "n2"]), max_size=5)):
@@ -119,14 +119,14 @@ def test_an_up_to_date_replica_covers_a_reader(
     assert covers(known, {})
 
 
-def test_a_commit_is_rejected_when_a_revision_that_it_read_has_moved() -> None:
+def test_a_commit_with_a_stale_read_is_rejected() -> None:
     assert find_conflicting_key(("t1", "t2"), {"t1": 2}, at=2) is None
     assert find_conflicting_key(("t3", "t1"), {"t1": 2, "t2": 7, "t3": 1}, at=1) == "t1"
 
 
 @few
 @given(st.lists(st.sampled_from("ab"), max_size=6))
-def test_of_commits_that_read_the_same_revision_one_takes_effect(keys: list[str]) -> None:
+def test_only_one_of_two_conflicting_commits_succeeds(keys: list[str]) -> None:
     current: dict[str, int] = {}
     taken: list[str] = []
     for key in keys:

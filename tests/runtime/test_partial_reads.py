@@ -108,12 +108,12 @@ ANSWERS = {
 
 
 @pytest.mark.parametrize("name", ANSWERS)
-def test_queries(shop: Shop, read: list[Any], name: str) -> None:
+def test_queries_read_only_the_rows_they_need(shop: Shop, read: list[Any], name: str) -> None:
     assert shop.call(name) == ANSWERS[name]
     assert len(read) < FEW
 
 
-def test_a_backup_reads_as_it_writes(
+def test_a_backup_streams_its_rows(
     shop: Shop, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
@@ -132,7 +132,9 @@ def test_a_backup_reads_as_it_writes(
         ("", f"invariant rows.len <= {ROWS + 1}"),
     ],
 )
-def test_rules_hold(tmp_path: Path, read: list[Any], rules: str, invariant: str) -> None:
+def test_slot_properties_hold_on_disk(
+    tmp_path: Path, read: list[Any], rules: str, invariant: str
+) -> None:
     shop = Shop(tmp_path, rules, invariant)
     read.clear()
     with shop.app:

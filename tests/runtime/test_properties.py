@@ -59,7 +59,7 @@ BOTH = pytest.mark.parametrize(
 
 
 @BOTH
-def test_operations(opened: Open, base: Prop) -> None:
+def test_slot_operations(opened: Open, base: Prop) -> None:
     app = opened(base)
     assert do(app, lambda s: (s.set(2, "two"), s.set("10", [1]), s.set(True, None))) == (
         None,
@@ -85,7 +85,7 @@ def test_operations(opened: Open, base: Prop) -> None:
     assert do(app, lambda s: s.backend()) == {"ephemeral": "memory"}.get(base.name, "sqlite")
 
 
-def test_everything_persistent_survives(opened: Open) -> None:
+def test_persistent_data_survives_a_restart(opened: Open) -> None:
     app = opened(Prop("persistent"))
     do(app, lambda s: (s.set("b", {"z": 1, "a": 2**70}), s.set("a", 1.0), s.append("log")))
     do(app, lambda s: s.delete("a"))
@@ -103,7 +103,7 @@ def test_everything_persistent_survives(opened: Open) -> None:
 
 
 @pytest.mark.parametrize("name", ["retain", "replicated"])
-def test_implied_persistence_counts(opened: Open, name: str) -> None:
+def test_properties_can_imply_persistence(opened: Open, name: str) -> None:
     app = opened(Prop("local"), Prop(name, 1))
     assert do(app, lambda s: s.backend()) == "sqlite"
 
@@ -133,7 +133,7 @@ def test_ttl(opened: Open, clock: Clock, base: Prop) -> None:
     assert do(app, lambda s: s.values()) == []
 
 
-def test_a_key_that_is_set_often_leaves_no_heap_of_old_times(opened: Open, clock: Clock) -> None:
+def test_overwriting_a_key_does_not_grow_the_expiry_heap(opened: Open, clock: Clock) -> None:
     app = opened(Prop("ttl", 1_000))
     for _ in range(500):
         clock.now += 1
@@ -144,7 +144,9 @@ def test_a_key_that_is_set_often_leaves_no_heap_of_old_times(opened: Open, clock
     assert do(app, lambda s: s.len()) == 0
 
 
-def test_expired_entries_leave_the_database(opened: Open, clock: Clock, tmp_path: Path) -> None:
+def test_expired_entries_are_deleted_from_the_database(
+    opened: Open, clock: Clock, tmp_path: Path
+) -> None:
     app = opened(Prop("persistent"), Prop("ttl", 1_000))
     do(app, lambda s: (s.set("a", 1), s.set("b", 1)))
     clock.now += 2_000
@@ -208,7 +210,7 @@ def test_random_eviction_keeps_the_capacity_within_one_handler_too(opened: Open)
     assert do(app, lambda s: s.has("19"))
 
 
-def test_what_is_retained_is_not_evicted(opened: Open, clock: Clock) -> None:
+def test_retained_entries_are_not_evicted(opened: Open, clock: Clock) -> None:
     app = opened(Prop("capacity", 1), Prop("evict", "fifo"), Prop("retain", 1_000))
     do(app, lambda s: s.set("a", 1))
     assert refused(app, lambda s: s.set("b", 1)).startswith("require failed: capacity(1)")
@@ -217,7 +219,7 @@ def test_what_is_retained_is_not_evicted(opened: Open, clock: Clock) -> None:
     assert do(app, lambda s: s.keys()) == ["b"]
 
 
-def test_sizes(opened: Open) -> None:
+def test_size_limits(opened: Open) -> None:
     limits = (Prop("max_key_bytes", 4), Prop("max_value_bytes", 20), Prop("max_element_bytes", 3))
     app = opened(*limits)
     do(app, lambda s: (s.set("éé", [100, "abc"]), s.append("abc")))
@@ -233,7 +235,7 @@ def test_sizes(opened: Open) -> None:
         )
 
 
-def test_versioned_slots_keep_what_was_replaced(opened: Open, tmp_path: Path) -> None:
+def test_versioned_slots_keep_previous_values(opened: Open, tmp_path: Path) -> None:
     app = opened(Prop("persistent"), Prop("versioned"))
     do(app, lambda s: (s.set("k", 1), s.set("k", 2)))
     do(app, lambda s: s.delete("k"))
@@ -247,7 +249,9 @@ def test_versioned_slots_keep_what_was_replaced(opened: Open, tmp_path: Path) ->
     ]
 
 
-def test_the_oldest_versions_go_first(opened: Open, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_oldest_versions_are_deleted_first(
+    opened: Open, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("somart.base.limits.VERSIONS_PER_SLOT", 3)
     app = opened(Prop("versioned"))
     do(app, lambda s: [s.set("k", number) for number in range(10)])
@@ -284,7 +288,7 @@ def test_a_lost_key_is_not_replaced(opened: Open, tmp_path: Path) -> None:
         opened(*ENCRYPTED)
 
 
-def test_a_given_key_file_is_used_and_never_made(opened: Open, tmp_path: Path) -> None:
+def test_an_explicit_key_file_is_never_created(opened: Open, tmp_path: Path) -> None:
     key_file = tmp_path / "my.key"
     with pytest.raises(SomaError, match=r"^cannot read the key file"):
         opened(*ENCRYPTED, key_file=key_file)
@@ -295,7 +299,7 @@ def test_a_given_key_file_is_used_and_never_made(opened: Open, tmp_path: Path) -
     do(opened(*ENCRYPTED, key_file=key_file), lambda s: s.set("k", 1))
 
 
-def test_records_cannot_be_moved_or_changed(opened: Open, tmp_path: Path) -> None:
+def test_encrypted_records_are_authenticated(opened: Open, tmp_path: Path) -> None:
     app = opened(*ENCRYPTED)
     do(app, lambda s: (s.set("a", 1), s.set("b", 2)))
     app.close()
@@ -308,7 +312,7 @@ def test_records_cannot_be_moved_or_changed(opened: Open, tmp_path: Path) -> Non
 # --- names ---------------------------------------------------------------------------------------
 
 
-def test_names_never_meet_in_the_database(tmp_path: Path) -> None:
+def test_table_names_never_collide(tmp_path: Path) -> None:
     persistent = (Prop("persistent"),)
     cells = []
     for cell, slot in (("A_b", "c"), ("A", "b_c"), ("A", "B_c"), ("soma", "meta")):
@@ -322,7 +326,7 @@ def test_names_never_meet_in_the_database(tmp_path: Path) -> None:
                 cell.s.set("k", number)  # type: ignore[attr-defined]
 
 
-def test_hostile_names_stay_names(tmp_path: Path) -> None:
+def test_table_names_are_escaped(tmp_path: Path) -> None:
     name = 'x"(key); DROP TABLE soma_meta; --'
     parts = {"soma_name": "C", "s": SlotDecl(name, "Map", (Prop("persistent"),))}
     spec = ProgramSpec("p", (type("C", (Cell,), parts),))
@@ -331,7 +335,7 @@ def test_hostile_names_stay_names(tmp_path: Path) -> None:
             app.top_level[0].s.set('k"; DROP TABLE soma_meta; --', 1)  # type: ignore[attr-defined]
 
 
-def test_a_key_without_a_stored_form_is_an_error(opened: Open) -> None:
+def test_an_unencodable_key_is_an_error(opened: Open) -> None:
     app = opened(Prop("persistent"))
     assert refused(app, lambda s: s.set("\ud800", 1)) == (
         "a key of a persistent slot must be valid Unicode text"

@@ -166,7 +166,7 @@ SOME = {f"k{number}": {"a": number, "b": 1, "c": "x"} for number in range(4)}
 @example(["take(1)"], SOME, [((1, "x"), [], ("put", "k0", {"a": 9}))], 0).via(
     "a row of a page on disk changes"
 )
-def test_random_pipelines_answer_as_without_indexes(
+def test_random_pipelines_give_the_same_results_with_indexes(
     asked: list[str], rows: dict[str, Any], played: list[Any], cache: int
 ) -> None:
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))

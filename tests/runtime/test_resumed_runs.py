@@ -100,14 +100,14 @@ def test_items_are_stored_in_parts_and_deleted_in_batches(tmp_path, monkeypatch)
     assert node.finish() == ["a", "ü", "1.5", "true", "7", "8"]
 
 
-def test_a_run_is_found_by_its_code_wherever_the_block_has_moved(tmp_path):
+def test_a_run_resumes_after_its_block_is_reordered(tmp_path):
     node = Node(tmp_path, SIMPLE)
     node.crash_after(1)
     node.timers = 'every 9h { each 1 i in range(0, 5) { note("other") } }\n// moved\n' + SIMPLE
     assert node.finish() == ["0", "1", "2", "3", "4"]
 
 
-def test_a_run_whose_code_is_gone_is_reported(tmp_path):
+def test_a_run_whose_block_was_removed_is_reported(tmp_path):
     node = Node(tmp_path, SIMPLE.replace("5", "500"))
     node.crash_after(1)
     node.timers = SIMPLE.replace("note(i)", "note(-i)")
@@ -116,7 +116,7 @@ def test_a_run_whose_code_is_gone_is_reported(tmp_path):
     assert not node.stored
 
 
-def test_a_step_that_fails_ends_the_run_for_good(tmp_path):
+def test_a_failed_batch_ends_the_run_permanently(tmp_path):
     node = Node(
         tmp_path, "every 1h { each 1 i in range(0, 5) { require i != 2 else Two note(i) } }"
     )
@@ -125,7 +125,7 @@ def test_a_step_that_fails_ends_the_run_for_good(tmp_path):
     assert node.finish() == ["0", "1"]
 
 
-def test_a_run_that_cannot_be_stored_still_runs_and_says_so(tmp_path):
+def test_a_run_that_cannot_be_persisted_continues_and_is_logged(tmp_path):
     node = Node(tmp_path, "every 1h { each 1 f in list(n => n + 1) { note(f(1)) } }")
     assert node.finish() == ["2"]
     assert "will not resume after a crash" in node.said[0]

@@ -38,7 +38,7 @@ def do(app: App, action: Callable[[Any], Any], index: int = 0) -> Any:
         return action(app.top_level[index])
 
 
-def test_the_first_machine_with_the_target_moves() -> None:
+def test_transition_uses_the_first_machine_with_the_target_state() -> None:
     two = cell("C", a=machine("a", "x>y", "y>x"), b=machine("b", "p>q", "q>y"))
     app = App(ProgramSpec("p", (two,)))
     assert do(app, lambda c: c.transition(1, "q")) == {"id": "1", "from": "p", "to": "q"}
@@ -65,7 +65,7 @@ def test_a_cell_without_a_machine_uses_the_only_one() -> None:
     assert do(several, lambda c: c.get_status("i"), 2) == "x"  # equal names, separate storage
 
 
-def test_wildcards_match_any_state_also_the_target_itself() -> None:
+def test_a_wildcard_matches_every_state_including_the_target() -> None:
     app = App(ProgramSpec("p", (cell("C", m=machine("m", "a>b", "*>z", "a>b")),)))
     assert do(app, lambda c: c.valid_transitions(1)) == ["b", "z", "b"]
     for _ in range(2):
@@ -85,7 +85,7 @@ def test_max_instances() -> None:
     )
 
 
-def test_a_guard_that_moves_the_instance_is_rejected() -> None:
+def test_a_guard_that_transitions_its_own_entity_is_rejected() -> None:
     """Both twins compare the state once more; other instances may move meanwhile."""
 
     class Moving(Cell):
@@ -132,7 +132,7 @@ def test_ids_count_per_cell_and_persist_with_any_slot_of_the_cell(tmp_path: Any)
             assert mark_test[1] == 3
 
 
-def test_a_rolled_back_id_is_given_again() -> None:
+def test_a_rolled_back_id_is_reused() -> None:
     app = App(ProgramSpec("p", (cell("A", s=SlotDecl("s", "Map")),)))
     with app.transaction():
         owner: Any = app.top_level[0]
@@ -142,6 +142,6 @@ def test_a_rolled_back_id_is_given_again() -> None:
         assert owner.next_id() == 1
 
 
-def test_a_program_without_storage_has_one_id() -> None:
+def test_next_id_is_constant_without_storage() -> None:
     app = App(ProgramSpec("p", (cell("A"),)))
     assert do(app, lambda c: (c.next_id(), c.next_id())) == (1, 1)

@@ -29,7 +29,7 @@ cell Shop {
 
 
 @pytest.mark.slow
-def test_a_state_timeout_fires_only_if_the_entity_stays(machine: Machine) -> None:
+def test_a_state_timeout_fires_only_if_the_state_is_unchanged(machine: Machine) -> None:
     with machine.process(compiled(SHOP)) as app:
         app.Shop.place("a")
         app.clock.move(hours=12)
@@ -60,7 +60,7 @@ def test_reentering_a_state_restarts_the_timeout(machine: Machine) -> None:
 
 
 @pytest.mark.slow
-def test_restarts_neither_forget_nor_repeat(machine: Machine) -> None:
+def test_timeouts_fire_exactly_once_across_restarts(machine: Machine) -> None:
     spec = compiled(SHOP)
     with machine.process(spec) as app:
         app.Shop.place("a")
@@ -76,7 +76,7 @@ def test_restarts_neither_forget_nor_repeat(machine: Machine) -> None:
         assert app.Shop.status("a") == "expired"
 
 
-def test_entities_that_came_before_the_program_had_the_block_count_from_then(
+def test_a_new_timeout_starts_at_deployment_for_existing_entities(
     machine: Machine,
 ) -> None:
     lines = [line for line in SHOP.splitlines() if "after" not in line]
@@ -116,7 +116,7 @@ def test_a_failed_timeout_is_retried_and_blocks_no_other(machine: Machine) -> No
         assert app.Shop.status("a") == "done"
 
 
-def test_blocks_may_wait_and_states_may_lie_in_the_second_machine(machine: Machine) -> None:
+def test_timeouts_support_async_blocks_and_several_machines(machine: Machine) -> None:
     spec = compiled("""
         cell Shop {
             memory { notes: Log<String> [persistent] }
@@ -167,9 +167,7 @@ cell Leases {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("renewed", [False, True])
-def test_a_timeout_does_not_fire_at_the_time_of_an_earlier_stay(
-    machine: Machine, renewed: bool
-) -> None:
+def test_a_timeout_from_an_earlier_visit_does_not_fire(machine: Machine, renewed: bool) -> None:
     with machine.process(compiled(LEASES)) as app:
         for entity in ("a", "b", "__c"):
             app.Leases.take(entity)

@@ -169,7 +169,7 @@ DELETION_FAILS = [
 @example(EXPIRES_AFTER_MOVE, 4_000)
 @example(DELETION_FAILS, 4_000)
 @given(LIFE, st.sampled_from([1, 4_000, 30_000]))
-def test_a_table_does_the_same_on_disk_as_in_memory(life: list[Any], cache: int) -> None:
+def test_a_table_behaves_the_same_on_disk_as_in_memory(life: list[Any], cache: int) -> None:
     small, large = Node(cache), Node(limits.CACHE_BYTES)
     for what, operations in life:
         assert list(small.live(what, operations)) == list(large.live(what, operations))
@@ -239,7 +239,7 @@ def small_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     st.booleans(),
     st.sampled_from([1, 9_000]),
 )
-def test_pages_and_copies_hold_what_is_committed(
+def test_pages_and_snapshots_contain_committed_rows(
     changes: list[Any], later: list[Any], after: str | None, most: int, backwards: bool, cache: int
 ) -> None:
     written, model = Written(cache), dict[str, int]()
@@ -300,7 +300,7 @@ def revision(table: DiskTable, key: str) -> int:
     return 0 if entry is None else entry.revision
 
 
-def test_rows_in_the_cache_are_no_work_for_the_collector_of_garbage() -> None:
+def test_cached_rows_are_not_tracked_by_the_garbage_collector() -> None:
     """It would stop the node to go through all of them."""
     written = Written(9_000)
     written.write("a0", 1)
@@ -309,7 +309,7 @@ def test_rows_in_the_cache_are_no_work_for_the_collector_of_garbage() -> None:
     assert written.table.cached > 0
 
 
-def test_a_table_that_goes_to_disk_keeps_its_rows_in_the_cache() -> None:
+def test_a_table_that_moves_to_disk_keeps_its_rows_cached() -> None:
     """To let them go all at once would stop the node."""
     node = Node(100_000)
     table = node.slot("plain").table
@@ -345,7 +345,7 @@ def test_a_large_slot_gains_a_ttl(tmp_path: Path) -> None:
         assert ("soma_ends_C_s",) in indexes
 
 
-def test_rows_that_are_used_stay_in_memory_while_others_come_and_go() -> None:
+def test_hot_rows_stay_cached() -> None:
     stored = {f"k{n}": (f"k{n}", "1", "int", 0, 0) for n in range(3_000)}
     rows, cache = SimulatedRows(stored), RowCache(160_000)
     table, used = DiskTable(rows, cache, {}), [f"k{n}" for n in range(30)]
@@ -368,7 +368,7 @@ def with_a_full_cache() -> tuple[DiskTable, list[str]]:
     return table, read
 
 
-def test_a_full_cache_takes_rows_of_an_index_when_they_are_asked_for_often() -> None:
+def test_a_full_cache_admits_frequently_queried_rows() -> None:
     table, read = with_a_full_cache()
     for number in range(1_000, 2_000, 10):  # twice as many as it holds
         table.entries([f"k{n}" for n in range(number, number + 10)])
@@ -381,7 +381,7 @@ def test_a_full_cache_takes_rows_of_an_index_when_they_are_asked_for_often() -> 
     assert not read
 
 
-def test_rows_that_were_not_kept_are_read_once_and_never_stale() -> None:
+def test_uncached_rows_are_read_once_and_never_stale() -> None:
     table, read = with_a_full_cache()
     keys = ["k2000", "k2001"]
     assert [entry.revision for _, entry in table.entries(keys)] == [5, 5]

@@ -73,18 +73,18 @@ def test_a_single_wrong_case_of_a_small_range_is_found() -> None:
     assert err == ""
 
 
-def test_a_range_is_tried_whole_when_so_many_samples_are_asked_for() -> None:
+def test_a_range_is_exhaustive_if_the_sample_count_covers_it() -> None:
     tried, _, _ = try_property(0, 5000, 5000, lambda x: True)
     assert tried == list(range(5000))
 
 
-def test_no_fewer_cases_than_asked_for() -> None:
+def test_at_least_the_requested_number_of_cases_run() -> None:
     tried, line, err = try_property(3, 5, 5, lambda x: True)
     assert (tried, err) == ([3, 4, 3, 4, 3], "")
     assert line.endswith("(forall x in 3..5, 5 samples)")
 
 
-def test_samples_tell_how_to_try_them_again() -> None:
+def test_sampled_runs_print_how_to_reproduce_them() -> None:
     tried, line, err = try_property(-(10**30), 10**30, 40, lambda x: True)
     assert line.endswith(f"(forall x in {-(10**30)}..{10**30}, 40 samples)")
     told, _, seed = err.rpartition(" ")
@@ -95,7 +95,7 @@ def test_samples_tell_how_to_try_them_again() -> None:
 
 
 @pytest.mark.parametrize("fails", [lambda x: False, lambda x: fail(x)])
-def test_a_failure_among_samples_tells_its_seed(fails: Callable[[int], Value]) -> None:
+def test_a_sampled_failure_reports_its_seed(fails: Callable[[int], Value]) -> None:
     tried, line, err = try_property(0, 10**6, 50, fails, seed=12)
     assert line.startswith('  ✗ property "p" — ')
     assert f"x = {tried[-1]}" in line + err
@@ -106,6 +106,6 @@ def fail(x: int) -> Value:
     raise type_error("no")
 
 
-def test_a_seed_means_the_same_samples_forever() -> None:
+def test_samples_are_stable_for_a_seed() -> None:
     tried, _, _ = try_property(0, 10**6, 4, lambda x: True, seed=7)
     assert tried == [988823, 807289, 557819, 644179]

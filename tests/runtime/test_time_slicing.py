@@ -103,7 +103,7 @@ def test_an_endless_handler_lets_others_run_and_can_be_cancelled(app, handler) -
     assert [app.call("A", "read", [key]) for key in ("other", "spun")] == [7, None]
 
 
-def test_a_long_run_happens_once_as_far_as_anybody_can_see(app, capsys) -> None:
+def test_a_preempted_run_has_its_effects_once(app, capsys) -> None:
     assert trio.run(app.invoke, "A", "work", [2_000_000]) == 2_000_000
     assert ("A", "work") in app.slicer.long
     assert capsys.readouterr().out == "begun\nended\n"
@@ -116,7 +116,7 @@ def test_a_long_run_reports_its_error_and_is_rolled_back(app) -> None:
     assert app.call("A", "read", ["runs"]) is None
 
 
-def test_a_long_run_is_repeated_if_what_it_read_has_changed(app) -> None:
+def test_a_long_run_is_retried_on_conflict(app) -> None:
     async def run() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(app.invoke, "A", "increment")
@@ -128,7 +128,7 @@ def test_a_long_run_is_repeated_if_what_it_read_has_changed(app) -> None:
     assert app.call("A", "read", ["total"]) == 11
 
 
-def test_a_lock_free_transaction_passes_a_run_that_holds_its_cell(app, tmp_path) -> None:
+def test_a_lock_free_transaction_does_not_wait_for_the_cell_lock(app, tmp_path) -> None:
     @lock_free
     @memory_only
     async def renew() -> str:

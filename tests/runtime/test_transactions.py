@@ -216,7 +216,7 @@ def test_an_interleaved_handler_sees_one_state(start: Start) -> None:
     assert seen == [[2, 2, 3]]  # it ran again
 
 
-def test_a_handler_that_always_loses_runs_alone_at_last(start: Start) -> None:
+def test_a_repeatedly_conflicting_handler_runs_exclusively(start: Start) -> None:
     app = start(BANK)
     done = False
 
@@ -303,7 +303,7 @@ def test_data_that_was_read_is_durable_before_the_response(
     assert written == ["written", "read 7"]
 
 
-def test_what_an_error_has_read_is_durable_before_the_response(
+def test_reads_of_a_failed_call_are_durable_before_the_response(
     start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     app = start(BANK)
@@ -333,9 +333,7 @@ def test_what_an_error_has_read_is_durable_before_the_response(
     assert outcomes == ["written", "require failed: 7", "require failed: 7"]
 
 
-def test_a_failed_commit_fails_its_transactions_and_is_forgotten(
-    start: Start, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_failed_commit_is_rolled_back(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     app = start(BANK)
     app.call("Bank", "put", ["a", 1])
     app.call("Bank", "put", ["b", 1])
@@ -371,7 +369,9 @@ def test_a_failed_commit_fails_its_transactions_and_is_forgotten(
     assert again.call("Bank", "total") == 4
 
 
-def test_a_failed_commit_without_a_loop(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_commit_without_an_event_loop(
+    start: Start, monkeypatch: pytest.MonkeyPatch
+) -> None:
     app = start(BANK)
 
     def full(self: Database, *_: Any) -> None:

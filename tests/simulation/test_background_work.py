@@ -100,7 +100,7 @@ def test_a_deposed_leader_and_its_successor_apply_each_step_once(program):
 
 
 @pytest.mark.parametrize("after", [OFTEN, OFTEN + DAILY])
-def test_due_times_follow_a_block_to_another_position(program, after):
+def test_timer_schedules_survive_reordering(program, after):
     async def script(stage):
         await stage.wait(15_000)
         newer = partial(SimulatedMember, spec=program(after))

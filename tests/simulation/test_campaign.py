@@ -44,7 +44,7 @@ def judge(kind: str, seeds: Iterable[int], **changes: Any) -> Figures:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", chunks(20, 5))
-def test_seeds(seeds: range) -> None:
+def test_the_mixed_campaign_passes(seeds: range) -> None:
     figures = judge("mixed", seeds)
     assert figures["ok calls"] > 50 * len(seeds)
     assert figures["refused calls"] > 300 * len(seeds) / 500  # faults meet calls
@@ -66,7 +66,7 @@ def test_strong_histories(seeds: range) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", chunks(10, 10))
-def test_rings_that_change(seeds: range) -> None:
+def test_the_ring_campaign_passes(seeds: range) -> None:
     """Nodes join, are decommissioned, and are expelled and return."""
     figures = judge("ring", seeds)
     assert figures["join"] + figures["left for good"] > 5
@@ -75,7 +75,7 @@ def test_rings_that_change(seeds: range) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", chunks(10, 5))
-def test_every_due_time_has_one_effect(seeds: range) -> None:
+def test_each_scheduled_run_commits_once(seeds: range) -> None:
     """Ticks of a strong cell in partitions: the soak run has a thousand seeds."""
     figures = judge("ticks", seeds)
     assert figures["partition"] + figures["oneway"] + figures["partial"] > len(seeds)
@@ -94,7 +94,7 @@ def test_every_order_is_paid_once(seeds: range) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-def test_without_faults_every_call_is_answered(name: str) -> None:
+def test_without_faults_every_call_gets_a_response(name: str) -> None:
     outcome = run(name, settings_of(7, nodes=5, minutes=3, faults=()))
     assert outcome.passed, failures(name, outcome)
     assert outcome.calls["unknown"] == outcome.calls["refused"] == 0
@@ -112,7 +112,7 @@ FOUND = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", FOUND)
-def test_seeds_that_once_failed(kind: str) -> None:
+def test_regression_seeds(kind: str) -> None:
     if kind in CAMPAIGNS:
         faults = CAMPAIGNS[kind].changes.get("faults", ALL)
         judge(kind, FOUND[kind], faults=tuple(fault for fault in faults if fault != "older"))
@@ -133,7 +133,7 @@ for number, name in enumerate(NAMES):
 
 
 @pytest.mark.slow
-def test_clusters_are_repeatable_whatever_the_hash_seed() -> None:
+def test_simulations_are_independent_of_the_hash_seed() -> None:
     printed = [
         subprocess.run(
             [sys.executable, "-c", SCRIPT],

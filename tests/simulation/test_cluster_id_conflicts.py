@@ -73,7 +73,7 @@ async def two_clusters(stage: Stage) -> tuple[list[Machine], list[Machine]]:
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("cells", ["registers", "strong"])
-def test_an_address_passes_from_one_cluster_to_another(cells: str, seed: int) -> None:
+def test_an_address_can_be_reused_by_another_cluster(cells: str, seed: int) -> None:
     async def script(stage: Stage) -> None:
         ours, theirs = await two_clusters(stage)
         gone, new = ours[2], stage.machines[5]
@@ -92,7 +92,7 @@ def test_an_address_passes_from_one_cluster_to_another(cells: str, seed: int) ->
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_all_addresses_of_two_clusters_are_dealt_out_again(seed: int) -> None:
+def test_two_clusters_stay_separate_when_addresses_are_shuffled(seed: int) -> None:
     async def script(stage: Stage) -> None:
         ours, theirs = await two_clusters(stage)
         both = [*ours, *theirs]
@@ -116,7 +116,7 @@ def forget_name(stage: Stage, machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_members_from_before_there_were_names_agree_on_one(seed: int) -> None:
+def test_members_without_a_cluster_id_agree_on_one(seed: int) -> None:
     async def script(stage: Stage) -> None:
         machines = list(stage.machines)
         await stage.until(formed(stage, machines))
@@ -142,7 +142,7 @@ def test_members_from_before_there_were_names_agree_on_one(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("cells", ["sharded", "strong"])
-def test_a_new_node_at_the_address_of_the_dead_replaces_it(cells: str, seed: int) -> None:
+def test_a_new_node_replaces_a_dead_member_at_the_same_address(cells: str, seed: int) -> None:
     """A node that lost its disk comes back under another name. One more dies, and all is there."""
 
     async def script(stage: Stage) -> None:
@@ -177,7 +177,7 @@ def test_a_new_node_at_the_address_of_the_dead_replaces_it(cells: str, seed: int
     play(cells, 4, seed, script, late=1)
 
 
-def test_a_member_that_moves_to_the_address_of_another_takes_nothing() -> None:
+def test_a_member_that_changes_address_replaces_no_other() -> None:
     async def script(stage: Stage) -> None:
         machines = list(stage.machines)
         await stage.until(formed(stage, machines))

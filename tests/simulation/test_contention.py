@@ -131,7 +131,7 @@ def test_unrelated_keys_never_conflict():
 
 
 @pytest.mark.parametrize("report", ["total", "total_slowly"])
-def test_a_report_is_answered_under_steady_writes(report):
+def test_a_long_read_completes_under_steady_writes(report):
     async def script(stage, leader, follower, other):
         calls = await load(stage, [(leader, "shift", "a", "b")] * 4 + [(other, report)], 600)
         reports = [call.result for call in calls if call.handler == report]

@@ -16,7 +16,7 @@ POISON = "o4"
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "strong"])
-def test_a_job_that_crashes_every_node_is_given_up(consistency, tmp_path):
+def test_a_job_that_crashes_every_node_fails_permanently(consistency, tmp_path):
     source = (FOLDER / "payments.cell").read_text("utf-8")
     path = tmp_path / "app.cell"
     path.write_text(source.replace("consistency: eventual", f"consistency: {consistency}"), "utf-8")

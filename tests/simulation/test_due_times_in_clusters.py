@@ -25,7 +25,7 @@ cell Reports {{
 
 @pytest.mark.parametrize("consistency", ["eventual", "causal", "strong"])
 @pytest.mark.parametrize("rhythm", ["2min", "day at 00:02, 00:04, 00:06, 00:08, 00:10, 00:12"])
-def test_each_due_time_has_one_run(tmp_path: Path, consistency: str, rhythm: str) -> None:
+def test_each_scheduled_run_happens_once(tmp_path: Path, consistency: str, rhythm: str) -> None:
     program = tmp_path / "reports.cell"
     program.write_text(PROGRAM.format(consistency=consistency, rhythm=rhythm), encoding="utf-8")
     found: list[int] = []

@@ -78,7 +78,7 @@ def test_under_strong_consistency_the_count_is_exact(tmp_path: Path) -> None:
     assert partial, "faults have met an import"
 
 
-def test_eventual_replicas_see_whole_steps(tmp_path: Path) -> None:
+def test_eventual_replicas_see_complete_batches(tmp_path: Path) -> None:
     """This holds only while all are connected: a node that was away catches up row by row."""
     for seed in range(1, 4):
         _, looks = calls_of(tmp_path, "eventual", seed, "none")

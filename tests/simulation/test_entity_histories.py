@@ -86,7 +86,7 @@ async def everybody_has(stage, steps):
 
 
 @pytest.mark.parametrize("consistency", ["strong", "eventual", "causal"])
-def test_every_node_ends_with_every_step(run, consistency):
+def test_histories_converge_on_all_nodes(run, consistency):
     run(consistency, 1, outages)
 
 
@@ -110,7 +110,7 @@ async def overtaken(stage):
     assert histories(stage, away) == histories(stage, writer), "a gap"
 
 
-def test_a_step_that_no_batch_brings_is_asked_for(run, monkeypatch):
+def test_a_missed_transition_is_fetched(run, monkeypatch):
     run("eventual", 1, overtaken)
     monkeypatch.setattr(HistorySync, "step", lambda _: None)
     with pytest.raises(ExceptionGroup) as raised:

@@ -11,7 +11,7 @@ from somart import std
 from somart.sim.fake_http_service import FakeHttpService
 
 
-def test_requests_with_a_key_are_done_once_however_they_are_answered() -> None:
+def test_requests_with_an_idempotency_key_take_effect_once() -> None:
     outside = FakeHttpService(Random(1))
     statuses: list[int] = []
 

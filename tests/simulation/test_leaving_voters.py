@@ -39,7 +39,7 @@ async def goes_on(stage: Stage, staying: list[Machine]) -> None:
 
 @pytest.mark.parametrize("leads", [True, False])
 @pytest.mark.parametrize("seed", range(5))
-def test_of_two_one_continues(leads: bool, seed: int) -> None:
+def test_one_of_two_voters_can_leave(leads: bool, seed: int) -> None:
     async def script(stage: Stage) -> None:
         await all_vote(stage)
         leaver = next(m for m in stage.machines if (m is stage.leader()) == leads)
@@ -64,7 +64,7 @@ def test_two_of_three_leave_at_once(seed: int) -> None:
     play(script, 3, seed)
 
 
-def test_nobody_leaves_while_the_others_have_no_majority() -> None:
+def test_a_voter_cannot_leave_without_a_remaining_majority() -> None:
     """One of three has just died undetected, so the second one's vote is needed."""
 
     async def script(stage: Stage) -> None:
@@ -83,7 +83,7 @@ def test_nobody_leaves_while_the_others_have_no_majority() -> None:
     play(script, 3)
 
 
-def test_a_demoted_voter_that_stays_votes_again() -> None:
+def test_a_voter_that_cancels_leaving_is_promoted_again() -> None:
     async def script(stage: Stage) -> None:
         await all_vote(stage)
         first, second = stage.machines

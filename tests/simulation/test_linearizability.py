@@ -96,12 +96,12 @@ BAD: dict[str, list[HistoryCall]] = {
 
 
 @pytest.mark.parametrize("name", GOOD)
-def test_known_good(name: str) -> None:
+def test_known_linearizable_histories(name: str) -> None:
     assert check(REGISTERS, GOOD[name], 0) is None
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_known_bad(name: str) -> None:
+def test_known_nonlinearizable_histories(name: str) -> None:
     found = check(REGISTERS, BAD[name], 0)
     assert found is not None
     assert str(found).startswith("not linearizable: p0 ")
@@ -172,7 +172,7 @@ def small_calls(draw: st.DrawFn) -> list[HistoryCall]:
 @settings(max_examples=300, deadline=None)
 @given(small_calls())
 @pytest.mark.slow
-def test_it_agrees_with_trying_all_orders(calls: list[HistoryCall]) -> None:
+def test_the_checker_agrees_with_brute_force(calls: list[HistoryCall]) -> None:
     assert (check(REGISTERS, calls, 0) is None) == naive(REGISTERS, calls, 0)
 
 
@@ -218,7 +218,7 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_store_that_works_is_linearizable(kind: str) -> None:
+def test_a_correct_store_is_linearizable(kind: str) -> None:
     make, initial = KINDS[kind]
     for seed in range(20):
         calls = run(MODELS[kind], initial, make, seed)
@@ -243,7 +243,7 @@ def test_long_histories_of_many_processes_are_checked_quickly() -> None:
     assert check(REGISTERS, calls, 0) is None
 
 
-def test_an_instance_that_left_a_state_twice() -> None:
+def test_a_double_transition_is_detected() -> None:
     moves = (
         call("move i new paid", 0, 1, True),
         call("move i new void", 0, 1, True),
@@ -287,13 +287,13 @@ def test_invalid_histories(line: str, why: str) -> None:
         read_history(['{"history": 1, "model": "registers"}', line])
 
 
-def test_a_history_begins_with_its_head() -> None:
+def test_a_history_requires_a_header() -> None:
     for lines in ([], ["", "{}"], ['{"history": 2, "model": "registers"}']):
         with pytest.raises(HistoryError):
             read_history(lines)
 
 
-def test_operations_that_no_model_knows() -> None:
+def test_unknown_operations_are_rejected() -> None:
     for name, model in MODELS.items():
         with pytest.raises(HistoryError, match="no such operation: fly"):
             model.step(model.initial(None), ("fly", "x"))

@@ -80,7 +80,7 @@ def test_an_anomaly_shows_its_cycle() -> None:
     assert len(found.cycle) == 2
 
 
-def test_an_acknowledged_element_that_nobody_sees_was_lost() -> None:
+def test_a_lost_acknowledged_append_is_detected() -> None:
     calls = [tx(1, [a("x", 1)], 0, 10), tx(2, [a("x", 2)], 20, 30), tx(3, [r("x", 1)], 40, 50)]
     assert [anomaly.name for anomaly in check_appends(calls)] == ["G-single, against real time"]
 
@@ -125,7 +125,7 @@ def test_each_anomaly_of_registers_is_reported(name: str) -> None:
     assert name in found if name else not found
 
 
-def test_the_order_of_a_register_continues_over_what_is_unknown() -> None:
+def test_version_order_extends_across_indeterminate_writes() -> None:
     calls = [
         tx(1, [q("x", 0), w("x", 1)], 0, 5, UNKNOWN),
         tx(2, [q("x", 1), w("x", 2)], 10, 20),
@@ -187,7 +187,7 @@ def history(seed: int, snapshot_age: int = 0, validate: bool = True, lists: bool
 
 
 @pytest.mark.parametrize("lists", [True, False])
-def test_a_store_that_works_has_no_anomaly(lists: bool) -> None:
+def test_a_correct_store_has_no_anomaly(lists: bool) -> None:
     for seed in range(15):
         calls = history(seed, lists=lists)
         assert not (check_appends(calls) if lists else check_registers(calls, 0))

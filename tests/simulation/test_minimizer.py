@@ -17,14 +17,14 @@ from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
 
 @settings(max_examples=50, deadline=None)
 @given(st.sets(st.integers(0, 60), min_size=1, max_size=5))
-def test_ddmin_finds_exactly_what_is_needed(culprits: set[int]) -> None:
+def test_ddmin_finds_the_minimal_subset(culprits: set[int]) -> None:
     def fails(kept: Sequence[int]) -> bool:
         return culprits <= set(kept)
 
     assert set(ddmin(range(61), fails)) == culprits
 
 
-def test_nothing_is_needed_when_all_fails() -> None:
+def test_ddmin_returns_nothing_if_the_empty_input_fails() -> None:
     assert ddmin([1, 2, 3], lambda kept: True) == []
 
 
@@ -33,7 +33,7 @@ picks = st.none() | st.frozensets(st.integers(0, 99), max_size=20)
 
 @settings(max_examples=50, deadline=None)
 @given(picks, picks)
-def test_picks_can_be_written_and_read(
+def test_the_only_option_round_trips(
     faults: frozenset[int] | None, calls: frozenset[int] | None
 ) -> None:
     given_ = SimulationSettings(only_faults=faults, only_calls=calls)
@@ -41,13 +41,13 @@ def test_picks_can_be_written_and_read(
 
 
 @pytest.mark.parametrize("text", ["x1", "f1-x", "c", "f1;c2"])
-def test_other_picks_are_rejected(text: str) -> None:
+def test_an_invalid_only_option_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="neither"):
         with_only(SimulationSettings(), text)
 
 
 @pytest.mark.slow
-def test_a_failing_run_gets_small() -> None:
+def test_a_failing_run_is_minimized() -> None:
     failed = next(
         outcome
         for seed in range(3, 30)

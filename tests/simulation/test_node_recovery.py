@@ -57,7 +57,7 @@ async def assert_only_halted(stage, halted, reason):
 
 
 @pytest.mark.parametrize(("old", "new"), [(8, 2), (2, 8)])
-def test_a_node_with_a_divergent_log_halts_and_the_others_go_on(old, new):
+def test_only_the_node_with_a_divergent_log_halts(old, new):
     async def script(stage):
         await voting(stage)
         forked = stage.leader()
@@ -81,7 +81,7 @@ def test_a_node_with_a_divergent_log_halts_and_the_others_go_on(old, new):
     Stage(program("strong")[0], 3, seed=5).direct(script)
 
 
-def test_a_leader_with_damaged_rows_halts_and_the_others_go_on():
+def test_a_leader_with_damaged_rows_halts_and_is_replaced():
     async def script(stage):
         await voting(stage)
         leader = stage.leader()
@@ -167,7 +167,7 @@ def test_a_restarted_node_is_ready_when_it_has_the_writes_that_it_missed(tmp_pat
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "strong"])
-def test_a_member_without_its_data_says_so(tmp_path, consistency):
+def test_a_member_reports_that_it_has_lost_its_data(tmp_path, consistency):
     async def script(stage):
         await stage.wait(8_000)
         *others, wiped = stage.machines
@@ -183,7 +183,7 @@ def test_a_member_without_its_data_says_so(tmp_path, consistency):
 
 
 @pytest.mark.parametrize(("row", "runs"), [("Notes._every_1", 1), (BACKUP_TIME, 1), ("other", 0)])
-def test_a_restored_cluster_makes_up_the_run_that_fell_due(tmp_path, row, runs):
+def test_a_restored_cluster_catches_up_a_missed_timer_run(tmp_path, row, runs):
     async def script(stage):
         (machine,) = stage.machines
         two_days_ago = stage.member(machine).engine.clock() - 2 * 86_400_000

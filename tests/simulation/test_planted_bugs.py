@@ -25,7 +25,7 @@ SAMPLE = (
 )
 
 
-def test_there_are_enough_of_them() -> None:
+def test_enough_bugs_are_injected() -> None:
     assert len(MUTANTS) >= 20
     assert all(mutant.plant.__doc__ for mutant in MUTANTS.values())
 
@@ -37,7 +37,7 @@ def test_an_injected_bug_is_found(name: str) -> None:
 
 
 @pytest.mark.slow
-def test_a_new_node_whose_greeting_is_lost_comes_into_the_group(
+def test_a_new_node_joins_although_its_first_message_is_lost(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """It tells the leader again who it is (found by simulation)."""

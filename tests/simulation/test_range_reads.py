@@ -70,7 +70,7 @@ def test_transactions_of_different_customers_do_not_conflict(runs):
     directed(1, script)
 
 
-def test_beside_an_older_version_whole_tables_count(runs):
+def test_mixed_version_clusters_validate_whole_tables(runs):
     async def script(stage):
         for machine in stage.machines:
             service = stage.member(machine).engine.log.service
@@ -107,7 +107,7 @@ async def crowd(stage):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_no_row_appears_unseen(seed):
+def test_range_reads_prevent_phantoms(seed):
     directed(seed, crowd)
 
 
@@ -118,7 +118,7 @@ def test_the_workload_would_detect_a_phantom(monkeypatch):
     assert "a phantom" in str(raised.value.exceptions[0])
 
 
-def test_the_window_of_changes_is_short_after_large_transactions(monkeypatch):
+def test_the_conflict_window_shrinks_after_large_transactions(monkeypatch):
     """Also for a node that has read it from its disk, or it would decide otherwise."""
     monkeypatch.setattr(state, "WINDOW_KEYS", 50)
 

@@ -41,7 +41,7 @@ def test_a_passing_run(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.slow
-def test_nodes_have_the_times_of_the_manifest(tmp_path: Path, capsys) -> None:
+def test_nodes_use_the_timeouts_of_the_manifest(tmp_path: Path, capsys) -> None:
     program = tmp_path / "doors.cell"
     program.write_text(BROKEN)
 
@@ -132,7 +132,7 @@ cell House {
     ("section", "broken"),
     [("verify.door", False), ("verify.lamp", True), ("verify", True)],
 )
-def test_the_properties_of_one_machine_are_not_those_of_another(
+def test_properties_apply_only_to_their_own_state_machine(
     section: str, broken: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     program = tmp_path / "house.cell"

@@ -30,7 +30,7 @@ def run(toy: type[Toy] = Toy, **settings: object) -> SimulationResult:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_right_replication_passes(seed: int) -> None:
+def test_correct_replication_passes(seed: int) -> None:
     outcome = run(seed=seed)
     assert outcome.passed, "\n".join(map(str, outcome.failures))
     assert outcome.calls["ok"] > 100
@@ -83,7 +83,7 @@ class Hasty(Toy):
     ("toy", "faults"),
     [(NoResend, HARSH), (LastArrival, HARSH), (Forgetful, HARSH), (Hasty, ("drop", "loss"))],
 )
-def test_a_wrong_replication_fails(toy: type[Toy], faults: tuple[str, ...]) -> None:
+def test_faulty_replication_fails(toy: type[Toy], faults: tuple[str, ...]) -> None:
     seeds = range(30)
     assert any(not run(toy, seed=seed, faults=faults, calls=400).passed for seed in seeds)
 
@@ -102,7 +102,7 @@ print([run(seed=seed, nodes=5).digest() for seed in range(2)])
 
 
 @pytest.mark.slow
-def test_runs_are_equal_whatever_the_hash_seed() -> None:
+def test_runs_are_independent_of_the_hash_seed() -> None:
     printed = {
         subprocess.run(
             [sys.executable, "-c", SCRIPT],
@@ -118,7 +118,7 @@ def test_runs_are_equal_whatever_the_hash_seed() -> None:
     assert len(printed) == 1
 
 
-def test_a_fault_omitted_leaves_the_others_as_they_are() -> None:
+def test_omitting_a_fault_does_not_change_the_others() -> None:
     whole = run(seed=5)
     numbers = frozenset(fault.number for fault in whole.faults[1:])
     part = run(seed=5, only_faults=numbers)

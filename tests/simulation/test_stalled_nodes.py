@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_long_work_costs_no_election(seed: int) -> None:
+def test_long_work_causes_no_election(seed: int) -> None:
     async def script(stage: Stage) -> None:
         await stage.until(lambda: all(len(stage.voters(m)) == 3 for m in stage.machines))
         leader = stage.leader()

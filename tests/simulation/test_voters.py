@@ -42,7 +42,7 @@ def shown(stage: Stage, number: int) -> object:
     return consensus["summary"]
 
 
-def test_two_that_start_together_both_take_writes() -> None:
+def test_two_nodes_started_together_both_accept_writes() -> None:
     """The second one has a link before the log of the founder begins."""
 
     async def script(stage: Stage) -> None:
@@ -54,7 +54,7 @@ def test_two_that_start_together_both_take_writes() -> None:
 
 
 @pytest.mark.parametrize("lives", [1, 3])
-def test_a_bootstrap_node_that_is_stopped_too_soon_bootstraps_its_group_later(lives: int) -> None:
+def test_an_interrupted_bootstrap_resumes_after_a_restart(lives: int) -> None:
     """It waits for members of an earlier cluster first, and may be stopped meanwhile."""
 
     async def script(stage: Stage) -> None:
@@ -74,7 +74,7 @@ def test_a_bootstrap_node_that_is_stopped_too_soon_bootstraps_its_group_later(li
     play(script)
 
 
-def test_the_log_says_each_group_of_voters_once() -> None:
+def test_each_voter_change_is_logged_once() -> None:
     """Members that get the log before they vote are no news."""
 
     async def script(stage: Stage) -> None:
@@ -89,7 +89,7 @@ def test_the_log_says_each_group_of_voters_once() -> None:
 
 
 @pytest.mark.parametrize("victim", [0, 2])
-def test_a_voter_that_is_dead_for_long_gives_up_its_vote(victim: int) -> None:
+def test_a_long_dead_voter_is_removed(victim: int) -> None:
     async def script(stage: Stage) -> None:
         voters = await three_voters(stage)
         dead = stage.machines[victim]
@@ -107,7 +107,7 @@ def test_a_voter_that_is_dead_for_long_gives_up_its_vote(victim: int) -> None:
     play(script)
 
 
-def test_without_a_majority_nobody_is_removed() -> None:
+def test_no_voter_is_removed_without_a_majority() -> None:
     async def script(stage: Stage) -> None:
         voters = await three_voters(stage)
         alone, *others = stage.machines
@@ -131,7 +131,7 @@ def test_without_a_majority_nobody_is_removed() -> None:
     play(script)
 
 
-def test_a_wiped_voter_returns_as_another() -> None:
+def test_a_wiped_voter_rejoins_with_a_new_identity() -> None:
     async def script(stage: Stage) -> None:
         voters = await three_voters(stage)
         wiped = stage.machines[2]
@@ -146,7 +146,7 @@ def test_a_wiped_voter_returns_as_another() -> None:
     play(script)
 
 
-def test_of_two_voters_one_loses_its_disk() -> None:
+def test_one_of_two_voters_loses_its_disk() -> None:
     """The other cannot know that the loss is permanent, so an operator must say so."""
 
     async def script(stage: Stage) -> None:
@@ -170,7 +170,7 @@ def test_of_two_voters_one_loses_its_disk() -> None:
     play(script, 2)
 
 
-def test_the_status_reports_how_many_may_fail() -> None:
+def test_the_status_reports_the_fault_tolerance() -> None:
     async def script(stage: Stage) -> None:
         await three_voters(stage)
         assert [shown(stage, number) for number in range(3)] == ["3 of 50, tolerates 1"] * 3

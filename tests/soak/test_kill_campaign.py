@@ -26,7 +26,7 @@ runpy.run_module("dist.ledger", run_name="__main__", alter_sys=True)
 
 @pytest.mark.slow
 @pytest.mark.parametrize("program", PROGRAMS)
-def test_three_kills(program: str, tmp_path: Path) -> None:
+def test_acknowledged_writes_survive_three_kills(program: str, tmp_path: Path) -> None:
     tally = run(program, tmp_path, kills=3, seed=3)
     assert tally.kills == 3
     assert tally.acknowledged >= 3 * 40
@@ -55,7 +55,7 @@ def check_reads(server: Server, client: Client, pads: int) -> None:
 
 
 @pytest.mark.slow
-def test_a_file_that_must_not_grow(tmp_path: Path) -> None:
+def test_a_file_size_limit_loses_no_write(tmp_path: Path) -> None:
     usual = build(PROGRAMS["ledger"][0], tmp_path)
     data = tmp_path / "data"
     server = Server([sys.executable, "-c", LIMITED, str(LIMIT)], tmp_path, data)
@@ -133,7 +133,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.slow
-def test_a_disk_that_gets_full_and_has_space_again(tmp_path: Path, small_disk: Path) -> None:
+def test_a_node_recovers_from_a_full_disk(tmp_path: Path, small_disk: Path) -> None:
     command = build(PROGRAMS["ledger"][0], tmp_path)
     filler = small_disk / "filler"
     filler.write_bytes(b"x" * 300_000)

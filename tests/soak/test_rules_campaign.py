@@ -6,7 +6,7 @@ from rules_campaign import disagreement
 
 @pytest.mark.slow
 @pytest.mark.parametrize("start", range(0, 40, 20))
-def test_exploring_finds_what_runs_show(start: int) -> None:
+def test_the_explorer_agrees_with_exhaustive_runs(start: int) -> None:
     found = [disagreement(seed) for seed in range(start, start + 20)]
     assert not [said for said in found if said]
     assert found.count("") > 5, "most programs are small enough to be run in every way"

@@ -70,7 +70,7 @@ def crashed(ledger: ProgramSpec, tmp_path_factory: pytest.TempPathFactory) -> Pa
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [cut, flip, zero])
-def test_a_torn_log_holds_whole_handlers(
+def test_a_torn_wal_recovers_only_complete_transactions(
     damage: Damage, ledger: ProgramSpec, crashed: Path, tmp_path: Path
 ) -> None:
     rng = random.Random(7)
