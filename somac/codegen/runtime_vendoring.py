@@ -13,6 +13,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cache
 from importlib.util import find_spec, resolve_name
 from pathlib import Path
 
@@ -469,7 +470,7 @@ class _ImportWalk:
     def _imports_of(self, module: str) -> Iterator[tuple[str, str]]:
         """Yield `(module, name)` for each import from the runtime; a whole module has no name."""
         package = ".".join(("somart", *self._paths[module].parent.parts))
-        for origin, names, library in _IMPORT.findall(self._sources[module]):
+        for origin, names, library in _import_statements(self._sources[module]):
             if not origin.startswith("."):
                 self.libraries.add((origin or library).partition(".")[0])
                 continue
@@ -506,6 +507,11 @@ class _ImportWalk:
                 name: self._constants_of(module)[name] for name in sorted(names - callables)
             },
         )
+
+
+@cache
+def _import_statements(source: str) -> list[tuple[str, str, str]]:
+    return _IMPORT.findall(source)
 
 
 def _literal_constants(source: str) -> Iterator[tuple[str, object]]:

@@ -224,3 +224,9 @@ def test_a_misspelled_type_is_corrected() -> None:
     text = "cell type Order { id: Strng }\ncell A { on f(os: List<Ordr>) { os } }"
     assert messages(text) == ["corrected type: Strng to String", "corrected type: Ordr to Order"]
     assert fixed(text) == text.replace("Strng", "String").replace("Ordr", "Order")
+
+
+def test_the_type_number_is_not_narrowed_to_int() -> None:
+    program = load_text("cell type Item { price: number }").program
+    assert program is not None
+    assert find_fixes(program) == ()

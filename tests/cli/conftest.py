@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from fork_server import ForkServer
 
 ROOT = Path(__file__).resolve().parents[2]
 Soma = Callable[..., "Done"]
@@ -29,21 +29,27 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path_factory.mktemp("cache")
 
 
+@pytest.fixture(scope="session")
+def fork_server() -> Iterator[ForkServer]:
+    with closing(ForkServer()) as server:
+        yield server
+
+
 @pytest.fixture
-def soma(tmp_path: Path, cache: Path) -> Soma:
-    """Return a function that runs `soma …` as a subprocess in the test's directory."""
+def run_pytest(fork_server: ForkServer) -> Callable[[Path], Done]:
+    """Return a function that runs the tests in a directory, without third-party plugins."""
+    command = ["pytest", "-q", "-p", "no:cacheprovider", "."]
+    env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return lambda folder: Done(*fork_server.run(command, folder, env))
+
+
+@pytest.fixture
+def soma(tmp_path: Path, cache: Path, fork_server: ForkServer) -> Soma:
+    """Return a function that runs `soma …` in its own process, in the test's directory."""
 
     def call(*args: str | Path, stdin: str = "") -> Done:
-        done = subprocess.run(
-            [sys.executable, "-m", "somac", *map(str, args)],
-            cwd=tmp_path,
-            env={**os.environ, "SOMA_CACHE_DIR": str(cache), "NO_COLOR": "1"},
-            input=stdin.encode(),
-            capture_output=True,
-            timeout=60,
-            check=False,
-        )
-        return Done(done.stdout.decode(), done.stderr.decode(), done.returncode)
+        env = {**os.environ, "SOMA_CACHE_DIR": str(cache), "NO_COLOR": "1"}
+        return Done(*fork_server.run(["somac", *map(str, args)], tmp_path, env, stdin))
 
     return call
 

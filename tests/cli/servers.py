@@ -5,22 +5,51 @@ from __future__ import annotations
 import json
 import os
 import re
+import struct
 import subprocess
 import sys
 import threading
 import urllib.error
 import urllib.request
+from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
 
+RUNTIME = Path(__file__).resolve().parents[2] / "somart"
 START_SECONDS = 60
 LISTENING = re.compile(r"listening on (http://[^\s/]+)")
+
+
+def share_bytecode(folder: Path) -> None:
+    """Give the vendored runtimes in a folder the bytecode of their originals.
+
+    Otherwise each built package spends most of its first start compiling the same modules.
+    """
+    for runtime in (*folder.glob("*/_somart"), *folder.glob("dist/*/_somart")):
+        for copy in runtime.rglob("*.py"):
+            original = RUNTIME / copy.relative_to(runtime)
+            cached, target = (Path(cache_from_source(str(path))) for path in (original, copy))
+            if target.exists() or not cached.exists():
+                continue
+            bytecode = cached.read_bytes()
+            # A copy may have a trailing comment for mypy; a placeholder is a different module.
+            if bytecode[8:16] == _stamp(original) and copy.read_bytes().startswith(
+                original.read_bytes()
+            ):
+                target.parent.mkdir(exist_ok=True)
+                target.write_bytes(bytecode[:8] + _stamp(copy) + bytecode[16:])
+
+
+def _stamp(source: Path) -> bytes:
+    """Return the modification time and size that a `.pyc` header records for its source."""
+    return struct.pack("<II", int(source.stat().st_mtime), source.stat().st_size)
 
 
 class Server:
     """A node on loopback. It picks a free port unless given one, and prints it in its banner."""
 
     def __init__(self, command: list[str], folder: Path, data: Path, port: int = 0) -> None:
+        share_bytecode(folder)
         self.process = subprocess.Popen(
             [*command, "-p", str(port), "--data", str(data)],
             cwd=folder,

@@ -170,6 +170,9 @@ class Line:
     def _pass_on(source: socket.socket, sink: socket.socket) -> None:
         try:
             while data := source.recv(65536):
+                if data.startswith(b"HTTP/") and b"text/event-stream" in data:
+                    # Browsers wait three seconds before reconnecting, unless the stream sets this.
+                    data = data.replace(b"\r\n\r\n", b"\r\n\r\nb\r\nretry: 300\n\r\n", 1)
                 sink.sendall(data)
             sink.shutdown(socket.SHUT_WR)
         except OSError:

@@ -164,8 +164,9 @@ def test_mypy_detects_an_invalid_call(package: tuple[ModuleType, Server], tmp_pa
         "utf-8",
     )
     dist = Path(str(client.__file__)).parents[1]
+    cache = f"{sys.prefix}/client-mypy-cache"  # reuses the analysis of the libraries
     done = subprocess.run(
-        [sys.executable, "-m", "mypy", "--strict", "--cache-dir", str(tmp_path), str(script)],
+        [sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache, str(script)],
         cwd=dist,
         capture_output=True,
         text=True,

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -31,22 +29,10 @@ CANCEL = [("cancel", [["x"], ["e"]])]
 STEM = [("pending", "confirmed", [("confirm", [["e"]])])]
 
 
-def run(folder: Path) -> str:
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "."],
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-    return done.stdout
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 def test_counterexamples_reproduce_in_running_programs(
-    soma, cell, tmp_path: Path, level: str
+    run_pytest, soma, cell, tmp_path: Path, level: str
 ) -> None:
     path = cell(TRADE.format(level=level))
     cell(TOML, "soma.toml")
@@ -60,11 +46,11 @@ def test_counterexamples_reproduce_in_running_programs(
     switching = [text for name, text in tests.items() if "client_that_switches" in name]
     assert switching
     assert all('("reads", ' in text for text in switching)
-    assert f"{len(tests)} passed" in run(tmp_path / "found")
+    assert f"{len(tests)} passed" in run_pytest(tmp_path / "found").out
     if level == "eventual":
         mended = TRADE.format(level=level).replace("confirmed -> cancelled", "pending -> cancelled")
         (tmp_path / "app.cell").write_text(mended, "utf-8")
-        assert "invalid transition: confirmed → cancelled" in run(tmp_path / "found")
+        assert "invalid transition: confirmed → cancelled" in run_pytest(tmp_path / "found").out
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import runpy
-import subprocess
 import sys
 from pathlib import Path
 
@@ -35,19 +34,8 @@ cell Queue {
 PACKAGE = '[package]\nname = "app"\n[verify]\n'
 
 
-def passes(folder: Path) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "."],
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-
-
 @pytest.mark.slow
-def test_bug_from_the_paper_reproduces_at_run_time(soma, tmp_path: Path) -> None:
+def test_bug_from_the_paper_reproduces_at_run_time(run_pytest, soma, tmp_path: Path) -> None:
     done = soma("verify", EXAMPLES / "pricing-paper" / "app.cell", "--emit-tests", "found")
     assert done.code == 1
     assert done.err.endswith("tests: 1 written to found\n")
@@ -55,14 +43,16 @@ def test_bug_from_the_paper_reproduces_at_run_time(soma, tmp_path: Path) -> None
     assert path.name == "test_trade_lifecycle_after_executed_state_cancelled.py"
     states = re.findall(r'^        "(\w+)",$', path.read_text("utf-8"), re.MULTILINE)
     assert states == ["pending", "confirmed", "executed", "failed", "pending", "cancelled"]
-    assert " passed" in passes(tmp_path / "found").stdout
+    assert " passed" in run_pytest(tmp_path / "found").out
     again = path.read_bytes()
     soma("verify", EXAMPLES / "pricing-paper" / "app.cell", "--emit-tests", "found")
     assert path.read_bytes() == again
 
 
 @pytest.mark.slow
-def test_lasso_and_formula_traces_replay_and_fail_once_fixed(soma, cell, tmp_path: Path) -> None:
+def test_lasso_and_formula_traces_replay_and_fail_once_fixed(
+    run_pytest, soma, cell, tmp_path: Path
+) -> None:
     path = cell(QUEUE)
     formulas = 'ctl = { safe = "AG !done", "sa fe" = "AG !failed" }\n'
     cell(f'{PACKAGE}eventually = ["done"]\nnever = ["done"]\n{formulas}', "soma.toml")
@@ -72,12 +62,12 @@ def test_lasso_and_formula_traces_replay_and_fail_once_fixed(soma, cell, tmp_pat
     lasso = (folder / "test_job_eventually_state_in_done.py").read_text("utf-8")
     states = re.findall(r'^        "(\w+)",$', lasso, re.MULTILINE)
     assert states == ["new", "running", *["failed", "running"] * 2]
-    done = passes(folder)
-    assert done.returncode == 0, done.stdout
+    done = run_pytest(folder)
+    assert done.code == 0, done.out
     (tmp_path / "app.cell").write_text(QUEUE.replace("failed -> running\n", "\n"), "utf-8")
-    done = passes(folder)
-    assert "1 failed, 3 passed" in done.stdout
-    assert "invalid transition: failed → running" in done.stdout
+    done = run_pytest(folder)
+    assert "1 failed, 3 passed" in done.out
+    assert "invalid transition: failed → running" in done.out
 
 
 @pytest.mark.slow
@@ -174,13 +164,15 @@ cell Vault {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
-def test_handlers_are_called_with_valid_arguments(soma, cell, tmp_path: Path, name: str) -> None:
+def test_handlers_are_called_with_valid_arguments(
+    run_pytest, soma, cell, tmp_path: Path, name: str
+) -> None:
     text, forbidden, takers = CASES[name]
     path = cell(text)
     cell(f'{PACKAGE}never = ["{forbidden}"]\n', "soma.toml")
     assert soma("verify", path, "--emit-tests", "found").code == 1
-    done = passes(tmp_path / "found")
-    assert done.returncode == 0, done.stdout
+    done = run_pytest(tmp_path / "found")
+    assert done.code == 0, done.out
     (test,) = (tmp_path / "found").glob("test_*.py")
     found = runpy.run_path(str(test))
     machine = re.findall(r"^    state (\w+)", text, re.MULTILINE)[0]

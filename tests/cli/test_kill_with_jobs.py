@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -66,7 +67,8 @@ def start(tmp_path: Path, provider: Provider) -> Iterator[Callable[[], Server]]:
 def wait_for(condition: Callable[[], bool], seconds: float = 60) -> None:
     end = time.monotonic() + seconds
     while not condition():
-        assert time.monotonic() < end, "it has not come to that"
+        assert time.monotonic() < end, "timed out"
+        threading.Event().wait(0.02)  # polling without a pause would starve the server
 
 
 @pytest.mark.slow

@@ -14,7 +14,7 @@ from importlib.util import resolve_name
 from pathlib import PurePosixPath
 
 import pytest
-from servers import Server, python_module
+from servers import Server, python_module, share_bytecode
 
 from somac.codegen.runtime_vendoring import FEATURES, REQUIREMENTS, vendor_runtime
 from somart import std
@@ -115,6 +115,7 @@ def test_builtin_alias_vendors_its_module():
 @pytest.fixture
 def dist(soma, cell, tmp_path):
     assert soma("build", cell(COUNTER), "-o", "dist").code == 0
+    share_bytecode(tmp_path)
     return tmp_path / "dist"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from cProfile import Profile
 
 import pytest
 from frontend_snippets import parse_text
@@ -98,14 +99,11 @@ def test_recursion_limit_is_restored() -> None:
 
 @pytest.mark.slow
 def test_parsing_cost_is_linear() -> None:
-    from time import process_time
-
-    def cost(cells: int) -> float:
+    def cost(cells: int) -> int:
         text = "\n".join(handler("let a = 1 + f(b, c.d) print(a)\n" * 10) for _ in range(cells))
-        start = process_time()
-        assert parse_text(text).module is not None
-        return process_time() - start
+        with Profile() as profile:
+            assert parse_text(text).module is not None
+        return sum(entry.callcount for entry in profile.getstats())
 
-    small = min(cost(10) for _ in range(3))
-    large = min(cost(40) for _ in range(3))
-    assert large < 4 * small * 3
+    cost(10)  # loads the grammar
+    assert cost(40) < 5 * cost(10)
