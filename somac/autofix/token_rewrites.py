@@ -40,7 +40,8 @@ _REPLACEMENTS = {
     r"(?<!\S)#(?= |\n)": "//",
     # Without its semicolon, a statement would continue into a following `(` or `-`.
     r"""(?<=[\w)\]}"'])(?<!\breturn);(?=(?:\s|//|#)*+[\w}"'])""": "",
-    r"'_*'": '"',
+    # Prefixed and adjacent literals, such as b'x' and 'it''s', mean something else.
+    r"""(?<![\w'"])'_*'(?!\s*['"])""": '"',
     "[–−]": "-",
     "→": "->",
     "⇒": "=>",

@@ -75,7 +75,9 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
     elif has_edition or merged:
         parts = [[full_report(findings, _explain_hint(findings), merged and use_colour()), ""]]
     else:  # scripts that predate editions read the short report from stdout (decision 007)
-        details = [d for d in findings if d.severity is not Severity.NOTE or d not in short]
+        details = [
+            d for d in findings if d not in short or (d.span and d.severity is not Severity.NOTE)
+        ]
         parts = [["", _rendered(details) + _explain_hint(details)], [text_report(short), ""]]
     failed = any(d.severity is Severity.ERROR for d in findings)
     return CheckOutput(parts, int(failed)), _read(loaded.program)

@@ -41,7 +41,6 @@ HELP = """\
 :quit        exit (or Ctrl-D)
 Enter an expression to evaluate it, or a definition: `let x = …`, `on …` or `cell …`.
 What is open goes on in the next line; an empty line ends it."""
-AROUND = re.compile(r"\b(?:_line|_line_end|_result|ReplSession)\b")  # names in the generated code
 END = "_line_end"  # marks results of inputs that did not exit early through `return` or `e?`
 
 
@@ -173,10 +172,7 @@ def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
     if offset >= len(shown):
         message = re.sub(r"found '.'$", "found end of line", message)
     offset = min(max(offset, 0), len(shown))
-    fix = None if AROUND.search(found.fix or "") else found.fix
-    return replace(
-        found, message=message, fix=fix, span=Span(Source("line", shown), offset, offset)
-    )
+    return replace(found, message=message, span=Span(Source("line", shown), offset, offset))
 
 
 def repl() -> int:

@@ -48,8 +48,8 @@ def forge(package: Path) -> None:
 
 
 CHANGES: list[tuple[str, Callable[[Path], object], str]] = [
-    ("module", lambda p: change(p, "a.py"), "a.py is not what certificate.json was written for"),
-    ("source", lambda p: change(p, "app.cell"), "app.cell is not what certificate.json was"),
+    ("module", lambda p: change(p, "a.py"), "a.py does not match certificate.json"),
+    ("source", lambda p: change(p, "app.cell"), "app.cell does not match certificate.json"),
     ("no source", lambda p: (p / "app.cell").unlink(), "app.cell is missing"),
     ("certificate", forge, "certificate.json was changed after the build"),
     ("no certificate", lambda p: (p / "certificate.json").unlink(), "certificate.json is missing"),
@@ -93,7 +93,7 @@ def test_a_changed_package_does_not_start_and_opens_no_data(package: Path) -> No
         timeout=60,
         check=False,
     )
-    wanted = f"error: a.py is not what certificate.json was written for; {WAY_OUT}\n"
+    wanted = f"error: a.py does not match certificate.json; {WAY_OUT}\n"
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.partition(" - ")[2] == wanted
     assert not (package.parent.parent / "data").exists()
@@ -108,4 +108,4 @@ def test_it_starts_unverified_with_a_warning(package: Path, tmp_path: Path) -> N
         assert server.call("/f") == {"result": "fine"}
     finally:
         assert server.stop() == 0
-    assert " warning: a.py is not what certificate.json was written for; " in server.log[0]
+    assert " warning: a.py does not match certificate.json; " in server.log[0]

@@ -121,7 +121,7 @@ def test_api_key_identifies_the_caller(package: tuple[ModuleType, Server]) -> No
         assert not hasattr(audit, "paid"), "only its sender can sign it"
     with (
         client.AuditClient(server.url) as stranger,
-        pytest.raises(client.ServiceError, match="401: log in first"),
+        pytest.raises(client.ServiceError, match="401: authentication required"),
     ):
         stranger.mine()
 

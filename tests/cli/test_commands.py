@@ -194,7 +194,7 @@ def test_locations_follow_their_messages_in_merged_output(
     lines = done.stdout.splitlines()
     assert lines[0] == "error: undefined function: nope"
     assert lines[1] == "  --> app.cell:2:16"
-    assert lines[-2:] == ["✗ 1 error(s), 0 warning(s).", "more: soma explain E202"]
+    assert lines[-2:] == ["more: soma explain E202", "✗ 1 error(s), 0 warning(s)."]
 
 
 def test_check_counts_manifest_errors(soma, cell) -> None:
@@ -318,7 +318,7 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
         assert "error: undefined variable: secnod" in heard
         assert heard[-1].endswith("still serving the previous version")
         words.write_text('cell Words { on told() { "third" } }', "utf-8")
-        assert lines_until(process.stderr, "lib/words.cell changed")[-1].endswith("starting again")
+        assert lines_until(process.stderr, "lib/words.cell changed")[-1].endswith("restarting")
         heard = lines_until(process.stderr, "---")
         assert any(line.endswith("stopping") for line in heard)
     finally:

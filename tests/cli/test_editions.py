@@ -60,7 +60,7 @@ def test_an_edition_removes_a_trap_and_fix_keeps_the_meaning(soma, text, before,
     assert "warning" in warnings
     assert soma("run")[:2] == (0, before)
     assert soma("fix")[0] == 0
-    assert 'edition = "2027"' in Path("soma.toml").read_text()
+    assert 'edition = "2028"' in Path("soma.toml").read_text()
     assert soma("check")[0] == 0
     assert soma("run")[:2] == (0, before)
 

@@ -30,7 +30,7 @@ def test_lines_before_the_first_mapping_have_no_location() -> None:
 
 
 def test_another_program_is_rejected() -> None:
-    with pytest.raises(ValueError, match="says something else"):
+    with pytest.raises(ValueError, match="changed the meaning"):
         remap_lines("x = 1\n", "x = f(1)\n", [(1, "x")])
 
 

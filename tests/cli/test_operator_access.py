@@ -147,7 +147,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
         ("emit seed()", "is not available"),
         ('forget("o1")', "pass --write"),
         ('1 } on f() [python("os:getpid")] on g() { 2', "without declarations"),
-        ("1 +", "ends too early"),
+        ("1 +", "unexpected end of input"),
         ("1\n) 2", "line 2"),
     ],
 )

@@ -84,7 +84,7 @@ def test_a_file_as_target_is_rejected(tmp_path: Path) -> None:
 @pytest.mark.parametrize("path", ["../evil.py", "/etc/evil", "a/../../evil", "a\\..\\b", ""])
 def test_paths_cannot_escape_the_directory(path: str, tmp_path: Path) -> None:
     out = tmp_path / "dist"
-    with pytest.raises(ValueError, match="inside it"):
+    with pytest.raises(ValueError, match="inside the package"):
         write_package({path: "1"}, out)
     assert not out.exists()
 

@@ -136,7 +136,7 @@ def test_at_option_stops_at_a_timestamp(project: Path, capsys: pytest.CaptureFix
         (b"{}\n", "app.somalog:1 is not a valid log entry: 'v'"),
         (b"\n[1\n", "app.somalog:2 is not a valid log entry: "),
         (b"\xff", "'app.somalog' is not UTF-8 (byte 0)"),
-        (b'{"v": 2}', "app.somalog:1 is not a valid log entry: version 2, this is version 1"),
+        (b'{"v": 2}', "app.somalog:1 is not a valid log entry: version 2, expected version 1"),
         (None, "cannot read 'app.somalog': No such file or directory (os error 2)"),
     ],
 )

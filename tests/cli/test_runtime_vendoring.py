@@ -95,8 +95,8 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
 def test_every_declared_boundary_holds():
     """A module falls back to being vendored when the runtime imports a new name from it."""
     declared = {f"_somart.{module}" for feature in FEATURES for module in feature.boundary}
-    without_etcd = placeholders(vendor_runtime(["ScaleSpec"]).files)
-    assert declared <= placeholders(vendor_runtime([""]).files) | without_etcd
+    nested = placeholders(vendor_runtime(["ScaleSpec", "native"]).files)
+    assert declared <= placeholders(vendor_runtime([""]).files) | nested
 
 
 def test_a_program_that_uses_everything_lacks_only_the_toolchain():
@@ -115,11 +115,11 @@ def test_builtin_alias_vendors_its_module():
 @pytest.fixture
 def dist(soma, cell, tmp_path):
     assert soma("build", cell(COUNTER), "-o", "dist").code == 0
-    share_bytecode(tmp_path)
     return tmp_path / "dist"
 
 
 def run_package(dist, *args):
+    share_bytecode(dist)
     command = [*python_module("app"), "-p", "0", *args]
     return subprocess.run(command, cwd=dist, capture_output=True, text=True, timeout=60)
 

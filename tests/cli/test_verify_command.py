@@ -50,7 +50,7 @@ def test_strict_rejects_warnings(soma, cell) -> None:
     assert soma("verify", path, "--strict").code == 0
     cell(f'{PACKAGE}[verify]\nnever = ["c"]\n', "soma.toml")
     done = soma("verify", path, "--strict")
-    assert "state 'c' is unknown to state machine 'm'" in done.err
+    assert "state 'c' is not declared in state machine 'm'" in done.err
     assert done.code == 1
     assert soma("verify", path).code == 0
 
