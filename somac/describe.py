@@ -102,23 +102,23 @@ def _slot(slot: n.Slot, memory: n.Memory) -> dict[str, Any]:
 
 
 def _machine(machine: n.Machine) -> dict[str, Any]:
-    arrows = [{"from": t.source, "to": t.target, **_extras(t)} for t in machine.transitions]
+    transitions = [{"from": t.source, "to": t.target, **_extras(t)} for t in machine.transitions]
     found: dict[str, Any] = {
         "name": machine.name,
         "initial": machine.initial,
         "states": sorted(states(machine)),
-        "transitions": arrows,
+        "transitions": transitions,
     }
     if machine.type is not None:
         found["type"] = machine.type
     return found
 
 
-def _extras(arrow: n.Transition) -> dict[str, Any]:
+def _extras(transition: n.Transition) -> dict[str, Any]:
     found: dict[str, Any] = {}
-    if arrow.guard is not None:
-        found["guard"] = source_text(arrow.guard)
-    if arrow.effect is not None:
+    if transition.guard is not None:
+        found["guard"] = source_text(transition.guard)
+    if transition.effect is not None:
         found["effect"] = True
     return found
 

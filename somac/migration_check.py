@@ -72,9 +72,9 @@ def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     found += _compare_migrations(before, new)
     found += _compare_declarations(old, new, before, after)
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
-    refused = difference(digests_of(old), digests_of(new))
-    if refused is not None and all(one.weight == "adds" for one in found):
-        found.append(MigrationFinding("stop", f"old and new nodes cannot communicate: {refused}"))
+    mismatch = difference(digests_of(old), digests_of(new))
+    if mismatch is not None and all(one.weight == "adds" for one in found):
+        found.append(MigrationFinding("stop", f"old and new nodes cannot communicate: {mismatch}"))
     order: tuple[Weight, ...] = ("breaks", "stop", "adds")
     return tuple(sorted(found, key=lambda one: order.index(one.weight)))
 
@@ -220,17 +220,17 @@ def _changed_machine(where: str, old: MachineDecl, new: MachineDecl) -> Iterator
         }
         for one in (old, new)
     )
-    for (source, target), arrow in before.items():
+    for (source, target), transition in before.items():
         if (source, target) not in after and {source, target} <= {
             *map(new.stored, new.states),
             "*",
         }:
             stuck = not any(one in (source, "*") for one, _ in after) and source != "*"
             hint = f"instances in '{source}' could never leave that state" if stuck else ""
-            yield MigrationFinding("stop", f"{where}: {arrow} is removed", hint or _STOP)
-    for ends, arrow in after.items():
+            yield MigrationFinding("stop", f"{where}: {transition} is removed", hint or _STOP)
+    for ends, transition in after.items():
         if ends not in before:
-            yield MigrationFinding("adds", f"{where}: {arrow} is new")
+            yield MigrationFinding("adds", f"{where}: {transition} is new")
 
 
 # --- additions -----------------------------------------------------------------------------------

@@ -18,9 +18,9 @@ from .frontend.source import Span
 from .resolve import resolve
 from .resolve.bodies import Body
 from .resolve.index_queries import (
-    Asking,
     ColumnPredicate,
     GroupCountQuery,
+    IndexQuery,
     SlotQuery,
     TopNQuery,
     analyze_queries,
@@ -49,7 +49,7 @@ _HELP = (
 class QueryPlan(Frozen):
     """The plan for one multi-row read of a slot. `index` is empty if no index applies."""
 
-    place: n.Field | n.Method
+    location: n.Field | n.Method
     body: Body
     slot: str
     index: tuple[str, ...]
@@ -68,7 +68,7 @@ def plans(program: Program) -> Iterator[QueryPlan]:
         if body.cell.kind == "test" or body.native:
             continue
         found = analyze_queries(program).of(body)
-        asked = {id(one.read): one for one in found if isinstance(one, SlotQuery)}
+        query = {id(one.read): one for one in found if isinstance(one, SlotQuery)}
         paged = {id(one.read): one for one in paged_reads(resolution, body)}
         ranges = {id(one.read): one for one in key_queries(resolution, body)}
         by_item = {id(one.read): one.conditions[0] for one in item_queries(resolution, body)}
@@ -80,7 +80,7 @@ def plans(program: Program) -> Iterator[QueryPlan]:
                 continue
             slot = resolution.slot(body, node.target)
             if slot is not None:
-                one = within.get(id(node)) or asked.get(id(node))
+                one = within.get(id(node)) or query.get(id(node))
                 page = paged.get(id(node)) if one is None else None
                 storage = _storage(program, *slot)
                 columns = _usable_index(one, storage)
@@ -111,7 +111,7 @@ def _storage(program: Program, cell: n.Cell, slot: n.Slot) -> _Storage:
     )
 
 
-def _usable_index(one: Asking | None, storage: _Storage) -> Columns:
+def _usable_index(one: IndexQuery | None, storage: _Storage) -> Columns:
     if one is None or (storage.sharded and isinstance(one, GroupCountQuery)):
         return ()
     return field_columns(index_of(one)) if storage.sharded else index_of(one)
@@ -150,7 +150,7 @@ def _key_range(query: SlotQuery | TopNQuery) -> str:
 
 
 def _lines(
-    node: n.Field | n.Method, one: Asking | None, columns: Columns, storage: _Storage
+    node: n.Field | n.Method, one: IndexQuery | None, columns: Columns, storage: _Storage
 ) -> Iterator[str]:
     if one is None or not columns:
         yield f"reads all of {expr_text(node.target)}{' from every node' * storage.sharded}"
@@ -166,7 +166,7 @@ def _lines(
         yield "the indexes of a sharded slot do not cover get_status: this node tests each row"
 
 
-def _selection(one: Asking, storage: _Storage) -> str:
+def _selection(one: IndexQuery, storage: _Storage) -> str:
     """Describe the rows that an index selects."""
     rows = "" if isinstance(one, GroupCountQuery) else _rows(one.conditions)
     if isinstance(one, GroupCountQuery):
@@ -189,11 +189,11 @@ def _column(column: str) -> str:
 def _rows(conditions: Sequence[ColumnPredicate]) -> str:
     if not conditions:
         return ""
-    texts = [f"{_column(asked.column)} {asked.op} {expr_text(asked.value)}" for asked in conditions]
+    texts = [f"{_column(query.column)} {query.op} {expr_text(query.value)}" for query in conditions]
     return f"with {' and '.join(texts)} "
 
 
-def _is_asked(program: Program, span: Span, line: int | None) -> bool:
+def _is_selected(program: Program, span: Span, line: int | None) -> bool:
     return line is None or (span.source is program.source and span.line == line)
 
 
@@ -205,14 +205,14 @@ def _declared(program: Program, line: int | None) -> Iterator[str]:
             users.setdefault((id(one.slot[1]), index_of(one)), {})[body.name] = None
     for cell in program.all_cells:
         for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
-            if not _is_asked(program, slot.span, line):
+            if not _is_selected(program, slot.span, line):
                 continue
             for columns in declared_indexes(slot):
                 name = slot.span.source.path.rsplit("/", 1)[-1]
-                asking = ", ".join(users.get((id(slot), columns), ())) or "no handler yet"
+                used_by = ", ".join(users.get((id(slot), columns), ())) or "no handler yet"
                 yield (
                     f"{name}:{slot.span.line}  {cell.name}  {slot.name}\n    has an index on"
-                    f" {' and '.join(columns)}, used by {asking}"
+                    f" {' and '.join(columns)}, used by {used_by}"
                 )
 
 
@@ -235,13 +235,13 @@ def plans_json(program: Program, line: int | None = None) -> dict[str, Any]:
         {
             "cell": plan.body.cell.name,
             "handler": plan.body.name,
-            "line": plan.place.span.line,
+            "line": plan.location.span.line,
             "slot": plan.slot,
             "index": list(plan.index),
             "message": plan.brief,
         }
         for plan in plans(program)
-        if _is_asked(program, plan.place.span, line)
+        if _is_selected(program, plan.location.span, line)
     ]
     return {"queries": queries, "shards": [found.as_json() for found in _routings(program, line)]}
 
@@ -251,11 +251,11 @@ def plans_text(program: Program, line: int | None = None) -> str:
     texts = list(_declared(program, line))
     indexed = bool(texts)
     for plan in plans(program):
-        span = plan.place.span
-        if not _is_asked(program, span, line):
+        span = plan.location.span
+        if not _is_selected(program, span, line):
             continue
         name = span.source.path.rsplit("/", 1)[-1]
-        first = f"{name}:{span.line}  {plan.body.name}  {expr_text(plan.place)}"
+        first = f"{name}:{span.line}  {plan.body.name}  {expr_text(plan.location)}"
         texts.append("\n".join([first, *(f"    {text}" for text in plan.lines)]))
         indexed = indexed or bool(plan.index)
     for found in _routings(program, line):

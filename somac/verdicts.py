@@ -97,7 +97,7 @@ def _candidates(
 ) -> list[tuple[str, list[ClientCall]]]:
     """Return the calls that a symbolic search proposes for the properties that are still open."""
     failed = {name for name, proof in proofs.items() if proof.obstacle is not None}
-    names = failed - {one.demand for one in found if one.status == "fail" or one.calls}
+    names = failed - {one.prop for one in found if one.status == "fail" or one.calls}
     names -= {rule.name for _, rule in _rules(program) if rule.enforced}  # they would be rejected
     if not names:
         return []
@@ -113,8 +113,8 @@ def _has_liveness(report: VerifyReport, manifest: Manifest) -> bool:
 def with_blocked_entities(report: VerifyReport) -> VerifyReport:
     """Make the liveness properties inconclusive that an entity blocked by its data undermines."""
 
-    def judged(machine: str, verdict: PropertyVerdict) -> PropertyVerdict:
-        wanted = verdict.demand
+    def combined(machine: str, verdict: PropertyVerdict) -> PropertyVerdict:
+        wanted = verdict.prop
         if wanted is None or wanted.kind not in _LIVENESS or not verdict.passed:
             return verdict
         for found in report.findings:
@@ -123,7 +123,7 @@ def with_blocked_entities(report: VerifyReport) -> VerifyReport:
         return verdict
 
     temporal = tuple(
-        replace(one, verdicts=tuple(judged(one.machine, verdict) for verdict in one.verdicts))
+        replace(one, verdicts=tuple(combined(one.machine, verdict) for verdict in one.verdicts))
         for one in report.temporal
     )
     return replace(report, temporal=temporal)
@@ -137,9 +137,14 @@ def without_verdicts(report: VerifyReport, program: Program, manifest: Manifest)
     findings = list(report.findings)
     judge = _Judge(ruled, manifest, {})
     keys = [key for key in sorted(DATA_KEYS - machines - {"rules"}) if manifest.verify.get(key)]
-    for name, place in (*named, *((k, manifest_line("verify", k, manifest.source)) for k in keys)):
+    for name, location in (
+        *named,
+        *((k, manifest_line("verify", k, manifest.source)) for k in keys),
+    ):
         sentence = f"not explored: `soma check` finds errors in {program.source.path}"
-        finding = Finding("warning", sentence, name, place, declared=place, verdict=INCONCLUSIVE)
+        finding = Finding(
+            "warning", sentence, name, location, declared=location, verdict=INCONCLUSIVE
+        )
         findings.append(judge.with_requirement(finding))
     return replace(report, findings=tuple(findings))
 
@@ -159,11 +164,11 @@ class _Judge:
 
     def decide(self, found: TracedFinding) -> Finding:
         """Return a finding with its verdict, if it is about a property."""
-        if not found.demand:
+        if not found.prop:
             return found
         if found.kind == "possible":  # a witness is all that it needs
             return replace(found, verdict=_BY_STATUS[found.status])
-        decided = self._verdict(found, self._proofs.get(found.demand))
+        decided = self._verdict(found, self._proofs.get(found.prop))
         remarks = (*decided.remarks, *self._consistency(decided))
         return self.with_requirement(replace(decided, remarks=remarks))
 
@@ -172,11 +177,11 @@ class _Judge:
         if found.is_malformed:
             return plain
         is_proved = proof is not None and proof.proved
-        if found.status == "fail" or found.way:
+        if found.status == "fail" or found.trace:
             return replace(plain, remarks=(("bug", _PROVER_BUG),) * is_proved)
         rule = self._rule(found)
         is_enforced = rule is not None and rule[1].enforced
-        holding = replace(plain, status="pass", place=found.declared, steps=(), extent="")
+        holding = replace(plain, status="pass", location=found.declared, steps=(), extent="")
         if proof is not None and is_proved:
             sentence = "holds for all data and any number of calls"
             remarks = tuple(_proof_remarks(proof, is_enforced))
@@ -203,7 +208,7 @@ class _Judge:
         return replace(found, status="fail", sentence=sentence, extent="")
 
     def _rule(self, found: Finding) -> tuple[n.Cell, n.DataRule] | None:
-        wanted = found.demand, found.declared
+        wanted = found.prop, found.declared
         return next((one for one in self._rules if (one[1].name, one[1].span) == wanted), None)
 
     # --- Consistency levels -----------------------------------------------------------------------
@@ -222,24 +227,24 @@ class _Judge:
         if level is None or found.is_malformed:
             return
         declared = f"`consistency: {level}`"
-        if any(step.node for step in found.way):
+        if any(step.node for step in found.trace):
             fix = "; `strong` prevents this" if level in _WEAK else ""
             yield "replicas", f"does not survive {declared}: the calls run on two nodes{fix}"
         elif found.verdict in (PROVED, ENFORCED):
             is_free = level == "strong" and self._is_confluent(found)
             yield "replicas", f"survives {declared}{', and would survive `eventual`' * is_free}"
-        elif level not in _WEAK or found.way or found.verdict == VIOLATED:
+        elif level not in _WEAK or found.trace or found.verdict == VIOLATED:
             yield "replicas", f"with {declared}, the verdict is the same as on one node"
         else:
             yield "replicas", f"there is no proof that it survives {declared}"
 
     def _is_confluent(self, found: Finding) -> bool:
-        proof = self._proofs.get(found.demand)
+        proof = self._proofs.get(found.prop)
         return found.verdict == PROVED and proof is not None and proof.confluent is True
 
     def weaker_levels(self, findings: Sequence[Finding]) -> Iterator[str]:
         """Yield a note for each `strong` cell whose properties all survive concurrent writers."""
-        safety = [one for one in findings if one.demand and one.kind != "possible"]
+        safety = [one for one in findings if one.prop and one.kind != "possible"]
         for cell in self._program.all_cells:
             own = [one for one in safety if any(read is cell for read in self._cells(one))]
             if consistency_of(cell) == "strong" and own and all(map(self._is_confluent, own)):

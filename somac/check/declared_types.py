@@ -34,7 +34,7 @@ class Misspelling(NamedTuple):
     """A misspelled type reference and the name that was probably intended."""
 
     type: n.TypeRef
-    meant: str
+    suggestion: str
 
 
 def misspellings(program: Program) -> Iterator[Misspelling]:
@@ -81,9 +81,9 @@ def _types_of(cell: n.Cell) -> Iterator[tuple[n.TypeRef, bool]]:
 
 def check_types(context: CheckContext) -> Iterator[Diagnostic]:
     """Report misspelled types, inconsistent records and defaults of the wrong type."""
-    for ref, meant in misspellings(context.program):
-        message = f"unknown type '{ref.name}' (did you mean '{meant}'?)"
-        yield error("E184", "misspelt_type", message, ref, f"write `{meant}`")
+    for ref, suggestion in misspellings(context.program):
+        message = f"unknown type '{ref.name}' (did you mean '{suggestion}'?)"
+        yield error("E184", "misspelt_type", message, ref, f"write `{suggestion}`")
     yield from _suspicious_type_names(context.program)
     yield from _records(context.program)
     for cell in context.program.all_cells:

@@ -52,8 +52,8 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
     wanted = {id(call.callee.root) for call in stored if call.callee and not call.cancels}
     cancelled = [call for call in stored if call.cancels and call.callee]
     found += [_useless_cancel(c) for c in cancelled if c.callee and id(c.callee.root) not in wanted]
-    told = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
-    found += [finding for call in told.values() for finding in _check_callbacks(call)]
+    by_handler = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
+    found += [finding for call in by_handler.values() for finding in _check_callbacks(call)]
     found += [finding for body in outside for finding in _outside_writes(body, program)]
     return tuple(under_edition(one, program.edition) for one in found)
 

@@ -39,7 +39,7 @@ def _handler(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
     handler = body.handler
     nodes = (*(handler.params if handler else ()), *nodes)
     for node in nodes:
-        reason = reasons.get(id(node)) or _REFUSED.get(type(node))
+        reason = reasons.get(id(node)) or _REJECTED.get(type(node))
         reason = reason or _slot_use(body, node, resolution)
         if isinstance(node, n.Param) and node.type.optional:
             reason = f"takes '{node.name}: {type_text(node.type)}', which may be missing"
@@ -66,7 +66,7 @@ def _calls(body: Body, resolution: Resolution) -> Iterator[tuple[int, str]]:
             yield id(node), f"calls non-native function '{name}'"
 
 
-_REFUSED: dict[type, str] = {
+_REJECTED: dict[type, str] = {
     n.Match: "uses match expression (not allowed in native handlers)",
     n.Emit: "uses 'emit' (signals not allowed in native handlers)",
     n.Try: "uses try expression (not allowed in native handlers)",

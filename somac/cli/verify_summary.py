@@ -38,9 +38,9 @@ class SummaryEntry(NamedTuple):
     """
 
     status: str
-    demand: str
+    prop: str
     sentence: str
-    place: str
+    location: str
     code: str
     steps: Sequence[str]
     calls: Sequence[str]
@@ -76,19 +76,19 @@ def summary_from_report(summary: ReportSummary, mistakes: Sequence[str] = ()) ->
 
     Equal problems are listed once. A property refers to the problem that describes it.
     """
-    reported = {f.sentence for f in summary.findings if f.status != "pass" and not f.demand}
+    reported = {f.sentence for f in summary.findings if f.status != "pass" and not f.prop}
     numbers: dict[tuple[object, ...], int] = {}
     entries = []
     for entry in map(_entry, summary.findings):
-        problem = entry.status, entry.sentence, entry.place, *entry.calls
-        if entry.status == "pass" or (entry.demand and entry.sentence in reported):
+        problem = entry.status, entry.sentence, entry.location, *entry.calls
+        if entry.status == "pass" or (entry.prop and entry.sentence in reported):
             entries.append(entry)
         elif problem not in numbers:
             numbers[problem] = len(numbers) + 1
             entries.append(entry._replace(number=numbers[problem]))
-        elif entry.demand:
+        elif entry.prop:
             entries.append(entry._replace(see=numbers[problem]))
-    separate = {entry.sentence: entry.number for entry in entries if not entry.demand}
+    separate = {entry.sentence: entry.number for entry in entries if not entry.prop}
     entries = [
         entry if entry.number or entry.see else entry._replace(see=separate.get(entry.sentence, 0))
         for entry in entries
@@ -97,16 +97,16 @@ def summary_from_report(summary: ReportSummary, mistakes: Sequence[str] = ()) ->
 
 
 def _entry(finding: Finding) -> SummaryEntry:
-    place, code = "", ""
-    if finding.place is not None and finding.place.source.path:
-        place = f"{finding.place.source.path}:{finding.place.line}"
-        span = finding.place
+    location, code = "", ""
+    if finding.location is not None and finding.location.source.path:
+        location = f"{finding.location.source.path}:{finding.location.line}"
+        span = finding.location
         code = span.source.text[span.start : span.end].partition("\n")[0].strip()
     return SummaryEntry(
         finding.status,
-        printable(finding.demand),
+        printable(finding.prop),
         printable(finding.sentence),
-        place,
+        location,
         printable(code),
         [printable(step) for step in finding.steps],
         [printable(call) for call in finding.calls],
@@ -156,7 +156,7 @@ class SummaryRenderer:
         if not page.machines and not page.entries:
             yield "Nothing to verify: the program has no state machines or rules."
             return
-        properties = [entry for entry in page.entries if entry.demand]
+        properties = [entry for entry in page.entries if entry.prop]
         if properties:
             yield from ("", self.paint("Properties", "1"))
             yield from self.properties(properties, "remarks" in details)
@@ -192,9 +192,7 @@ class SummaryRenderer:
                 number = entry.number or entry.see
                 notes = filter(None, [entry.verdict, f"see{HARD}{number}" * bool(number)])
                 extent = f", {entry.extent}" if entry.extent else ""
-                yield from self.marked(
-                    entry.status, entry.demand + extent, f" ({', '.join(notes)})"
-                )
+                yield from self.marked(entry.status, entry.prop + extent, f" ({', '.join(notes)})")
                 for label, text in entry.remarks if with_remarks else ():
                     if label in BRIEF_REMARKS:
                         yield from self.wrapped(f"{label}: {text}", "      ")
@@ -205,10 +203,10 @@ class SummaryRenderer:
         """Yield a problem's number, description and source line."""
         yield from self.marked(entry.status, entry.sentence, "", f"{entry.number} ")
         indent = " " * (4 + len(str(entry.number)) + 1)
-        if entry.place:
-            room = self.width - len(indent) - len(entry.place) - 2
+        if entry.location:
+            room = self.width - len(indent) - len(entry.location) - 2
             yield indent + self.paint(
-                f"{entry.place}  {truncate_line(entry.code, room)}".rstrip(), "2"
+                f"{entry.location}  {truncate_line(entry.code, room)}".rstrip(), "2"
             )
 
     def calls(self, entry: SummaryEntry) -> Iterator[str]:
@@ -222,8 +220,8 @@ class SummaryRenderer:
     def render_problem(self, entry: SummaryEntry) -> Iterator[str]:
         """Yield a problem with all its steps."""
         yield from self.problem(entry)
-        if entry.demand:
-            yield from self.wrapped(f"Property: {entry.demand} ({entry.verdict})", "      ")
+        if entry.prop:
+            yield from self.wrapped(f"Property: {entry.prop} ({entry.verdict})", "      ")
         for label, text in entry.remarks:
             yield from self.wrapped(f"{label}: {text}", "      ")
         yield ""
@@ -242,7 +240,7 @@ class SummaryRenderer:
 
     def verdict(self, page: VerifySummary, properties: Sequence[SummaryEntry]) -> Iterator[str]:
         """Yield the final line, with the full counts and the options that show more."""
-        states = [entry.status for entry in page.entries if entry.demand or entry.number]
+        states = [entry.status for entry in page.entries if entry.prop or entry.number]
         failures = states.count("fail")
         found = [entry.verdict for entry in properties]
         verdicts = ", ".join(f"{found.count(word)} {word}" for word in VERDICTS if word in found)

@@ -32,9 +32,11 @@ def emitted_tests(report: VerifyReport, source: str) -> dict[str, str]:
                 name = _name(f"{machine.machine}_{verdict.property}", files)
                 files[f"test_{name}.py"] = _test_source(source, machine.machine, name, verdict)
     for survival in report.survivals:
-        for story in survival.stories:
-            name = _name(f"{survival.machine}_on_replicas_{story.text}", files)
-            files[f"test_{name}.py"] = _replica_test_source(source, survival.machine, name, story)
+        for counterexample in survival.counterexamples:
+            name = _name(f"{survival.machine}_on_replicas_{counterexample.text}", files)
+            files[f"test_{name}.py"] = _replica_test_source(
+                source, survival.machine, name, counterexample
+            )
     return files
 
 
@@ -46,14 +48,14 @@ def skipped_counterexamples(report: VerifyReport) -> list[str]:
         if not verdict.passed and not verdict.counter_example
     ]
     for survival in report.survivals:
-        told = {story.text for story in survival.stories}
+        reported = {counterexample.text for counterexample in survival.counterexamples}
         why = "the counterexample is an infinite run of replicas"
         if survival.of_cluster:
             why = "the property concerns cluster nodes, not the program"
         found += [
             f"{check.message}: {why}"
             for check, diagram in survival.checks
-            if diagram and check.message not in told
+            if diagram and check.message not in reported
         ]
     return found
 
@@ -77,16 +79,18 @@ def _test_source(source: str, machine: str, name: str, verdict: PropertyVerdict)
     )
 
 
-def _replica_test_source(source: str, machine: str, name: str, story: ReplicaCounterexample) -> str:
+def _replica_test_source(
+    source: str, machine: str, name: str, counterexample: ReplicaCounterexample
+) -> str:
     """Return a test that replays the replicas' trace, or a skipped test if that is impossible."""
     from ..verify.replica_counterexamples import events, prefix_steps
 
-    rendered = partial(_render, "replicas", source, machine, name, story=story)
+    rendered = partial(_render, "replicas", source, machine, name, counterexample=counterexample)
     try:
-        found = events(story)
+        found = events(counterexample)
     except ValueError as reason:
         return rendered(skipped=str(reason))
-    prefix = prefix_steps(story)
+    prefix = prefix_steps(counterexample)
     steps = [*prefix, *(event.step for event in found if event.step is not None)]
     entity = _entity(map(candidate_calls, steps))
     return rendered(skipped="", entity=entity, prefix=prefix, events=found)
@@ -108,8 +112,8 @@ def _render(template: str, source: str, machine: str, name: str, **values: objec
 def candidate_calls(step: TraceStep) -> Iterator[CandidateCall]:
     """Yield the distinct handler calls that may trigger the transition of `step`."""
     seen = set()
-    for name, move in step.moves:
-        found = candidate_call(name, move, step.target)
+    for name, site in step.sites:
+        found = candidate_call(name, site, step.target)
         if found is not None and found.text not in seen:
             seen.add(found.text)
             yield found

@@ -89,7 +89,7 @@ def _machine(machine: n.Machine, number: int) -> Iterator[str]:
     yield _comment(machine)
     yield f"drawing {number}"
     yield f"The initial state is `{machine.initial}`."
-    arrows = [
+    transitions = [
         (
             _escape_markdown(a.source),
             _escape_markdown(a.target),
@@ -97,7 +97,7 @@ def _machine(machine: n.Machine, number: int) -> Iterator[str]:
         )
         for a in machine.transitions
     ]
-    yield _table(("from", "to", "guard"), arrows)
+    yield _table(("from", "to", "guard"), transitions)
 
 
 def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:

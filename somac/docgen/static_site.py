@@ -24,7 +24,7 @@ _ANCHOR = re.compile(r"&lt;a id=&quot;([\w-]+)&quot;&gt;&lt;/a&gt;")
 
 
 _PICTURE = re.compile(r"!\[[^\]]*\]\(([^):]+)\)")
-_LEADS = re.compile(r"[a-z]+:|#|[\w-]+\.html")
+_LIVE_LINK = re.compile(r"[a-z]+:|#|[\w-]+\.html")
 _SECTION = re.compile(r'<h([23]) id="([^"]+)">(.*?)</h[23]>')
 _GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
 
@@ -107,7 +107,7 @@ def _rewrite_links(tokens: Iterable[Token], names: set[str]) -> None:
     for token in tokens:
         if token.type == "link_open":
             target = _target(str(token.attrGet("href")), names)
-            element = "a" if _LEADS.match(target) else "span"
+            element = "a" if _LIVE_LINK.match(target) else "span"
             token.attrs = {"href": target} if element == "a" else {}
         if token.type in ("link_open", "link_close"):
             token.tag = element

@@ -131,7 +131,7 @@ class ActionGenerator:
         self._records = records_of(world.app.spec.records, world.app.spec.decimals)
         entry_points = list(self._find_entry_points(program, values))
         self.entry_points = [one for one in entry_points if one.info.changes]
-        self._asked = [one for one in entry_points if not one.info.changes]
+        self._queries = [one for one in entry_points if not one.info.changes]
         self.times = TimeActions(world, program, sampling)
 
     def _find_entry_points(self, program: Program, values: ValueGenerator) -> Iterator[EntryPoint]:
@@ -166,7 +166,7 @@ class ActionGenerator:
         """Load and return the state of a node that has started from `state`."""
         world = self.world
         world.load_state(state)
-        world.luck.begin()
+        world.stubs.begin()
         if self.hook is not None:
             world.load_state(world.run(self.hook).state)
         return world.state
@@ -207,7 +207,7 @@ class ActionGenerator:
     def read_actions(self, state: State) -> Iterator[Action]:
         """Yield the read-only calls. They lead to no new state, but may fail."""
         ids = self._client_ids(state)
-        for entrance in self._asked:
+        for entrance in self._queries:
             yield from entrance.actions(self.world, ids)
 
     def all(self, state: State) -> Iterator[Action]:

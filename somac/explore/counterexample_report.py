@@ -27,7 +27,7 @@ _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `eac
 class TracedFinding(Finding):
     """A finding that carries its trace, so that a test can replay it. It has no verdict yet."""
 
-    way: tuple[TraceEvent, ...] = ()
+    trace: tuple[TraceEvent, ...] = ()
     is_malformed: bool = False
 
 
@@ -47,12 +47,10 @@ class FindingFormatter:
             name: cell.name for cell in reversed(program.live) for name in handlers_of(cell)
         }
 
-    def all(
-        self, seen: CombinedResults, demands: Sequence[StateProperty]
-    ) -> Iterator[TracedFinding]:
+    def all(self, seen: CombinedResults, props: Sequence[StateProperty]) -> Iterator[TracedFinding]:
         """Yield a finding for each property, in order, then for lost updates and failing calls."""
-        for one in demands:
-            yield replace(self._property_finding(one, seen), kind=one.kind, declared=one.place)
+        for one in props:
+            yield replace(self._property_finding(one, seen), kind=one.kind, declared=one.location)
         yield from map(self._lost_update_finding, seen.lost_updates)
         found = seen.alone
         unknown = [one for one in found.failing if one.unknown]
@@ -72,46 +70,46 @@ class FindingFormatter:
             f" … else 404`: {first.error.message}"
         )
         calls = tuple(self.lines(first.steps))
-        return TracedFinding("warning", sentence, calls=calls, counted=False, way=first.steps)
+        return TracedFinding("warning", sentence, calls=calls, counted=False, trace=first.steps)
 
-    def _property_finding(self, demand: StateProperty, seen: CombinedResults) -> TracedFinding:
-        name, place = demand.name, demand.place
-        if demand.mistake:
-            sentence = f"not explored: {demand.mistake}"
-            return TracedFinding("warning", sentence, name, place, is_malformed=True)
+    def _property_finding(self, prop: StateProperty, seen: CombinedResults) -> TracedFinding:
+        name, location = prop.name, prop.location
+        if prop.mistake:
+            sentence = f"not explored: {prop.mistake}"
+            return TracedFinding("warning", sentence, name, location, is_malformed=True)
         broken = seen.broken.get(name)
         if broken is not None:
-            return self._trace_finding(demand, broken)
-        looked = describe_bounds(seen.bounds)
-        if demand.wish:
+            return self._trace_finding(prop, broken)
+        coverage = describe_bounds(seen.bounds)
+        if prop.is_goal:
             sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
             status = "fail" if sure and name not in seen.unmodeled else "warning"
-            return TracedFinding(status, f"not reached {looked}", name, place)
+            return TracedFinding(status, f"not reached {coverage}", name, location)
         for part in seen.missed:
-            if demand.reads is None or demand.reads & part.written:
-                line = f"{part.place.source.path}:{part.place.line}"
+            if prop.reads is None or prop.reads & part.written:
+                line = f"{part.location.source.path}:{part.location.line}"
                 sentence = f"no explored call completes {line}, which may violate it"
-                steps = (f"Without that line it holds {looked}.",)
-                return TracedFinding("warning", sentence, name, part.place, steps, counted=False)
+                steps = (f"Without that line it holds {coverage}.",)
+                return TracedFinding("warning", sentence, name, part.location, steps, counted=False)
         if functions := seen.unmodeled.get(name):
             sentence = f"it depends on {_python(functions)}, whose results were stubbed"
             return TracedFinding(
-                "warning", sentence, name, place, (f"With the stubs it holds {looked}.",)
+                "warning", sentence, name, location, (f"With the stubs it holds {coverage}.",)
             )
         if seen.node_bounds is not None:
-            looked += f"; on two nodes {describe_bounds(seen.node_bounds, brief=True)}"
-        return TracedFinding("pass", f"holds {looked}", name, place, extent=looked)
+            coverage += f"; on two nodes {describe_bounds(seen.node_bounds, brief=True)}"
+        return TracedFinding("pass", f"holds {coverage}", name, location, extent=coverage)
 
     def _lost_update_finding(self, one: LostUpdate) -> TracedFinding:
         """Report an overwritten update. It breaks no rule, so `--strict` accepts it."""
         sentence = (
-            f"lost update: `{one.lost.short}` succeeds, and `{one.kept.short}` on another node"
+            f"lost update: `{one.lost.short}` succeeds, and `{one.retained.short}` on another node"
             f" overwrites its change of {one.slot}[{json.dumps(one.key)}]"
         )
         calls = tuple(self.lines(one.steps))
-        return TracedFinding("warning", sentence, calls=calls, counted=False, way=one.steps)
+        return TracedFinding("warning", sentence, calls=calls, counted=False, trace=one.steps)
 
-    def _trace_finding(self, demand: StateProperty, broken: Violation) -> TracedFinding:
+    def _trace_finding(self, prop: StateProperty, broken: Violation) -> TracedFinding:
         steps = broken.steps
         calls = tuple(self.lines(steps))
         if len(steps) > 1 and (names := self._forgotten(broken)):
@@ -119,10 +117,10 @@ class FindingFormatter:
                 "# run these in one process (`soma serve`): separate `run` commands do not"
                 f" preserve {', '.join(names)}",
             )
-        if demand.wish:
+        if prop.is_goal:
             sentence = f"reached in {count(len(steps), 'step')}"
             return TracedFinding(
-                "pass", sentence, demand.name, demand.place, calls=calls, way=steps
+                "pass", sentence, prop.name, prop.location, calls=calls, trace=steps
             )
         after = f"after {count(len(steps), 'step')}" if steps else "from the start"
         sentence = f"{with_names(broken.why)} {after}"
@@ -133,7 +131,7 @@ class FindingFormatter:
         if assumed := broken.assumes:
             sentence += f", with stubbed results of {_python(assumed)}"
         status = "warning" if broken.needs_fault or assumed else "fail"
-        return TracedFinding(status, sentence, demand.name, demand.place, calls=calls, way=steps)
+        return TracedFinding(status, sentence, prop.name, prop.location, calls=calls, trace=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:
         """Report a stuck entity. It is only a warning, because untried values may unblock it."""
@@ -149,17 +147,17 @@ class FindingFormatter:
     def _failure_finding(self, one: FailedCall) -> TracedFinding:
         """Report a failing call. It is only a warning, because no property forbids it."""
         last = one.steps[-1]
-        call = f"`{last.short}`" if last.handler else last.told.replace(" runs", "")
-        if one.refused:
+        call = f"`{last.short}`" if last.handler else last.description.replace(" runs", "")
+        if one.rejected:
             why = one.error.message.removeprefix("require failed: ")
             sentence = f"{call} can be rejected: {why}"
         else:
-            place = locate(one.error, self._sources)
-            where = f" at {place.file}:{place.line}" if place is not None else ""
+            location = locate(one.error, self._sources)
+            where = f" at {location.file}:{location.line}" if location is not None else ""
             sentence = f"{call} can fail with a runtime error{where}: {one.error.message}"
         calls = tuple(self.lines(one.steps))
         return TracedFinding(
-            "warning", with_names(sentence), calls=calls, counted=not one.refused, way=one.steps
+            "warning", with_names(sentence), calls=calls, counted=not one.rejected, trace=one.steps
         )
 
     # --- Shell commands ---------------------------------------------------------------------------
@@ -170,7 +168,7 @@ class FindingFormatter:
             made = [arg for arg in step.args if isinstance(arg, str) and with_names(arg) != arg]
             remarks = [
                 f"as {step.user}" * bool(step.user),
-                f"on {step.node}" * bool(step.node and not step.told.startswith(step.node)),
+                f"on {step.node}" * bool(step.node and not step.description.startswith(step.node)),
                 *(f"replace {name} with the value that `uuid` returned" for name in made),
                 _STOPPED[step.stopped],
                 *step.remarks,
@@ -180,7 +178,7 @@ class FindingFormatter:
 
     def _line(self, step: TraceEvent) -> str:
         if not step.handler:
-            return f"# {step.told}"
+            return f"# {step.description}"
         if self._owners.get(step.handler) != step.cell:
             return f"# {step.short} of {step.cell}"  # `run` would pick another cell's handler.
         words = [step.handler, *map(_format_value, step.args)]

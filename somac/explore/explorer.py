@@ -84,18 +84,18 @@ def explore(
     program, wrong = with_rules(program, manifest)
     if wrong:
         return ExplorationResult(diagnostics=tuple(wrong))
-    place = ProgramExplorer(program, manifest)
+    explorer = ProgramExplorer(program, manifest)
     try:
-        seen = place.search(budget or SearchBudget(), prior)
-        teller = FindingFormatter(
-            program, place.world.app.spec.source_map, place.volatile_dependencies
+        seen = explorer.search(budget or SearchBudget(), prior)
+        reporter = FindingFormatter(
+            program, explorer.world.app.spec.source_map, explorer.volatile_dependencies
         )
-        told = tuple(teller.all(seen, place.demands.all))
+        findings = tuple(reporter.all(seen, explorer.props.all))
         if seen.alone.dry:
-            told += tuple(teller.stuck(*found) for found in place.stuck())
-        return ExplorationResult(told, notes=tuple(place.notes()), late=seen.alone.late)
+            findings += tuple(reporter.stuck(*found) for found in explorer.stuck())
+        return ExplorationResult(findings, notes=tuple(explorer.notes()), late=seen.alone.late)
     finally:
-        place.close()
+        explorer.close()
 
 
 class ProgramExplorer:
@@ -118,7 +118,7 @@ class ProgramExplorer:
         self.hints = hints_of(program, inside=demanding)
         self._shape = ResponseShape(program)
         self._worlds: dict[bool, tuple[ModelWorld, StateProperties]] = {}
-        self.world, self.demands = self._world_for(ALONE)
+        self.world, self.props = self._world_for(ALONE)
         self._words = words_of(program) if interchangeable(program, self.hints.ids) else None
         self._left_out: list[str] = []
         self._guided: dict[str, GuidedSearch] = {}
@@ -130,8 +130,8 @@ class ProgramExplorer:
             world = ModelWorld(self._spec, merged_tables(self._spec) if merges else (), meter)
             if self._rules and keeps_job_keys(self.program):
                 world.never_reuse_job_keys()
-            world.luck.numbers, world.luck.bodies = self.hints.compared, self._shape.bodies
-            world.luck.results = invented_results(self.program, world, self.hints, self._shape)
+            world.stubs.numbers, world.stubs.bodies = self.hints.compared, self._shape.bodies
+            world.stubs.results = invented_results(self.program, world, self.hints, self._shape)
             self._worlds[merges] = world, StateProperties(world, self._rules, self._manifest)
         return self._worlds[merges]
 
@@ -146,7 +146,7 @@ class ProgramExplorer:
 
     @cached_property
     def _slices(self) -> dict[str, Slice]:
-        return {one.name: self._slicer.slice(one.rule) for one in self.demands.all}
+        return {one.name: self._slicer.slice(one.rule) for one in self.props.all}
 
     def search(self, budget: SearchBudget, prior: PriorResults | None = None) -> CombinedResults:
         """Run the search rounds and combine their results.
@@ -155,36 +155,36 @@ class ProgramExplorer:
         interrupted. It continues only if a property is undecided or none is declared.
         """
         prior = prior or PriorResults()
-        demands = [one for one in self.demands.all if not (one.mistake or one.name in prior.proved)]
+        props = [one for one in self.props.all if not (one.mistake or one.name in prior.proved)]
         usual = replace(budget, seconds=min(budget.seconds, SearchBudget.seconds), thorough=False)
-        done = list(self._replay_candidates(prior, demands))
-        done += self._rounds(usual if budget.thorough else budget, _undecided(demands, done), prior)
-        self._extend(done, usual, demands, prior)
-        open_ = _undecided(demands, done)
-        if budget.thorough and (open_ or not demands) and not budget.pace.stopped:
+        done = list(self._replay_candidates(prior, props))
+        done += self._rounds(usual if budget.thorough else budget, _undecided(props, done), prior)
+        self._extend(done, usual, props, prior)
+        open_ = _undecided(props, done)
+        if budget.thorough and (open_ or not props) and not budget.pace.stopped:
             # A guided search never ends by itself, but a program with few states must.
             is_finite = any(one.kind == NEAR and one.edges and found.whole for one, found in done)
             done += self._rounds(budget, open_, prior, guided=not is_finite)
         return replace(
             combine_results(done, self._parts, self._stand_ins()),
-            unmodeled={d.name: found for d in demands if (found := self._slices[d.name].python)},
+            unmodeled={d.name: found for d in props if (found := self._slices[d.name].python)},
             lost_updates=self._lost_updates(usual),
         )
 
     def _replay_candidates(
-        self, prior: PriorResults, demands: list[StateProperty]
+        self, prior: PriorResults, props: list[StateProperty]
     ) -> Iterator[tuple[SearchRound, SearchResult]]:
         """Yield the violations that the real handlers show for the prover's calls."""
-        environments = self._environments(demands) if prior.candidates else []
+        environments = self._environments(props) if prior.candidates else []
         for name, calls in prior.candidates:
-            wanted = [one for one in demands if one.name == name]
+            wanted = [one for one in props if one.name == name]
             events = [
                 TraceEvent("", one.cell, one.handler, one.args, user=one.user) for one in calls
             ]
             for environment in environments if wanted else ():
                 with self.model(environment, wanted) as model:
-                    trace = model.complete(model.demands[0], events) if model.demands else None
-                    found = trace and minimal_violation(model, model.demands[0], trace)
+                    trace = model.complete(model.props[0], events) if model.props else None
+                    found = trace and minimal_violation(model, model.props[0], trace)
                 if found:
                     result = self._with_assumptions(SearchResult([found]), environment)
                     yield SearchRound(GUIDED, 0, environment=environment), result
@@ -208,19 +208,19 @@ class ProgramExplorer:
         seconds, widens, meter = 0.0, True, self.world.meter
         for one in (one for one in rounds if guided or one.kind != GUIDED):
             seconds += budget.seconds * one.share * (demanding or one.environment == NODES)
-            demands = _applicable(open_, one.environment, prior)
+            props = _applicable(open_, one.environment, prior)
             for_failures = budget.thorough or one.kind == NEAR or (one.kind == AGAIN and limited)
-            if not (demands or (for_failures and one.environment == ALONE)):
+            if not (props or (for_failures and one.environment == ALONE)):
                 continue
             if (
                 one.kind == NEAR
                 and one.entities > 2
-                and not (widens and (demands or budget.thorough))
+                and not (widens and (props or budget.thorough))
             ):
                 continue
             begin = meter.seconds()
             allowed = seconds if demanding or one.environment == NODES else budget.seconds
-            found = self._run_round(one, replace(budget, seconds=allowed), demands)
+            found = self._run_round(one, replace(budget, seconds=allowed), props)
             seconds -= meter.seconds() - begin
             yield one, found
             open_ = _undecided(open_, [(one, found)])
@@ -229,7 +229,7 @@ class ProgramExplorer:
                 break
 
     def _extend(
-        self, done: Done, budget: SearchBudget, demands: list[StateProperty], prior: PriorResults
+        self, done: Done, budget: SearchBudget, props: list[StateProperty], prior: PriorResults
     ) -> None:
         """Continue the guided searches of a large program until they find a violation.
 
@@ -237,41 +237,41 @@ class ProgramExplorer:
         """
         searches = {key: one for key, one in self._guided.items() if key != FAULTS}
         for environment, search in searches.items():
-            wanted = _applicable(_undecided(demands, done), environment, prior)
+            wanted = _applicable(_undecided(props, done), environment, prior)
             left = budget.seconds * growth(search.size(wanted)) / len(searches)
             one = SearchRound(GUIDED, 0, environment=environment)
             while left > 0 and wanted:
                 part = replace(budget, seconds=min(left, budget.seconds))
                 done.append((one, self._run_round(one, part, wanted)))
-                open_ = _undecided(demands, done)
+                open_ = _undecided(props, done)
                 wanted = _applicable(open_, environment, prior)
-                is_violated = any(not (demand.wish or demand in open_) for demand in demands)
+                is_violated = any(not (prop.is_goal or prop in open_) for prop in props)
                 left = 0 if is_violated else left - part.seconds
 
-    def _environments(self, demands: Sequence[StateProperty]) -> list[str]:
+    def _environments(self, props: Sequence[StateProperty]) -> list[str]:
         """Return the environments in which this program can behave differently."""
-        remembered = self.world.app.persistent or any(demand.kind == "once" for demand in demands)
+        remembered = self.world.app.persistent or any(prop.kind == "once" for prop in props)
         faults = bool(remembered and volatile_tables(self.world)) or has_each_loop(self.program)
         return [ALONE, *[NODES] * nodes_differ(self._spec), *[FAULTS] * faults]
 
     def _run_round(
-        self, one: SearchRound, budget: SearchBudget, demands: list[StateProperty]
+        self, one: SearchRound, budget: SearchBudget, props: list[StateProperty]
     ) -> SearchResult:
         values = ValueGenerator(self.hints, one.edges, one.entities)
         if one.kind == GUIDED:
-            found = self._guided_search(one.environment, budget, demands)
+            found = self._guided_search(one.environment, budget, props)
         elif one.kind == AGAIN:
-            found = self._repetition(values, budget, demands)
+            found = self._repetition(values, budget, props)
         elif one.environment == NODES:
-            with self.model(NODES, demands, values) as model:
+            with self.model(NODES, props, values) as model:
                 assert isinstance(model, ReplicaModel)
                 found = search_replicas(model, budget)
         elif one.environment == FAULTS:
             with self._isolated(self.world):
                 actions = FaultInjector(self.world, self.program, values)
-                found = replace(self._search(actions, demands, budget).run(), failing=[])
+                found = replace(self._search(actions, props, budget).run(), failing=[])
         else:
-            found = self.walk(budget, one.edges, one.entities, demands)
+            found = self.walk(budget, one.edges, one.entities, props)
         return self._with_assumptions(found, one.environment)
 
     def walk(
@@ -279,26 +279,26 @@ class ProgramExplorer:
         budget: SearchBudget,
         edges: bool = True,
         count: int = 2,
-        demands: list[StateProperty] | None = None,
+        props: list[StateProperty] | None = None,
         alike: bool = True,
     ) -> SearchResult:
         """Run one exhaustive search. `alike` enables symmetry reduction."""
         values = ValueGenerator(self.hints, edges, count)
         actions = FaultInjector(self.world, self.program, values, faulty=False)
         self._left_out = actions.left_out
-        wanted = self.demands.all if demands is None else demands
+        wanted = self.props.all if props is None else props
         with self._isolated(self.world):
             return self._search(actions, wanted, budget, alike).run()
 
     def _repetition(
-        self, values: ValueGenerator, budget: SearchBudget, demands: list[StateProperty]
+        self, values: ValueGenerator, budget: SearchBudget, props: list[StateProperty]
     ) -> SearchResult:
         """Repeat each call from the first few states."""
-        end = self.world.meter.seconds() + (budget.seconds if demands else budget.aside)
+        end = self.world.meter.seconds() + (budget.seconds if props else budget.query_share)
         budget = replace(budget, seconds=budget.seconds / 2, depth=BEFORE_REPEATING)
         with self._isolated(self.world):
             actions = ActionGenerator(self.world, self.program, values)
-            search = self._search(actions, demands, budget, quick=True)
+            search = self._search(actions, props, budget, quick=True)
             found = search.run()
             search.repeat(self.hints.limit, end)
         return found
@@ -306,44 +306,44 @@ class ProgramExplorer:
     def _search(
         self,
         actions: ActionGenerator,
-        demands: list[StateProperty],
+        props: list[StateProperty],
         budget: SearchBudget,
         alike: bool = True,
         quick: bool = False,
     ) -> StateSearch:
         search = StateSearch(
-            self.world, actions, demands, budget, self._words if alike else None, quick
+            self.world, actions, props, budget, self._words if alike else None, quick
         )
         search.found.passed = self.world.passed
         return search
 
     def _guided_search(
-        self, environment: str, budget: SearchBudget, demands: list[StateProperty]
+        self, environment: str, budget: SearchBudget, props: list[StateProperty]
     ) -> SearchResult:
         if environment in self._guided:
             with self._isolated(self._world_for(environment)[0]):
-                return self._guided[environment].run(budget, demands)
-        with self.model(environment, demands) as model:
+                return self._guided[environment].run(budget, props)
+        with self.model(environment, props) as model:
             search = self._guided[environment] = GuidedSearch(model, self._slices)
-            return search.run(budget, demands, traces_of_tests(model))
+            return search.run(budget, props, traces_of_tests(model))
 
     @contextmanager
     def _isolated(self, world: ModelWorld) -> Iterator[None]:
         world.passed = set()
-        with sandboxed(world.luck), world.patience.watching():
+        with sandboxed(world.stubs), world.watchdog.watching():
             yield
 
     @contextmanager
     def model(
         self,
         environment: str,
-        demands: Sequence[StateProperty],
+        props: Sequence[StateProperty],
         values: ValueGenerator | None = None,
     ) -> Iterator[NodeModel]:
-        """Set up a model that checks `demands`. Without `values`, it samples from all values."""
+        """Set up a model that checks `props`. Without `values`, it samples from all values."""
         world, properties = self._world_for(environment)
-        places = {(one.kind, one.name, one.place) for one in demands}
-        wanted = [one for one in properties.all if (one.kind, one.name, one.place) in places]
+        locations = {(one.kind, one.name, one.location) for one in props}
+        wanted = [one for one in properties.all if (one.kind, one.name, one.location) in locations]
         sampling = values is None
         values = values or ValueGenerator(self.hints, wide=True)
         with self._isolated(world):
@@ -352,16 +352,16 @@ class ProgramExplorer:
 
     def _with_assumptions(self, found: SearchResult, environment: str) -> SearchResult:
         for at, broken in enumerate(found.broken):
-            assumed = set(self._slicer.of_rule(broken.demand.rule).python)
-            if self.world.luck.results:
-                with self.model(environment, [broken.demand]) as model:
+            assumed = set(self._slicer.of_rule(broken.prop.rule).python)
+            if self.world.stubs.results:
+                with self.model(environment, [broken.prop]) as model:
                     assumed |= assumed_functions(model, broken.steps)
             found.broken[at] = replace(broken, assumes=tuple(sorted(assumed)))
         return found
 
     def _stand_ins(self) -> tuple[str, ...]:
         """Return what the searches have simulated."""
-        kinds = {kind for world, _ in self._worlds.values() for kind in world.luck.simulated}
+        kinds = {kind for world, _ in self._worlds.values() for kind in world.stubs.simulated}
         return tuple(sorted(kinds))
 
     def _lost_updates(self, budget: SearchBudget) -> tuple[LostUpdate, ...]:
@@ -379,7 +379,7 @@ class ProgramExplorer:
         names = sorted(set(filter(None, volatile_tables(self.world).values())))
         if not names or broken.needs_fault or any(step.node for step in broken.steps):
             return []
-        with self.model(FAULTS, [broken.demand]) as model:
+        with self.model(FAULTS, [broken.prop]) as model:
             state = model.start
             for event in broken.steps:
                 for one in (TraceEvent(RESTART), event):
@@ -395,23 +395,23 @@ class ProgramExplorer:
         """
         world, wanted = self.world, self._manifest.verify
         machines = [machine for cell in world.app.cells.values() for machine in cell.soma_bound]
-        asked = {
-            m: rests
+        final_states = {
+            m: finals
             for m in machines
-            if (rests := final_states_of(wanted, m.decl.name)) is not None
+            if (finals := final_states_of(wanted, m.decl.name)) is not None
         }
         timers = (info for cell in world.app.top_level for info in cell.soma_timers)
         once = any(info.kind == "after" and not info.state for info in timers)
-        if not any(once or self._never_left(one) - rests for one, rests in asked.items()):
+        if not any(once or self._never_left(one) - finals for one, finals in final_states.items()):
             return
         from .stuck_entities import StateGraph
 
         values = ValueGenerator(hints_of(self.program, inside=True), wide=True)
-        with sandboxed(world.luck), world.patience.watching():
+        with sandboxed(world.stubs), world.watchdog.watching():
             graph = StateGraph(world, ActionGenerator(world, self.program, values))
-        for machine, rests in asked.items() if graph.whole else ():
-            for state, way in graph.stuck(machine, values.ids[0], rests | machine.decl.final):
-                yield machine.decl.name, state, way
+        for machine, finals in final_states.items() if graph.whole else ():
+            for state, trace in graph.stuck(machine, values.ids[0], finals | machine.decl.final):
+                yield machine.decl.name, state, trace
 
     def _never_left(self, machine: Machine) -> set[str]:
         """Return the non-final states that some entity has entered and none has left."""
@@ -428,18 +428,18 @@ class ProgramExplorer:
         ]
 
 
-def _undecided(demands: list[StateProperty], done: Done) -> list[StateProperty]:
+def _undecided(props: list[StateProperty], done: Done) -> list[StateProperty]:
     """Return the undecided properties. One violated only by a fault may still fail without one."""
     violations = (one for _, found in done for one in found.broken)
-    settled = {one.demand.name for one in violations if not (one.needs_fault or one.assumes)}
-    return [demand for demand in demands if demand.name not in settled]
+    settled = {one.prop.name for one in violations if not (one.needs_fault or one.assumes)}
+    return [prop for prop in props if prop.name not in settled]
 
 
 def _applicable(
-    demands: list[StateProperty], environment: str, prior: PriorResults
+    props: list[StateProperty], environment: str, prior: PriorResults
 ) -> list[StateProperty]:
     """Return the properties that a search in `environment` can decide."""
     proved = () if environment == NODES else prior.proved_alone
     return [
-        one for one in demands if one.name not in proved and (environment == ALONE or not one.wish)
+        one for one in props if one.name not in proved and (environment == ALONE or not one.is_goal)
     ]

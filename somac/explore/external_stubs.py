@@ -149,11 +149,11 @@ class StubEnvironment(ClockOverride):
         return self.draw(HTTP, url, outcomes)
 
     async def call_python(
-        self, border: handler_call.PythonBridge, target: str, args: list[Value], pure: bool, *_: Any
+        self, bridge: handler_call.PythonBridge, target: str, args: list[Value], pure: bool, *_: Any
     ) -> handler_call.Outcome:
         """Call a `pure` Python function. Others may have side effects, so invent their result."""
         if pure:
-            return handler_call.encode_outcome(target, call_function(border.folder, target, args))
+            return handler_call.encode_outcome(target, call_function(bridge.folder, target, args))
         results = self.results.get(target) or [None]
         result = self.draw(PYTHON, target, [results[0], None, *results[1:]])
         if self.draws[-1].index == FAILURE:
@@ -172,7 +172,7 @@ class _NullOutput:
 
 
 @contextmanager
-def sandboxed(luck: StubEnvironment) -> Iterator[None]:
+def sandboxed(stubs: StubEnvironment) -> Iterator[None]:
     """Isolate handlers from the network, the clock and the terminal inside the block."""
 
     async def sleep(*_: Value) -> None:
@@ -180,29 +180,29 @@ def sandboxed(luck: StubEnvironment) -> Iterator[None]:
 
     def print_(*values: Value) -> None:
         if len(values) == 2 and values[0] == PASSED:
-            luck.passed.append(values[1])
+            stubs.passed.append(values[1])
         elif len(values) == 2 and values[0] == COMPARED and type(values[1]) is str:
-            luck.compared[values[1]] = None
+            stubs.compared[values[1]] = None
 
     instead: dict[tuple[object, str], object] = {
-        (std, "http_get"): luck.request,
-        (std, "http_post"): luck.request,
-        (std, "http_request"): luck.any_request,
+        (std, "http_get"): stubs.request,
+        (std, "http_post"): stubs.request,
+        (std, "http_request"): stubs.any_request,
         (std, "sleep"): sleep,
         (std, "print"): print_,
-        (std, "call_key"): lambda *_: luck.job_key,
-        (handler_call, "asking"): luck.call_python,
+        (std, "call_key"): lambda *_: stubs.job_key,
+        (handler_call, "asking"): stubs.call_python,
         (handler_call, "check_final"): lambda _: None,
         (handler_call.PythonBridge, "share"): lambda *_: None,
         (sys, "stdout"): cast("TextIO", _NullOutput()),
         (sys, "stderr"): cast("TextIO", _NullOutput()),
     }
-    before = {place: getattr(*place) for place in instead}
+    before = {attribute: getattr(*attribute) for attribute in instead}
     for (module, name), other in instead.items():
         setattr(module, name, other)
     quick = passwords.QUICK.set(True)
     try:
-        with luck.running():
+        with stubs.running():
             yield
     finally:
         passwords.QUICK.reset(quick)

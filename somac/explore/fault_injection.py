@@ -100,7 +100,7 @@ class FaultInjector(ActionGenerator):
         if paused is None:
             return self._events(state)
         others = [self._abandoning(action, paused) for action in self._events(state)]
-        return iter([self._resuming(self.world.rests[paused.value]), *others])
+        return iter([self._resuming(self.world.continuations[paused.value]), *others])
 
     def _events(self, state: State) -> Iterator[Action]:
         """Yield the timers, jobs and waits, then the interruptions and restarts."""
@@ -123,11 +123,11 @@ class FaultInjector(ActionGenerator):
 
         def first_part(plan: Steps) -> Steps:
             done = plan.size * (after - 1)
-            origin = world.state, event.title, *(draw.index for draw in world.luck.draws)
-            number = self._origins.setdefault(origin, len(world.rests))
-            if number == len(world.rests):
+            origin = world.state, event.title, *(draw.index for draw in world.stubs.draws)
+            number = self._origins.setdefault(origin, len(world.continuations))
+            if number == len(world.continuations):
                 rest = Steps(plan.size, plan.name, plan.items[done:], plan.step, plan.rest)
-                world.rests.append(rest)
+                world.continuations.append(rest)
             CURRENT.get().write(world.paused, _REST, TableEntry(number))
             return Steps(plan.size, plan.name, plan.items[:done], plan.step)
 
@@ -174,15 +174,15 @@ class FaultInjector(ActionGenerator):
             try:
                 if pause:
                     world.load_state(world.at(world.now + pause))
-                kept = frozenset(filter(survives, world.state))
+                retained = frozenset(filter(survives, world.state))
                 if once and self.times.counts:
-                    kept |= {world.number(world.clock, STARTED, TableEntry(world.now))}
-                world.load_state(kept)
+                    retained |= {world.number(world.clock, STARTED, TableEntry(world.now))}
+                world.load_state(retained)
                 if self.hook is not None:
                     world.load_state(world.run(self.hook).state)
                 return world.run(lambda: None, (), look)
             finally:
                 world.load_state(before)
 
-        told = f"{RESTART} after a pause of {format_duration(pause)}" if pause else RESTART
-        return Action(TraceEvent(told, forgets=forgets), do)
+        description = f"{RESTART} after a pause of {format_duration(pause)}" if pause else RESTART
+        return Action(TraceEvent(description, forgets=forgets), do)

@@ -118,28 +118,28 @@ class GuidedSearch:
         self._failed: set[object] = set()
         self._found = SearchResult()
 
-    def size(self, demands: Iterable[StateProperty]) -> int:
-        """Return the largest number of handlers that can influence one of `demands`."""
+    def size(self, props: Iterable[StateProperty]) -> int:
+        """Return the largest number of handlers that can influence one of `props`."""
         return max(
-            (len(self._entries(self._slices[one.name].handlers)) for one in demands), default=0
+            (len(self._entries(self._slices[one.name].handlers)) for one in props), default=0
         )
 
     def run(
-        self, budget: SearchBudget, demands: Iterable[StateProperty], seeds: Iterable[Trace] = ()
+        self, budget: SearchBudget, props: Iterable[StateProperty], seeds: Iterable[Trace] = ()
     ) -> SearchResult:
-        """Search until `demands` are decided, the budget is spent or nothing new turns up.
+        """Search until `props` are decided, the budget is spent or nothing new turns up.
 
         The states along the traces `seeds` become starting points.
         """
-        model, names = self._model, {one.name for one in demands}
-        model.demands = [one for one in model.demands if one.name in names]
+        model, names = self._model, {one.name for one in props}
+        model.props = [one for one in model.props if one.name in names]
         found = self._found = SearchResult(passed=self._world.passed)
         end = self._world.meter.seconds() + budget.seconds
         most = budget.states * ATTEMPTS_PER_STATE
-        patience = STALE * (LIMIT_MAX if budget.thorough else 1)
+        stale_limit = STALE * (LIMIT_MAX if budget.thorough else 1)
         self._seeds += seeds
-        while (model.demands or not names) and self._attempts < most:
-            stale = self._attempts - self._last_progress > max(patience, self._last_progress)
+        while (model.props or not names) and self._attempts < most:
+            stale = self._attempts - self._last_progress > max(stale_limit, self._last_progress)
             if stale or self._world.meter.seconds() > end or not budget.pace.may_continue_walk():
                 break
             if self._attempts >= self._epoch_end:
@@ -174,7 +174,7 @@ class GuidedSearch:
     def _explore_once(self) -> None:
         """Take one walk with the handlers that can influence a random undecided property."""
         rng, model = self._rng, self._model
-        target = self._slices[rng.choice(model.demands).name] if model.demands else None
+        target = self._slices[rng.choice(model.props).name] if model.props else None
         entries = self._entries(target.handlers) if target else model.actions.entry_points
         self._large = rng.random() < LARGE
         visit = self._starting_point(target)
@@ -312,7 +312,7 @@ class GuidedSearch:
     def _take(self, visit: Visit, node: int, action: Action) -> Visit | None:
         if action.happening.handler in self._endless:
             return None
-        script = self._script() if self._world.luck.simulated else ()
+        script = self._script() if self._world.stubs.simulated else ()
         return self._visit(visit, self._model.step(visit.state, node, action, script))
 
     def _script(self) -> Script:
@@ -332,7 +332,7 @@ class GuidedSearch:
             return None
         world.meter.work += STEP_COST
         outcomes = tuple(min(draw.index, FAILURE + 1) for draw in event.draws[:2])
-        change = self._features.bit((_kind_of(event), frozenset(world.luck.passed), outcomes))
+        change = self._features.bit((_kind_of(event), frozenset(world.stubs.passed), outcomes))
         features = 0
         for node in range(len(model.nodes)):
             features |= self._features.of(model.facts(step.state, node))
@@ -340,9 +340,9 @@ class GuidedSearch:
         visit = Visit(step.state, features, parent, event, parent.depth + 1, invented, self._width)
         visit.large = parent.large or has_large_number(event.args)
         self._found.longest = max(self._found.longest, visit.depth)
-        for demand, _ in model.decided(step.state, step.node):
-            if not (invented and demand.name in self._inconclusive):
-                self._report(demand, visit.trace())
+        for prop, _ in model.decided(step.state, step.node):
+            if not (invented and prop.name in self._inconclusive):
+                self._report(prop, visit.trace())
         changed = features & ~parent.features | change
         is_new = partial(self._features.is_new, features | change, changed)
         if visit.depth <= DEPTH_MAX and is_new((self._epoch_end, visit.large)):
@@ -355,15 +355,15 @@ class GuidedSearch:
         for bit in (0, *bits_of(features)):
             self._starts.setdefault(bit, ([], []))[visit.large].append(visit)
 
-    def _report(self, demand: StateProperty, trace: Trace) -> None:
-        violation = minimal_violation(self._model, demand, trace)
+    def _report(self, prop: StateProperty, trace: Trace) -> None:
+        violation = minimal_violation(self._model, prop, trace)
         if violation is None:
             return
         self._found.broken.append(violation)
         if violation.has_invented_results:
-            self._inconclusive.add(demand.name)
+            self._inconclusive.add(prop.name)
         else:
-            self._model.demands.remove(demand)
+            self._model.props.remove(prop)
 
     def _note_error(self, parent: Visit, step: Step) -> None:
         assert step.error is not None
@@ -395,16 +395,16 @@ def _kind_of(event: TraceEvent) -> str:
     """Return what a step does, without its arguments and durations."""
     if event.wait or event.is_restart:
         return RESTART * event.is_restart
-    return event.handler or event.told.partition("(")[0].partition(" runs for ")[0]
+    return event.handler or event.description.partition("(")[0].partition(" runs for ")[0]
 
 
-def minimal_violation(model: NodeModel, demand: StateProperty, trace: Trace) -> Violation | None:
-    """Replay and minimize a trace that decides `demand`. Return None if it does not."""
+def minimal_violation(model: NodeModel, prop: StateProperty, trace: Trace) -> Violation | None:
+    """Replay and minimize a trace that decides `prop`. Return None if it does not."""
 
     def reasons(step: Step) -> list[str]:
-        return [why for one, why in model.decided(step.state, step.node) if one is demand]
+        return [why for one, why in model.decided(step.state, step.node) if one is prop]
 
     steps = Minimizer(model, reasons).minimize(trace)
     if not steps:
         return None
-    return Violation(demand, reasons(steps[-1])[0], tuple(step.event for step in steps))
+    return Violation(prop, reasons(steps[-1])[0], tuple(step.event for step in steps))

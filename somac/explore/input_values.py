@@ -69,7 +69,7 @@ class ValueHints:
 
     ids: set[str] = field(default_factory=set)
     texts: dict[str, list[str]] = field(default_factory=dict)
-    told_apart: set[str] = field(default_factory=set)
+    distinguished: set[str] = field(default_factory=set)
     """Names of values that are compared with non-literals or looked up in lists."""
     numbers: dict[str, list[int | float]] = field(default_factory=dict)
     common: list[int | float] = field(default_factory=list)
@@ -137,7 +137,7 @@ def _collect_hints(node: n.Node, found: ValueHints, states: list[str]) -> None:
             if name == "transition" and len(args) > 1 and isinstance(args[1], n.Name):
                 found.texts.setdefault(args[1].name, []).extend(states)
         case n.Call(name, args) if name in _LISTS:
-            found.told_apart |= {inner.name for arg in args for inner in _names(arg)}
+            found.distinguished |= {inner.name for arg in args for inner in _names(arg)}
         case n.Field(n.Name(name), inner):
             found.read.setdefault(name, set()).add(inner)
         case n.Binary(op, left, right) if op in COMPARISONS:
@@ -214,7 +214,7 @@ def _compare(one: n.Node, literal: n.Node, found: ValueHints) -> None:
     elif name is not None and isinstance(literal, n.Int | n.Float):
         found.numbers.setdefault(name, []).append(literal.value)
     elif name is not None and not isinstance(literal, n.Unit | n.Bool):
-        found.told_apart.add(name)
+        found.distinguished.add(name)
 
 
 def _subject(node: n.Node) -> str | None:
@@ -246,11 +246,11 @@ def combinations_simplest_first(
 
     Every value of every position therefore appears early.
     """
-    places = range(len(domains))
+    positions = range(len(domains))
     for count in range(len(domains) + 1):
-        for others in itertools.combinations(places, count):
+        for others in itertools.combinations(positions, count):
             yield from itertools.product(
-                *(domains[at][1:] if at in others else domains[at][:1] for at in places)
+                *(domains[at][1:] if at in others else domains[at][:1] for at in positions)
             )
 
 
@@ -330,7 +330,7 @@ class ValueGenerator:
         own = list(dict.fromkeys((*hints.texts.get(name, ()), *hints.formats.get(name, ()))))
         sized = self.sized_strings(name)
         if not self._wide:
-            both = name in hints.told_apart or (self._edges and hints.thorough)
+            both = name in hints.distinguished or (self._edges and hints.thorough)
             return [*own[: VALUES_MAX - 1], *TEXTS[: 1 + both], *sized[:1]]
         elsewhere = (text for texts in hints.texts.values() for text in texts)
         return [
@@ -362,7 +362,7 @@ class ValueGenerator:
         """Return the values to try for an untyped field, other than its simplest one."""
         hints = self.hints
         found: list[object] = [*hints.texts.get(name, ())[1:]]
-        unsure = name in hints.told_apart or self._wide
+        unsure = name in hints.distinguished or self._wide
         if name in hints.numbers or (unsure and name not in hints.texts):
             found += self._whole(name)[1:]
         return [value for value in found if self._edges or not _is_edge(value)][: 2 * self._room]

@@ -89,8 +89,8 @@ class Minimizer:
             for key in model.world.keys(model.facts(step.state, step.node)):
                 if _GENERATED.fullmatch(key) and key not in map(str, step.event.args):
                     created.setdefault(key, at)
-        kept = [key for key, at in created.items() if not begin <= at < end]
-        names = {old: new for old, new in zip(kept, created, strict=False) if old != new}
+        retained = [key for key, at in created.items() if not begin <= at < end]
+        names = {old: new for old, new in zip(retained, created, strict=False) if old != new}
         numbers = {int(k): int(v) for k, v in names.items() if k.isdecimal() and v.isdecimal()}
         return dict([*names.items(), *numbers.items()])
 
@@ -155,7 +155,7 @@ def _substituted(trace: Trace, names: Mapping[object, object]) -> Trace:
     def renamed(event: TraceEvent) -> TraceEvent:
         if event.handler:
             return replace(event, args=tuple(map(other, event.args)))
-        told = _IDS_IN_EVENT.sub(lambda found: str(other(found[0])), event.told)
-        return replace(event, told=told)
+        description = _IDS_IN_EVENT.sub(lambda found: str(other(found[0])), event.description)
+        return replace(event, description=description)
 
     return tuple(map(renamed, trace))

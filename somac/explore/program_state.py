@@ -74,9 +74,9 @@ class TableRow(NamedTuple):
     entry: TableEntry
 
 
-Place = tuple[StateTable, Key]
-Change = tuple[Place, int | None]
-Memory = dict[tuple[Place, ...], dict[tuple[int | None, ...], list[Change]]]
+Location = tuple[StateTable, Key]
+Change = tuple[Location, int | None]
+Memory = dict[tuple[Location, ...], dict[tuple[int | None, ...], list[Change]]]
 """The memoized writes of a call, keyed by the locations it read and the facts it found there.
 
 A call that would read the same facts makes the same writes, so it need not run again.
@@ -118,8 +118,8 @@ class ModelWorld:
     ) -> None:
         self.meter = meter or WorkMeter()
         self.now = BEGINNING
-        self.luck = StubEnvironment(lambda: self.now, self._new_name)
-        self.patience = Watchdog()
+        self.stubs = StubEnvironment(lambda: self.now, self._new_name)
+        self.watchdog = Watchdog()
         engine = self._store = ExplorationStore(lambda: self.now, merged)
         self.app = (spec.app_class or App)(spec, engine)
         self.taken = engine.scratch_table("#taken")
@@ -132,9 +132,9 @@ class ModelWorld:
         """The facts that some call has overwritten or deleted."""
         self.interrupt: Callable[[Steps], Steps] | None = None
         """If set, it returns the part of an `each` that runs before other steps can."""
-        self.rests: list[Steps] = []
+        self.continuations: list[Steps] = []
         self.paused = engine.scratch_table("#paused")
-        """The index in `rests` of the rest of an interrupted `each`, while that can still run."""
+        """The index in `continuations` of an interrupted `each`, while it can still run."""
         self._disable_waiting()
         self.tables: Sequence[StateTable] = engine.tables
         self._evicting = engine.evicting
@@ -221,8 +221,8 @@ class ModelWorld:
     def _state_after(self, changes: Iterable[Change]) -> State:
         """Return the state that results from applying `changes` to the current one."""
         gone, come, held = [], [], self._held
-        for place, new in changes:
-            old = held.get(place)
+        for location, new in changes:
+            old = held.get(location)
             if old != new:
                 if old is not None:
                     gone.append(old)
@@ -242,15 +242,15 @@ class ModelWorld:
         ]
 
     @property
-    def written(self) -> Iterator[tuple[Place, TableEntry | None]]:
+    def written(self) -> Iterator[tuple[Location, TableEntry | None]]:
         """The writes of the last successful call."""
         for table, pending in self.transaction.writes.items() if self.transaction else ():
             for key, entry in pending.data.items():
                 yield (table, key), entry
 
-    def entry(self, place: Place) -> TableEntry | None:
-        """Return the entry at `place` in the current state."""
-        number = self._held.get(place)
+    def entry(self, location: Location) -> TableEntry | None:
+        """Return the entry at `location` in the current state."""
+        number = self._held.get(location)
         return None if number is None else self.facts[number].entry
 
     def shape(self, state: State) -> frozenset[tuple[Hashable, int]]:
@@ -305,12 +305,12 @@ class ModelWorld:
         self, action: Action, script: Script = (), look: Look | None = None
     ) -> ActionResult:
         """Run an action from the current state, with the outcomes that `script` selects."""
-        self.luck.begin(script)
+        self.stubs.begin(script)
         return action.do(look)
 
     def event_of(self, action: Action) -> TraceEvent:
         """Return the trace step for the action that was just performed."""
-        draws = self.luck.draws
+        draws = self.stubs.draws
         return replace(action.happening, draws=tuple(draws)) if draws else action.happening
 
     def run(
@@ -324,7 +324,7 @@ class ModelWorld:
 
         `look` is called with the next state while the transaction's writes are still readable.
         """
-        self.luck.passed.clear()
+        self.stubs.passed.clear()
         self.meter.work += RUN_COST + FACT_COST * len(self.state)
         self._drawn = 0
         memory = None if self.interrupt else memory  # It holds the writes of complete calls.
@@ -336,8 +336,8 @@ class ModelWorld:
         transaction = Transaction(self.app, reader)
         transaction.trial = True
         token = CURRENT.set(transaction)
-        self.patience.begun += 1
-        self.patience.busy = True
+        self.watchdog.begun += 1
+        self.watchdog.busy = True
         try:
             result = body(*args)
             if isawaitable(result):
@@ -348,7 +348,7 @@ class ModelWorld:
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
             checked(None)
-            self.passed.update(self.luck.passed)
+            self.passed.update(self.stubs.passed)
             for table in self._evicting:
                 pending = transaction.writes.get(table)
                 keys = eviction_order_after(table, {} if pending is None else pending.data)
@@ -367,25 +367,27 @@ class ModelWorld:
         except HandlerTimeout:
             return ActionResult(self.state, SomaError(ENDLESS, INTERNAL))
         finally:
-            self.patience.busy = False
+            self.watchdog.busy = False
             CURRENT.reset(token)
             transaction.abort()
             self._store.reset_record_numbers()
 
     def _memoize(self, memory: Memory, reader: TrialReader, changes: list[Change]) -> None:
         """Memoize a call, unless it read more than single keys or was nondeterministic."""
-        if (keys := reader.keys_read()) is None or self.luck.draws:
+        if (keys := reader.keys_read()) is None or self.stubs.draws:
             return
-        places = (*keys, (self.clock, "now"))
+        locations = (*keys, (self.clock, "now"))
         held = self._held
-        memory.setdefault(places, {})[tuple([held.get(place) for place in places])] = changes
+        memory.setdefault(locations, {})[
+            tuple([held.get(location) for location in locations])
+        ] = changes
 
     def recall(self, memory: Memory) -> State | None:
         """Return the state that a memoized call leads to from the current one, or None."""
         held = self._held
         self.meter.work += RECALL_COST
-        for places, outcomes in memory.items():
-            changes = outcomes.get(tuple([held.get(place) for place in places]))
+        for locations, outcomes in memory.items():
+            changes = outcomes.get(tuple([held.get(location) for location in locations]))
             if changes is not None:
                 return self._state_after(changes)
         return None

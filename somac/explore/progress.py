@@ -52,9 +52,9 @@ class ExplorationMonitor:
     stopped: bool = False
     full: bool = False
     """Whether the last search ended because it ran out of memory."""
-    _looked: int = 0
+    _checked_at: int = 0
 
-    def goes_on(self, states: int, depth: int) -> bool:
+    def continues(self, states: int, depth: int) -> bool:
         """Record the progress of a search, and return False if it must stop."""
         self.states, self.depth = states, depth
         self.full = self._exceeds_memory(1)
@@ -66,8 +66,8 @@ class ExplorationMonitor:
         return not (self.stopped or self._exceeds_memory(SPARE))
 
     def _exceeds_memory(self, share: float) -> bool:
-        self._looked += 1
-        due = self.memory > 0 and self._looked % SOME == 0
+        self._checked_at += 1
+        due = self.memory > 0 and self._checked_at % SOME == 0
         return due and (system.resident_bytes() or system.peak_bytes() or 0) > share * self.memory
 
 

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 RULE_COST = 5
 """The nominal microseconds that it takes to check a property for one id."""
 _OF_STATES = builtins_with(Effect.READ_STATE)
-_ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
+_TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 Test = Callable[[Sequence[str]], str]
 
 
@@ -49,7 +49,7 @@ class StateProperty(Frozen):
     """A property to check in every state.
 
     `broken` is called inside a transaction with the known ids. It returns why the property does not
-    hold, or "" if it does. `wish` marks a reachability property, which must hold in some state.
+    hold, or "" if it does. `is_goal` marks a reachability property, which must hold in some state.
     `reads` names the slots that it depends on, or is None if they are unknown. `mistake` explains
     why the property is malformed or vacuous. `over_values` means that it also needs the stored
     values as ids.
@@ -58,8 +58,8 @@ class StateProperty(Frozen):
     kind: str
     name: str
     broken: Test
-    place: Span | None = None
-    wish: bool = False
+    location: Span | None = None
+    is_goal: bool = False
     reads: frozenset[str] | None = frozenset({STATES})
     mistake: str = ""
     rule: n.DataRule | None = None
@@ -71,24 +71,24 @@ Decided = list[tuple[StateProperty, str]]
 
 
 def decided_by(
-    world: ModelWorld, state: State, ids: Sequence[str], demands: Sequence[StateProperty]
+    world: ModelWorld, state: State, ids: Sequence[str], props: Sequence[StateProperty]
 ) -> Decided:
-    """Check `demands` in `state`, which the current transaction must show."""
+    """Check `props` in `state`, which the current transaction must show."""
     found, values = [], None
-    for demand in demands:
-        if demand.over_values and values is None:
+    for prop in props:
+        if prop.over_values and values is None:
             scalars = (one for number in sorted(state) for one in world.scalars(number))
             stored = (str(one) for one in scalars if isinstance(one, str | int))
             values = list(dict.fromkeys((*ids, *TEXTS, *stored)))
-        every = values if values and demand.over_values else ids
+        every = values if values and prop.over_values else ids
         world.meter.work += RULE_COST * len(every)
-        world.luck.compared.clear()
-        why = demand.broken(every)
-        if not why and (computed := [one for one in world.luck.compared if one not in every]):
+        world.stubs.compared.clear()
+        why = prop.broken(every)
+        if not why and (computed := [one for one in world.stubs.compared if one not in every]):
             world.meter.work += RULE_COST * len(computed)
-            why = demand.broken(computed)
-        if bool(why) is not demand.wish:
-            found.append((demand, why))
+            why = prop.broken(computed)
+        if bool(why) is not prop.is_goal:
+            found.append((prop, why))
     return found
 
 
@@ -149,12 +149,12 @@ class StateProperties:
 
     def _unknown_status_error(self, rule: n.DataRule, cell: Cell) -> str:
         """Return an error message if a rule compares `get_status` with an impossible state."""
-        asked = (cell.soma_bound or self._world.app.only_machine)[:1]
-        for state in _statuses(rule) if asked else ():
-            if state not in asked[0].decl.states:
+        machines = (cell.soma_bound or self._world.app.only_machine)[:1]
+        for state in _statuses(rule) if machines else ():
+            if state not in machines[0].decl.states:
                 return self._unknown_state_error(state) or (
-                    f"`get_status` reads state machine '{asked[0].decl.name}', which has no state"
-                    f" '{state}'; use `together` to relate several machines"
+                    f"`get_status` reads state machine '{machines[0].decl.name}', which has no"
+                    f" state '{state}'; use `together` to relate several machines"
                 )
         return ""
 
@@ -187,8 +187,8 @@ class StateProperties:
             yield self._make_property(
                 "at_most_one", title, self._uniqueness_test(state), self._unknown_state_error(state)
             )
-        for arrow in wanted.get("once") or ():
-            yield self._once_property(arrow)
+        for edge in wanted.get("once") or ():
+            yield self._once_property(edge)
         for state in wanted.get("possible") or ():
             title = f"{state} is possible"
             yield self._make_property(
@@ -196,8 +196,8 @@ class StateProperties:
             )
 
     def _make_property(self, kind: str, title: str, test: Test, mistake: str) -> StateProperty:
-        place = manifest_line("verify", kind, self._source)
-        return StateProperty(kind, title, test, place, kind == "possible", mistake=mistake)
+        location = manifest_line("verify", kind, self._source)
+        return StateProperty(kind, title, test, location, kind == "possible", mistake=mistake)
 
     def _machines_with(self, state: str) -> list[Machine]:
         return [machine for machine in self._machines if state in machine.decl.states]
@@ -240,10 +240,10 @@ class StateProperties:
 
         return broken
 
-    def _once_property(self, arrow: str) -> StateProperty:
-        found = _ARROW.fullmatch(arrow)
-        source, target = found.groups() if found else ("*", arrow)
-        title, taken = f"{source} -> {target} once" if found else f"{arrow} once", self._world.taken
+    def _once_property(self, edge: str) -> StateProperty:
+        found = _TRANSITION.fullmatch(edge)
+        source, target = found.groups() if found else ("*", edge)
+        title, taken = f"{source} -> {target} once" if found else f"{edge} once", self._world.taken
         machines = [
             machine
             for machine in self._machines
@@ -259,7 +259,7 @@ class StateProperties:
 
         mistake = self._unknown_state_error(*(state for state in (source, target) if state != "*"))
         if found is None:
-            mistake = f"'{arrow}' is not a valid transition: expected \"from -> to\""
+            mistake = f"'{edge}' is not a valid transition: expected \"from -> to\""
         elif not (mistake or machines):
             mistake = f"no machine has the transition {source} -> {target}"
         return self._make_property("once", title, broken, mistake)
@@ -286,13 +286,13 @@ def _count_transitions(machine: Machine, source: str, target: str, taken: TableH
     counts, including several in one call, and `try` rolls the record back with the transition.
     """
     at_once, waiting = machine.transition, machine.transition_async
-    arrow = f"{source} -> {target}"
+    edge = f"{source} -> {target}"
 
     def noted(moved: dict[str, Any]) -> dict[str, Any]:
         if moved["to"] == target and source in (moved["from"], "*"):
-            transaction, key = CURRENT.get(), f"{machine.table.name} {arrow} {moved['id']}"
+            transaction, key = CURRENT.get(), f"{machine.table.name} {edge} {moved['id']}"
             if transaction.get(taken, key) is not None:
-                transaction.write(taken, arrow, TableEntry(moved["id"]))
+                transaction.write(taken, edge, TableEntry(moved["id"]))
             transaction.write(taken, key, TableEntry(True))
         return moved
 

@@ -16,7 +16,7 @@ def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
     files: dict[str, str] = {}
     for found in findings:
         if isinstance(found, TracedFinding) and _is_replayable(found):
-            stem = re.sub(r"[^a-z0-9]+", "_", found.demand.lower()).strip("_")[:80]
+            stem = re.sub(r"[^a-z0-9]+", "_", found.prop.lower()).strip("_")[:80]
             name = f"test_data_{stem}"
             while f"{name}.py" in files:
                 name += "_"
@@ -25,12 +25,12 @@ def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
                 mark=MARK,
                 source=source,
                 name=name,
-                rule=found.demand,
-                steps=found.way,
+                rule=found.prop,
+                steps=found.trace,
             )
     return files
 
 
 def _is_replayable(found: TracedFinding) -> bool:
     """Return whether the finding has a trace that violates a property."""
-    return found.status != "pass" and bool(found.demand and found.way)
+    return found.status != "pass" and bool(found.prop and found.trace)

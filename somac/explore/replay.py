@@ -17,8 +17,8 @@ from .trace_step import current_title
 _ON_NODES = re.compile(rf" on ({'|'.join(NAMES)})(, [^()]*)?$")
 
 
-def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
-    """Replay `steps` and return why the property `demand` is violated, or "" if it holds.
+def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
+    """Replay `steps` and return why the property `prop` is violated, or "" if it holds.
 
     The program's real handlers run on private memory. A step that the program rejects changes
     nothing. If the steps name nodes, they run on two nodes. The property is violated if it is for
@@ -30,13 +30,13 @@ def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
     if program is None:
         raise ValueError(f"cannot read {source}")
     program, _ = with_rules(program, manifest)
-    place = ProgramExplorer(program, manifest)
-    wanted = next((one for one in place.demands.all if one.name == demand), None)
+    explorer = ProgramExplorer(program, manifest)
+    wanted = next((one for one in explorer.props.all if one.name == prop), None)
     if wanted is None:
-        raise ValueError(f"{source} has no such property: {demand}")
+        raise ValueError(f"{source} has no such property: {prop}")
     environment = NODES if any(map(_ON_NODES.search, steps)) else FAULTS
     try:
-        with place.model(environment, [wanted]) as model:
-            return model.replay(model.demands[0], map(current_title, steps))
+        with explorer.model(environment, [wanted]) as model:
+            return model.replay(model.props[0], map(current_title, steps))
     finally:
-        place.close()
+        explorer.close()

@@ -18,7 +18,7 @@ from somart.storage.rows import IncrementEntry, TableEntry
 from somart.txn.entity_state_machine import SINCE
 
 from .actions import ActionGenerator
-from .program_state import Action, ActionResult, Place, State
+from .program_state import Action, ActionResult, Location, State
 from .properties import Decided, StateProperty
 from .search import SearchBudget, SearchResult, Violation
 from .trace_runner import NodeModel, Step, Trace
@@ -42,7 +42,7 @@ _WEAK = ("eventual", "causal")
 class ReplicaWrite(NamedTuple):
     """A versioned write to one location. `fact` is None for a deletion."""
 
-    place: Place
+    location: Location
     version: str
     fact: int | None
 
@@ -55,7 +55,7 @@ class ReplicaState(NamedTuple):
     """A node's facts, the versions of its replicated entries, and its logical clock."""
 
     facts: State
-    versions: frozenset[tuple[Place, str]]
+    versions: frozenset[tuple[Location, str]]
     clock: int
 
 
@@ -102,7 +102,7 @@ class ReplicaModel(NodeModel):
     nodes = NODES
     start: ClusterState
 
-    def __init__(self, actions: ActionGenerator, demands: Sequence[StateProperty]) -> None:
+    def __init__(self, actions: ActionGenerator, props: Sequence[StateProperty]) -> None:
         world = actions.world
         spec = world.app.spec
         self.merged = merged_tables(spec)
@@ -113,7 +113,7 @@ class ReplicaModel(NodeModel):
         self._everywhere |= {f"{cell.soma_path}.#next_id" for cell in strong}
         self._everywhere |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
-        super().__init__(actions, demands)
+        super().__init__(actions, props)
 
     def _started(self) -> ClusterState:
         """Start the first node, then let the second one join and start."""
@@ -165,19 +165,19 @@ class ReplicaModel(NodeModel):
     def decided(self, state: ClusterState, node: int = 0) -> Decided:
         found: dict[str, tuple[StateProperty, str]] = {}
         for at in (node, 1 - node):
-            for demand, why in super().decided(state.nodes[at].facts):
-                found.setdefault(demand.name, (demand, f"{why} on {NODES[at]}"))
+            for prop, why in super().decided(state.nodes[at].facts):
+                found.setdefault(prop.name, (prop, f"{why} on {NODES[at]}"))
         return list(found.values())
 
     def step(self, state: ClusterState, node: int, action: Action, script: Script = ()) -> Step:
         world, event = self.world, action.happening
         world.meter.work += STEP_COST
-        world.luck.begin()
+        world.stubs.begin()
         if event.wait:
             return Step(self._advance_time(state, event.wait), event)
-        if event.told in _DELIVERIES:
+        if event.description in _DELIVERIES:
             number: Any = event.args[0]
-            world.luck.passed.clear()
+            world.stubs.passed.clear()
             return Step(
                 self._deliver_write(state, node, number), self.located(event, node), None, node
             )
@@ -193,20 +193,20 @@ class ReplicaModel(NodeModel):
         stamp = tick(HlcTimestamp(0, node.clock, ""), 0, NODES[at])
         versions = dict(node.versions)
         batch: list[ReplicaWrite] = []
-        everywhere: list[tuple[Place, int | None]] = []
+        everywhere: list[tuple[Location, int | None]] = []
         for written, entry in world.written:
-            place = written
-            if place[0].name in self.merged:
-                if place[0].log and entry is not None:
-                    facts -= {world.number(*place, entry)}
-                    place = (place[0], (stamp.logical * 2 + at) * RECORDS_MAX + len(batch))
-                    facts |= {world.number(*place, entry)}
-                write = self._versioned_write(place, entry, versions, stamp, NODES[at])
-                versions[place] = write.version
+            location = written
+            if location[0].name in self.merged:
+                if location[0].log and entry is not None:
+                    facts -= {world.number(*location, entry)}
+                    location = (location[0], (stamp.logical * 2 + at) * RECORDS_MAX + len(batch))
+                    facts |= {world.number(*location, entry)}
+                write = self._versioned_write(location, entry, versions, stamp, NODES[at])
+                versions[location] = write.version
                 batch.append(write)
-            elif place[0].name in self._everywhere:
-                new = None if entry is None else world.number(*place, entry)
-                everywhere.append((place, new))
+            elif location[0].name in self._everywhere:
+                new = None if entry is None else world.number(*location, entry)
+                everywhere.append((location, new))
         mine = ReplicaState(facts, frozenset(versions.items()), stamp.logical)
         other = joint.nodes[1 - at]
         if everywhere:
@@ -227,25 +227,25 @@ class ReplicaModel(NodeModel):
 
     def _versioned_write(
         self,
-        place: Place,
+        location: Location,
         entry: TableEntry | None,
-        versions: dict[Place, str],
+        versions: dict[Location, str],
         stamp: HlcTimestamp,
         node: str,
     ) -> ReplicaWrite:
         """Return a write with the version that a cluster node would assign to it."""
         world = self.world
         if isinstance(entry, IncrementEntry):
-            held = versions.get(place)
-            before = world.entry(place)
+            held = versions.get(location)
+            before = world.entry(location)
             value = ABSENT if before is None else before.value
-            kept = NEVER if held is None else Kept(self._versions[held], value)
-            summed = increment(kept, node, entry.amount, entry.default)
+            retained = NEVER if held is None else Kept(self._versions[held], value)
+            summed = increment(retained, node, entry.amount, entry.default)
             return ReplicaWrite(
-                place, self._version_name(summed.version), world.number(*place, entry)
+                location, self._version_name(summed.version), world.number(*location, entry)
             )
-        fact = None if entry is None else world.number(*place, entry)
-        return ReplicaWrite(place, self._version_name(Version(stamp)), fact)
+        fact = None if entry is None else world.number(*location, entry)
+        return ReplicaWrite(location, self._version_name(Version(stamp)), fact)
 
     def _deliver_write(self, joint: ClusterState, at: int, number: int) -> ClusterState:
         """Deliver batch `number` to node `at` and merge it into that node's state."""
@@ -253,20 +253,20 @@ class ReplicaModel(NodeModel):
         batch = joint.coming[at][number]
         world.load_state(node.facts)
         versions, clock = dict(node.versions), node.clock
-        changes: list[tuple[Place, int | None]] = []
-        for place, version, fact in batch:
-            held, entry = versions.get(place), world.entry(place)
+        changes: list[tuple[Location, int | None]] = []
+        for location, version, fact in batch:
+            held, entry = versions.get(location), world.entry(location)
             mine = NEVER
             if held is not None:
                 mine = Kept(self._versions[held], ABSENT if entry is None else entry.value)
             value = ABSENT if fact is None else world.facts[fact].entry.value
             theirs = Kept(self._versions[version], value)
             merged = merge(mine, theirs)
-            versions[place] = self._version_name(merged.version)
+            versions[location] = self._version_name(merged.version)
             clock = max(clock, theirs.stamp.logical)
             gone = merged.value is ABSENT
             changes.append(
-                (place, None if gone else world.number(*place, TableEntry(merged.value)))
+                (location, None if gone else world.number(*location, TableEntry(merged.value)))
             )
         facts = self._put(node.facts, changes)
         coming = list(joint.coming)
@@ -274,10 +274,10 @@ class ReplicaModel(NodeModel):
         mine_after = ReplicaState(facts, frozenset(versions.items()), clock)
         return self._cluster_state(at, mine_after, joint.nodes[1 - at], coming)
 
-    def _put(self, facts: State, changes: Sequence[tuple[Place, int | None]]) -> State:
-        places = {place for place, _ in changes}
-        kept = [one for one in facts if self.world.facts[one][:2] not in places]
-        return frozenset([*kept, *(fact for _, fact in changes if fact is not None)])
+    def _put(self, facts: State, changes: Sequence[tuple[Location, int | None]]) -> State:
+        locations = {location for location, _ in changes}
+        retained = [one for one in facts if self.world.facts[one][:2] not in locations]
+        return frozenset([*retained, *(fact for _, fact in changes if fact is not None)])
 
     def _version_name(self, version: Version) -> str:
         name = repr(version)
@@ -299,7 +299,7 @@ def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
     end += budget.seconds
     traces: dict[ClusterState, Trace] = {model.start: ()}
     level = [model.start]
-    while level and model.demands and found.depth < budget.depth:
+    while level and model.props and found.depth < budget.depth:
         after: list[ClusterState] = []
         for state in level:
             for step in _successors(model, state):
@@ -308,12 +308,14 @@ def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
                 if step.state not in traces:
                     trace = traces[step.state] = (*traces[state], step.event)
                     after.append(step.state)
-                    for demand, why in model.decided(step.state, step.node):
-                        model.demands.remove(demand)
-                        found.broken.append(Violation(demand, why, trace))
-            goes_on = budget.pace.goes_on(len(traces), found.depth) and len(traces) <= budget.states
-            if meter.seconds() > end or not model.demands or not goes_on:
-                found.late = bool(model.demands)
+                    for prop, why in model.decided(step.state, step.node):
+                        model.props.remove(prop)
+                        found.broken.append(Violation(prop, why, trace))
+            continues = (
+                budget.pace.continues(len(traces), found.depth) and len(traces) <= budget.states
+            )
+            if meter.seconds() > end or not model.props or not continues:
+                found.late = bool(model.props)
                 return found
         found.depth += 1
         level = after

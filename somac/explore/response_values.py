@@ -243,7 +243,7 @@ def assumed_functions(model: NodeModel, trace: Trace) -> set[str]:
     The real function returns something, so a violation that any result leads to is real.
     """
     model.actions.start()
-    assumed = {draw.subject for draw in model.world.luck.draws if draw.is_invented}
+    assumed = {draw.subject for draw in model.world.stubs.draws if draw.is_invented}
     for at, event in enumerate(trace):
         for number, draw in enumerate(event.draws):
             for index in range(draw.outcomes if draw.is_invented else 0):

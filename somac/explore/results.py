@@ -83,8 +83,8 @@ def combine_results(
     ]
     on_nodes = [found for one, found in done if one.environment == NODES]
     failing = [one for found in every for one in found.failing]
-    ways = [one for found in every for one in found.broken]
-    ways.sort(key=lambda one: (not one.assumes, not one.needs_fault))
+    traces = [one for found in every for one in found.broken]
+    traces.sort(key=lambda one: (not one.assumes, not one.needs_fault))
     passed = {number for found in every for number in found.passed}
     closed = alone.whole
     alone = replace(
@@ -97,7 +97,7 @@ def combine_results(
     return CombinedResults(
         alone,
         nodes,
-        {one.demand.name: one for one in ways},
+        {one.prop.name: one for one in traces},
         tuple(part for number, part in enumerate(parts) if number not in passed),
         closed,
         _bounds(alone, [found for one, found in done if one.environment != NODES], stand_ins),

@@ -54,10 +54,10 @@ def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
     tests = [(c, one) for c in cells for one in c.soma_checks if isinstance(one, TestBlock)]
     for cell, test in tests[:TESTS_MAX]:
         recorder = _Recorder(model)
-        model.world.patience.busy = True
+        model.world.watchdog.busy = True
         with suppress(_TooLong, HandlerTimeout, *FAILURES):
             getattr(cell, test.method)(recorder)
-        model.world.patience.busy = False
+        model.world.watchdog.busy = False
         yield tuple(recorder.trace)
 
 
@@ -126,10 +126,10 @@ class _Recorder:
 
         self._count()
         world.load_state(self._model.facts(self._state, 0))
-        world.luck.begin()
+        world.stubs.begin()
         if error := world.run(body).error:
             raise error
-        world.patience.busy = True
+        world.watchdog.busy = True
         return results[0]
 
     def _take(self, action: Action) -> bool:
@@ -137,7 +137,7 @@ class _Recorder:
         step = self._model.step(self._state, 0, action)
         changed, self._state = bool(step.state != self._state), step.state
         self.trace += [step.event] if changed else []
-        self._model.world.patience.busy = True
+        self._model.world.watchdog.busy = True
         return changed
 
     def _count(self) -> None:

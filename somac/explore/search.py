@@ -27,23 +27,24 @@ STATES_MAX = 1_000_000
 """Each state takes about 2 KB."""
 STATE_COST = 30
 """The nominal microseconds that it takes to store and later load a state."""
-ASKED_MAX = 200
+QUERIED_MAX = 200
 """Read-only handlers are tried in only this many states, the first ones of a search."""
 _KINDS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
 """The literals that vary between messages about the same error."""
-_REFUSED = "memory invariant violated"
+_REJECTED = "memory invariant violated"
 
 
 @dataclass(eq=False, repr=False)
 class SearchBudget:
     """The limits of a search: nominal seconds (see `WorkMeter`), states and depth.
 
-    With no undecided property, the search looks for failing calls for at most `aside` seconds, and
-    stops after `quiet` calls that find nothing new. `thorough` gives it the full time instead.
+    With no undecided property, the search looks for failing calls for at most `query_share`
+    seconds, and stops after `quiet` calls that find nothing new. `thorough` gives it the full time
+    instead.
     """
 
     seconds: float = 2.0
-    aside: float = 0.1
+    query_share: float = 0.1
     quiet: int = 200
     states: int = STATES_MAX
     depth: int = 1_000
@@ -64,7 +65,7 @@ class Violation(Frozen):
     `assumes` names the Python functions whose invented results it depends on.
     """
 
-    demand: StateProperty
+    prop: StateProperty
     why: str
     steps: tuple[TraceEvent, ...]
     assumes: tuple[str, ...] = ()
@@ -77,14 +78,14 @@ class Violation(Frozen):
     @property
     def needs_fault(self) -> bool:
         """Whether the trace includes a loss of memory or a handler that does not end."""
-        resumed = sum(step.told == RESUMED for step in self.steps)
+        resumed = sum(step.description == RESUMED for step in self.steps)
         return sum(step.is_fault for step in self.steps) > resumed
 
 
 class FailedCall(Frozen):
-    """A call that violates an invariant (`refused`) or fails with a program error."""
+    """A call that violates an invariant (`rejected`) or fails with a program error."""
 
-    refused: bool
+    rejected: bool
     error: SomaError
     steps: tuple[TraceEvent, ...]
     unknown: bool = False
@@ -93,8 +94,8 @@ class FailedCall(Frozen):
     @property
     def key(self) -> tuple[str, str, str, bool]:
         """A key that identifies the failure regardless of the call's arguments."""
-        last, message = self.steps[-1], "" if self.refused else _KINDS.sub("…", self.error.message)
-        return last.cell, last.handler or last.told, message, self.unknown
+        last, message = self.steps[-1], "" if self.rejected else _KINDS.sub("…", self.error.message)
+        return last.cell, last.handler or last.description, message, self.unknown
 
 
 @dataclass(eq=False, repr=False)
@@ -133,7 +134,7 @@ class StateSearch:
         self,
         world: ModelWorld,
         actions: ActionGenerator,
-        demands: list[StateProperty],
+        props: list[StateProperty],
         budget: SearchBudget,
         alike: frozenset[str] | None,
         quick: bool = False,
@@ -145,11 +146,11 @@ class StateSearch:
         """
         self._world = world
         self._actions = actions
-        self._open = list(demands)
+        self._open = list(props)
         self._budget = budget
         self._twins = id_swaps(world, actions.usual, alike) if alike is not None else ()
-        self._ways: dict[State, ParentLink | None] = {}
-        self._quick = quick or not (demands or budget.thorough)
+        self._parents: dict[State, ParentLink | None] = {}
+        self._quick = quick or not (props or budget.thorough)
         self._shapes: set[Hashable] = set()
         self._inconclusive: set[str] = set()
         """The properties that a trace with invented results violates. Others may do so too."""
@@ -158,10 +159,10 @@ class StateSearch:
         self._endless: set[str] = set()
         """Handlers that timed out. They are not called again, as each call would be as slow."""
         self._failed: set[tuple[str, str, str, bool]] = set()
-        self._told = 0
+        self._reported = 0
         """The call count when the last new failure was found."""
         self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
-        self._asked = 0
+        self._queried = 0
 
     def run(self) -> SearchResult:
         """Search until the state space or the budget is exhausted.
@@ -169,9 +170,9 @@ class StateSearch:
         Once all properties are decided, continue briefly to look for failing calls.
         """
         found, begin = self.found, self._world.meter.seconds()
-        self._told = self._world.patience.begun
+        self._reported = self._world.watchdog.begun
         start = self._actions.start()
-        self._ways[start] = None
+        self._parents[start] = None
         self._judge(self._world.run(_noop, look=self._decided).found, ())
         level = [start]
         while level and found.depth < self._budget.depth:
@@ -184,7 +185,7 @@ class StateSearch:
                     return found
             found.depth += 1
             level = after
-            found.states = len(self._ways)
+            found.states = len(self._parents)
         found.dry = not level
         found.whole = not (level or self._shapes or self._unseen) and self._actions.complete
         found.depth -= not level  # The last level found no new state.
@@ -198,12 +199,14 @@ class StateSearch:
     def _should_stop(self, begin: float) -> bool:
         """Return whether the budget is exhausted or there is no reason to continue."""
         budget, spent = self._budget, self._world.meter.seconds() - begin
-        goes_on = budget.pace.goes_on(len(self._ways), self.found.depth)
-        if not goes_on or len(self._ways) > budget.states:
+        continues = budget.pace.continues(len(self._parents), self.found.depth)
+        if not continues or len(self._parents) > budget.states:
             return True
         if self._open or budget.thorough:
             return spent > budget.seconds
-        return spent > budget.aside or self._world.patience.begun - self._told > budget.quiet
+        return (
+            spent > budget.query_share or self._world.watchdog.begun - self._reported > budget.quiet
+        )
 
     def _successors(self, state: State) -> Iterator[State]:
         """Yield the unvisited successors of `state`."""
@@ -215,37 +218,37 @@ class StateSearch:
             self.found.calls += 1
             known = world.recall(action.memory) if action.memory else None
             if known is None or not self._is_known(known):
-                outcomes = world.luck.each_script(partial(self._try_action, state, action))
+                outcomes = world.stubs.each_script(partial(self._try_action, state, action))
                 yield from (reached for reached in outcomes if reached is not None)
-        self._ask(state)
+        self._run_queries(state)
 
-    def _ask(self, state: State) -> None:
+    def _run_queries(self, state: State) -> None:
         """Try the read-only handlers. These calls do not count towards `SearchBudget.quiet`."""
-        self._asked += 1
-        before = self._world.patience.begun
-        for action in self._actions.read_actions(state) if self._asked <= ASKED_MAX else ():
+        self._queried += 1
+        before = self._world.watchdog.begun
+        for action in self._actions.read_actions(state) if self._queried <= QUERIED_MAX else ():
             known = action.memory and self._world.recall(action.memory) is not None
             if not (known or action.happening.handler in self._endless):
-                error, told = self._world.perform(action).error, self._told
+                error, reported = self._world.perform(action).error, self._reported
                 if error is not None:
                     self._record_error(state, action, error)
-                if self._told != told:
-                    before = self._told
-        self._told += self._world.patience.begun - before
+                if self._reported != reported:
+                    before = self._reported
+        self._reported += self._world.watchdog.begun - before
 
     def _try_action(self, state: State, action: Action, script: Script) -> State | None:
         world = self._world
         outcome = world.perform(action, script, self._check_state)
-        if world.luck.draws:
+        if world.stubs.draws:
             self.found.guessed = True
-            self._unseen |= any(draw.kind == PYTHON for draw in world.luck.draws)
+            self._unseen |= any(draw.kind == PYTHON for draw in world.stubs.draws)
         if outcome.error is not None:
             self._record_error(state, action, outcome.error)
         reached = outcome.state
-        if reached in self._ways or outcome.found is None:
+        if reached in self._parents or outcome.found is None:
             return None
         world.meter.work += STATE_COST
-        self._ways[reached] = ParentLink(state, world.event_of(action))
+        self._parents[reached] = ParentLink(state, world.event_of(action))
         if outcome.found:
             self._judge(outcome.found, self.steps_to(reached))
         return reached
@@ -255,7 +258,7 @@ class StateSearch:
 
         This reaches limits, such as ten seats, that are too deep for an exhaustive search.
         """
-        for state in list(self._ways):
+        for state in list(self._parents):
             self._world.load_state(state)
             for action in list(self._actions.calls(state)):
                 for series in self._actions.series(action):
@@ -272,7 +275,7 @@ class StateSearch:
             outcome = self._world.perform(action, (), self._decided)
             event = self._world.event_of(action)
             self.found.calls += 1
-            if outcome.error is not None and _REFUSED in outcome.error.message:
+            if outcome.error is not None and _REJECTED in outcome.error.message:
                 self._add_failure(FailedCall(True, outcome.error, (*steps, event)))
             if outcome.state == state:
                 return
@@ -288,8 +291,8 @@ class StateSearch:
 
     def _is_known(self, state: State) -> bool:
         """Return whether `state` or a symmetric state has been visited."""
-        ways = self._ways
-        return state in ways or any(twin.of(state) in ways for twin in self._twins)
+        parents = self._parents
+        return state in parents or any(twin.of(state) in parents for twin in self._twins)
 
     def _decided(self, state: State) -> Decided:
         if not self._open:
@@ -297,13 +300,13 @@ class StateSearch:
         return decided_by(self._world, state, self._actions.ids(state), self._open)
 
     def _judge(self, found: Decided, steps: tuple[TraceEvent, ...]) -> None:
-        for demand, why in found:
-            violation = Violation(demand, why, steps)
+        for prop, why in found:
+            violation = Violation(prop, why, steps)
             if not violation.has_invented_results:
-                self._open.remove(demand)
-            elif demand.name in self._inconclusive:
+                self._open.remove(prop)
+            elif prop.name in self._inconclusive:
                 continue
-            self._inconclusive.add(demand.name)
+            self._inconclusive.add(prop.name)
             self.found.broken.append(violation)
 
     # --- Failing calls ----------------------------------------------------------------------------
@@ -319,7 +322,7 @@ class StateSearch:
     def _add_failure(self, failing: FailedCall) -> None:
         if failing.key not in self._failed and not _has_invented_results(failing.steps):
             self._failed.add(failing.key)
-            self._told = self._world.patience.begun
+            self._reported = self._world.watchdog.begun
             self.found.failing.append(failing)
 
     # --- Traces -----------------------------------------------------------------------------------
@@ -327,9 +330,9 @@ class StateSearch:
     def steps_to(self, state: State) -> tuple[TraceEvent, ...]:
         """Return the shortest trace to a visited state."""
         steps = []
-        while (way := self._ways[state]) is not None:
-            steps.append(way.event)
-            state = way.start
+        while (link := self._parents[state]) is not None:
+            steps.append(link.event)
+            state = link.start
         return tuple(reversed(steps))
 
 
@@ -337,16 +340,16 @@ def failure_of(
     actions: ActionGenerator, state: State, event: TraceEvent, error: SomaError
 ) -> FailedCall | None:
     """Return the failure that the error of a step in `state` is, or None if it is no bug."""
-    refused = _REFUSED in error.message
-    if not refused and (event.draws or _is_rejection(error)):
+    rejected = _REJECTED in error.message
+    if not rejected and (event.draws or _is_rejection(error)):
         return None
     present = actions.world.keys(state, machines=False)
     entry = actions.entry_point_of(event)
     ids = [arg for arg in event.args if arg in actions.usual] + (
         entry.ids_among(event.args) if entry else []
     )
-    unknown = not refused and error.message != ENDLESS and any(one not in present for one in ids)
-    return FailedCall(refused, error, (event,), unknown)
+    unknown = not rejected and error.message != ENDLESS and any(one not in present for one in ids)
+    return FailedCall(rejected, error, (event,), unknown)
 
 
 def _has_invented_results(steps: Iterable[TraceEvent]) -> bool:

@@ -34,7 +34,7 @@ class SearchRound(NamedTuple):
     environment: str = ALONE
 
 
-FOR_DEMANDS = (
+FOR_PROPERTIES = (
     SearchRound(NEAR, 0.15),
     SearchRound(GUIDED, 0.35),
     SearchRound(NEAR, 0.15, 1, environment=NODES),
@@ -57,9 +57,9 @@ FOR_INVARIANTS = (*FOR_FAILURES, SearchRound(AGAIN, 0.05, 1))
 
 def plan_rounds(environments: Collection[str]) -> list[SearchRound]:
     """Return the rounds for these environments, with shares rescaled to sum to 1."""
-    kept = [one for one in FOR_DEMANDS if one.environment in environments]
-    whole = sum(one.share for one in kept)
-    return [one._replace(share=one.share / whole) for one in kept]
+    retained = [one for one in FOR_PROPERTIES if one.environment in environments]
+    whole = sum(one.share for one in retained)
+    return [one._replace(share=one.share / whole) for one in retained]
 
 
 def growth(handlers: int) -> float:

@@ -29,7 +29,7 @@ class StateGraph:
         self._world = world
         self.states: list[State] = [actions.start()]
         self._numbers = {self.states[0]: 0}
-        self._ways: list[tuple[TraceEvent, ...]] = [()]
+        self._traces: list[tuple[TraceEvent, ...]] = [()]
         self._successors: list[list[int]] = []
         self.whole = all(self._expand(at, actions) for at, _ in enumerate(self.states))
         self.whole &= actions.complete
@@ -39,30 +39,30 @@ class StateGraph:
         world, targets = self._world, []
         world.load_state(self.states[at])
         for action in list(actions.all(world.state)):
-            for reached, error, _ in world.luck.each_script(partial(world.perform, action)):
-                if any(draw.kind == PYTHON for draw in world.luck.draws):
+            for reached, error, _ in world.stubs.each_script(partial(world.perform, action)):
+                if any(draw.kind == PYTHON for draw in world.stubs.draws):
                     return False
                 if error is not None and (error.kind == FINAL or error.message == ENDLESS):
                     return False
                 if reached not in self._numbers:
                     self._numbers[reached] = len(self.states)
                     self.states.append(reached)
-                    self._ways.append((*self._ways[at], world.event_of(action)))
+                    self._traces.append((*self._traces[at], world.event_of(action)))
                 targets.append(self._numbers[reached])
         self._successors.append(targets)
         return len(self.states) <= STATES_MAX
 
     def stuck(
-        self, machine: Machine, entity: str, rests: Collection[str]
+        self, machine: Machine, entity: str, finals: Collection[str]
     ) -> Iterator[tuple[str, tuple[TraceEvent, ...]]]:
-        """Yield each state outside `rests` that `entity` can be stuck in, with a shortest trace."""
+        """Yield each non-final state that `entity` can be stuck in, with a shortest trace."""
         graph = Kripke([""] * len(self.states), self._successors)
         shown = [self._status(state, machine, entity) for state in self.states]
         for name in dict.fromkeys(shown):
-            if name is not None and name not in rests:
+            if name is not None and name not in finals:
                 free = graph.backward(at for at, other in enumerate(shown) if other != name)
                 if 0 in free:
-                    yield name, self._ways[free.index(0)]
+                    yield name, self._traces[free.index(0)]
 
     def _status(self, state: State, machine: Machine, entity: str) -> str | None:
         facts = (self._world.facts[number] for number in state)

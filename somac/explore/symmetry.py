@@ -21,7 +21,7 @@ from .input_values import IDS
 from .program_state import ModelWorld, State
 
 _ORDER = frozenset({"keys", "values", "list", "entries", "items", "enumerate", "sort", "sort_by"})
-_PLACE = frozenset(
+_POSITIONAL = frozenset(
     {
         "first",
         "last",
@@ -38,7 +38,7 @@ _PLACE = frozenset(
 )
 _RANK = frozenset({"min", "max", "min_by", "max_by", "random"})
 _LETTERS = frozenset({"len", "substring", "char_at", "join", "to_json", "hmac", "md5", "sha1"})
-_ORDERING = _ORDER | _PLACE | _RANK | _LETTERS | {"sha256", "sha512", "uuid"}
+_ORDERING = _ORDER | _POSITIONAL | _RANK | _LETTERS | {"sha256", "sha512", "uuid"}
 """Functions that may distinguish ids by their order or their characters."""
 _WORD = re.compile(r"[^\W_]+")
 _OF_THE_RUNTIME = frozenset(

@@ -89,8 +89,8 @@ class TimeActions:
         self._blocks = [
             _TimerBlock(c, i, f"ran {at}") for at, (c, i) in enumerate(timers) if not i.state
         ]
-        stays = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
-        self._stays = [(StateTimeout(app, c, i, key), c, i) for key, c, i in stays]
+        timeouts = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
+        self._state_timeouts = [(StateTimeout(app, c, i, key), c, i) for key, c, i in timeouts]
         written = resolve(program).written
         nodes = [
             node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED
@@ -103,18 +103,18 @@ class TimeActions:
         self._waits_once = reads_clock and not self._spans
         """Whether an exhaustive search waits only once, because times are merely stored."""
         if sampling and reads_clock:
-            numbers = (one for one in world.luck.numbers if 1 < one <= LONG)
+            numbers = (one for one in world.stubs.numbers if 1 < one <= LONG)
             guesses = (one * unit for one in numbers for unit in (1, 1000) if one >= SECONDS_MIN)
             self._spans = sorted(
                 {*self._spans, 0, DAY - 1000, LONG, *(s for s in guesses if s <= LONG)}
             )
-        self.counts = _depends_on_time(nodes) or bool(self._stays)
+        self.counts = _depends_on_time(nodes) or bool(self._state_timeouts)
         """Whether the program's behavior depends on the time."""
 
     @property
     def has_timers(self) -> bool:
         """Whether the program has an `every`, an `after` or a state timeout."""
-        return bool(self._blocks or self._stays)
+        return bool(self._blocks or self._state_timeouts)
 
     @property
     def once_per_start(self) -> list[str]:
@@ -148,7 +148,7 @@ class TimeActions:
             for block in blocks
             if (time := self._due(block, now))
         ]
-        for stay, cell, info in self._stays:
+        for stay, cell, info in self._state_timeouts:
             due += [
                 self._state_timeout_action(stay, cell, info, one.instance)
                 for one in sorted(stay.waiting())
@@ -191,8 +191,8 @@ class TimeActions:
             return world.run(note, (), look)._replace(error=found.error)
 
         rhythm = block.info.calendar or format_duration(block.info.milliseconds)
-        told = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
-        return Action(TraceEvent(told), do)
+        description = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
+        return Action(TraceEvent(description), do)
 
     def _state_timeout_action(
         self, stay: StateTimeout, cell: Cell, info: TimerInfo, instance: str
@@ -213,8 +213,10 @@ class TimeActions:
                 return found
             return world.run(postpone, (), look)._replace(error=found.error)
 
-        told = f"`after {format_duration(info.milliseconds)} in {info.state}` runs for {instance}"
-        return Action(TraceEvent(told), do)
+        description = (
+            f"`after {format_duration(info.milliseconds)} in {info.state}` runs for {instance}"
+        )
+        return Action(TraceEvent(description), do)
 
     # --- Time -------------------------------------------------------------------------------------
 
@@ -225,7 +227,7 @@ class TimeActions:
         clock never skips a pending timeout, `after`, job or expiry.
         """
         world = self._world
-        waits = [one.at for stay, _, _ in self._stays for one in stay.waiting()]
+        waits = [one.at for stay, _, _ in self._state_timeouts for one in stay.waiting()]
         once = [
             block.next_due(now, self._started)
             for block in self._blocks
@@ -304,46 +306,46 @@ class TimeActions:
                 return result
             return _then(result, partial(record_end, world.app, (table, key), call))
 
-        def ask() -> Any:
+        def invoke() -> Any:
             found = find(call.runs)
             return None if found is None else found[1](*call.args)
 
         def failed(why: object) -> Callable[[], None]:
             error = why if isinstance(why, dict) else {"error": str(why)}
-            heard = find(call.handler + FAILED) is not None
+            received = find(call.handler + FAILED) is not None
             last = replace(call, tried=max(call.policy.tries - 1, 0))
-            return lambda: put(last.failed(error, world.now, 0.0, heard))
+            return lambda: put(last.failed(error, world.now, 0.0, received))
 
         def attempt(look: Look | None) -> ActionResult:
             info = (find(call.runs) or (None,))[0]
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
-                answers: list[Any] = []
-                asked = world.run(lambda: _then(ask(), answers.append))
-                why = asked.error or error_of(answers[0])
-                if not (why or any(draw.index for draw in world.luck.draws)):
-                    why = world.luck.draw(JOB, "the job", (None, "no response"))
+                results: list[Any] = []
+                attempted = world.run(lambda: _then(invoke(), results.append))
+                why = attempted.error or error_of(results[0])
+                if not (why or any(draw.index for draw in world.stubs.draws)):
+                    why = world.stubs.draw(JOB, "the job", (None, "no response"))
                 if why:
                     return world.run(failed(why), (), look)
-                is_heard = call.unique or find(call.handler + DONE) is not None
+                is_observed = call.unique or find(call.handler + DONE) is not None
                 return world.run(
-                    partial(put, call.answered(answers[0]) if is_heard else None), (), look
+                    partial(put, call.answered(results[0]) if is_observed else None), (), look
                 )
             outcome = world.run(run, (), look)
             if outcome.error is None or not call.policy.tries:
                 return outcome
             return world.run(failed(outcome.error), (), look)._replace(error=None)
 
-        told = f"the job {call.runs}({', '.join(map(str, call.args))}) runs"
-        return Action(TraceEvent(told), partial(self._as_job, key, attempt))
+        description = f"the job {call.runs}({', '.join(map(str, call.args))}) runs"
+        return Action(TraceEvent(description), partial(self._as_job, key, attempt))
 
     def _as_job(
         self, key: Key, do: Callable[[Look | None], ActionResult], look: Look | None
     ) -> ActionResult:
-        self._world.luck.job_key = job_id_of(key)
+        self._world.stubs.job_key = job_id_of(key)
         try:
             return do(look)
         finally:
-            self._world.luck.job_key = None
+            self._world.stubs.job_key = None
 
 
 def keeps_job_keys(program: Program) -> bool:

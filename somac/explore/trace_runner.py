@@ -35,10 +35,10 @@ class NodeModel:
 
     nodes: Sequence[str] = ("",)
 
-    def __init__(self, actions: ActionGenerator, demands: Sequence[StateProperty]) -> None:
+    def __init__(self, actions: ActionGenerator, props: Sequence[StateProperty]) -> None:
         self.world = actions.world
         self.actions = actions
-        self.demands = list(demands)
+        self.props = list(props)
         """The undecided properties. A search may remove some, but not add any."""
         self._checked: dict[State, Decided] = {}
         self.start: Any = self._started()
@@ -74,10 +74,10 @@ class NodeModel:
             if len(self._checked) > CHECKED_MAX:
                 self._checked.clear()
             world.load_state(state)
-            world.luck.begin()
-            check = partial(decided_by, world, ids=ids, demands=self.demands)
+            world.stubs.begin()
+            check = partial(decided_by, world, ids=ids, props=self.props)
             found = self._checked[state] = world.run(lambda: None, (), check).found or []
-        return [one for one in found if one[0] in self.demands]
+        return [one for one in found if one[0] in self.props]
 
     # --- Replay -----------------------------------------------------------------------------------
 
@@ -85,7 +85,7 @@ class NodeModel:
         self, state: Any, node: int, action: Action, every: bool = False
     ) -> Iterator[Step]:
         """Yield the step for each combination of outcomes of an action."""
-        return self.world.luck.each_script(partial(self.step, state, node, action), every)
+        return self.world.stubs.each_script(partial(self.step, state, node, action), every)
 
     def repeat(self, state: Any, event: TraceEvent) -> Step | None:
         """Take the step `event` with the same outcomes, or return None if it is not enabled."""
@@ -98,13 +98,15 @@ class NodeModel:
             alike = [one for one in enabled if one.happening.wait]
             alike.sort(key=lambda one: abs(one.happening.wait - event.wait))
         else:
-            key = event.told, event.stopped
-            alike = [one for one in enabled if (one.happening.told, one.happening.stopped) == key]
+            key = event.description, event.stopped
+            alike = [
+                one for one in enabled if (one.happening.description, one.happening.stopped) == key
+            ]
             alike.sort(key=lambda one: one.happening.args != event.args)
         return self.step(state, node, alike[0], event.script) if alike else None
 
-    def replay(self, demand: StateProperty, titles: Iterable[str]) -> str:
-        """Return why `demand` is violated after the steps with these titles, or "" if it holds.
+    def replay(self, prop: StateProperty, titles: Iterable[str]) -> str:
+        """Return why `prop` is violated after the steps with these titles, or "" if it holds.
 
         All outcomes of requests are tried. A step that the program rejects changes nothing. Raises
         ValueError for a step that is not enabled.
@@ -116,8 +118,8 @@ class NodeModel:
                 raise ValueError(f"this step is not enabled: {title}")
             reached = {step.state: step.node for step in steps[:BRANCHES_MAX]} or reached
         verdicts = (self.decided(state, node) for state, node in reached.items())
-        reasons = [why for found in verdicts for one, why in found if one is demand]
-        if demand.wish:
+        reasons = [why for found in verdicts for one, why in found if one is prop]
+        if prop.is_goal:
             return "" if reasons else "not yet"
         return next(iter(reasons), "")
 
@@ -136,8 +138,8 @@ class NodeModel:
     def _may_be_skipped(self, title: str) -> bool:
         return False
 
-    def complete(self, demand: StateProperty, calls: Sequence[TraceEvent]) -> Trace | None:
-        """Return a trace with these client calls, or some of them, that violates `demand`.
+    def complete(self, prop: StateProperty, calls: Sequence[TraceEvent]) -> Trace | None:
+        """Return a trace with these client calls, or some of them, that violates `prop`.
 
         The search chooses the nodes and outcomes, and inserts timers, jobs, waits and restarts.
         It tries the traces with the fewest insertions first.
@@ -153,9 +155,9 @@ class NodeModel:
                         after = step.state, done + (action is call), (*trace, step.event)
                         if after[:2] in seen:
                             continue
-                        if any(one is demand for one, _ in self.decided(step.state, node)):
+                        if any(one is prop for one, _ in self.decided(step.state, node)):
                             return after[2]
                         seen.add(after[:2])
-                        goes_on = action is call and step.state != state
-                        (todo.appendleft if goes_on else todo.append)(after)
+                        continues = action is call and step.state != state
+                        (todo.appendleft if continues else todo.append)(after)
         return None

@@ -61,14 +61,14 @@ class Draw(NamedTuple):
 class TraceEvent(Frozen):
     """A handler call, with Python values as arguments, or an internal event of the program.
 
-    For an internal event `handler` is empty and `told` describes it. `wait` is the time that
+    For an internal event `handler` is empty and `description` describes it. `wait` is the time that
     passes, in milliseconds. `node` is the replica, if there are several, and `user` the
     authenticated caller. `draws` are the outcomes of its requests. `forgets` marks a
     restart that loses data. `stopped` is the number of
     transactions after which a handler with an `each` is interrupted, or 0 if it completes.
     """
 
-    told: str = ""
+    description: str = ""
     cell: str = ""
     handler: str = ""
     args: tuple[object, ...] = ()
@@ -87,7 +87,7 @@ class TraceEvent(Frozen):
     @property
     def is_restart(self) -> bool:
         """Whether the node stops and starts again in this step."""
-        return self.told.startswith(RESTART)
+        return self.description.startswith(RESTART)
 
     @property
     def remarks(self) -> tuple[str, ...]:
@@ -103,7 +103,7 @@ class TraceEvent(Frozen):
     def short(self) -> str:
         """The short form of the step, such as `charge("a", 1)`."""
         if not self.handler:
-            return self.told
+            return self.description
         return f"{self.handler}({', '.join(json.dumps(arg, default=str) for arg in self.args)})"
 
     @property
@@ -114,7 +114,9 @@ class TraceEvent(Frozen):
         """
         cell = f"{self.cell}." if self.cell else ""
         user = f" as {self.user}" if self.user else ""
-        node = f" on {self.node}" if self.node and not self.told.startswith(self.node) else ""
+        node = (
+            f" on {self.node}" if self.node and not self.description.startswith(self.node) else ""
+        )
         stopped = f", up to transaction {self.stopped}" if self.stopped else ""
         return f"{cell}{self.short}{user}{node}{stopped}"
 

@@ -30,7 +30,7 @@ _STATEMENTS = ("handler", "every", "after", "effect")
 class CoverageBlock(Frozen):
     """Statements that run together or not at all, and can influence the slots in `written`."""
 
-    place: Span
+    location: Span
     written: Written
 
 

@@ -36,13 +36,13 @@ def unchecked_get(context: LintContext) -> Iterator[Lint]:
                 yield Lint("unchecked_get", WARNING, node.span.line, message, fix)
 
 
-def redundant_to_json(place: LintContext) -> Iterator[Lint]:
+def redundant_to_json(context: LintContext) -> Iterator[Lint]:
     """Report `slot.set(k, to_json(v))`, also piped. Slots store lists, maps and records as is."""
-    for node in place.nodes:
-        slot = place.slot_call(node, *KEEPS)
+    for node in context.nodes:
+        slot = context.slot_call(node, *KEEPS)
         if slot is None or not isinstance(node, n.Method) or not node.args:
             continue
-        if place.converted(node.args[-1], "to_json") is not None:
+        if context.converted(node.args[-1], "to_json") is not None:
             yield Lint(
                 "redundant_to_json",
                 WARNING,
@@ -52,13 +52,13 @@ def redundant_to_json(place: LintContext) -> Iterator[Lint]:
             )
 
 
-def redundant_from_json(place: LintContext) -> Iterator[Lint]:
+def redundant_from_json(context: LintContext) -> Iterator[Lint]:
     """Report `from_json(slot.get(k))`, also piped or with a default."""
-    for node in place.nodes:
-        value = place.converted(node, "from_json")
+    for node in context.nodes:
+        value = context.converted(node, "from_json")
         if isinstance(value, n.Binary) and value.op == "??":
             value = value.left
-        slot = place.slot_call(value, "get") if value is not None else None
+        slot = context.slot_call(value, "get") if value is not None else None
         if slot is not None:
             yield Lint(
                 "redundant_from_json",
@@ -69,10 +69,10 @@ def redundant_from_json(place: LintContext) -> Iterator[Lint]:
             )
 
 
-def if_chain(place: LintContext) -> Iterator[Lint]:
+def if_chain(context: LintContext) -> Iterator[Lint]:
     """Report `if x == 1 … else if x == 2 … else if x == 3`, or a run of such ifs that return."""
     inner: set[int] = set()
-    for node in place.nodes:
+    for node in context.nodes:
         if isinstance(node, n.If | n.IfExpr) and id(node) not in inner:
             tests = list(_else_ifs(node))
             inner.update(id(test) for test in tests)
@@ -139,9 +139,9 @@ def _tested(condition: n.Expr) -> str | None:
     return None
 
 
-def empty_handler(place: LintContext) -> Iterator[Lint]:
+def empty_handler(context: LintContext) -> Iterator[Lint]:
     """Report a handler without statements, which returns `()`."""
-    handler = place.body.handler
+    handler = context.body.handler
     if handler is not None and not handler.body.statements:
         name = handler.name
         yield Lint(
@@ -193,7 +193,7 @@ def _declared(cell: n.Cell) -> set[str]:
     }
 
 
-PLACE_RULES: tuple[Callable[[LintContext], Iterator[Lint]], ...] = (
+BODY_RULES: tuple[Callable[[LintContext], Iterator[Lint]], ...] = (
     redundant_to_json,
     redundant_from_json,
     unchecked_get,
@@ -219,6 +219,6 @@ def _lints_of(program: Program, cell: n.Cell) -> Iterator[Lint]:
         yield from cell_rule(cell)
     for body in statement_bodies(cell):
         if body.kind != "effect":
-            place = LintContext(program, body)
-            for rule in PLACE_RULES:
-                yield from rule(place)
+            context = LintContext(program, body)
+            for rule in BODY_RULES:
+                yield from rule(context)

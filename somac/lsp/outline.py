@@ -63,4 +63,4 @@ def code_lenses(program: Program) -> list[tuple[Span, str]]:
         for cell in program.live
         for handler in handlers_of(cell).values()
     ]
-    return done + [(plan.place.span, plan.brief) for plan in plans(program)]
+    return done + [(plan.location.span, plan.brief) for plan in plans(program)]

@@ -196,8 +196,8 @@ class Builtins:
             case "take" | "top" | "bottom" | "drop", [wanted]:
                 count = wanted.only(INT).number
                 taken = t.ite(t.lt(size, count), size, count)
-                kept = t.sub(size, taken) if name == "drop" else taken
-                return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, kept))
+                retained = t.sub(size, taken) if name == "drop" else taken
+                return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, retained))
             case "distinct", []:
                 fewer = self._between(v.of_int(0), v.of_int(t.add(size, t.ONE)))
                 return self._part_of(items, fewer.number)

@@ -60,7 +60,7 @@ class LemmaPrinter:
             return f"{a} {'>' if negated else '<='} {b}", _COMPARISON
         if inner.op == "apply" and inner.data.part in ANY:
             test = "!=" if negated else "=="
-            return f'type_of({self.place(inner)}) {test} "{inner.data.part}"', _COMPARISON
+            return f'type_of({self.location(inner)}) {test} "{inner.data.part}"', _COMPARISON
         return (f"!{self._text(inner, _ATOM)}", _ATOM) if negated else self._value(term)
 
     def _without_guards(self, term: Term) -> list[Term]:
@@ -104,7 +104,7 @@ class LemmaPrinter:
             case "apply" if t.is_concat(term):
                 return " + ".join(self._text(arg, _PRODUCT) for arg in args), _SUM
             case "apply" if term.data.role == "column":
-                return self.place(term) + (".len" if term.data.part == "size" else ""), _ATOM
+                return self.location(term) + (".len" if term.data.part == "size" else ""), _ATOM
         name = "idiv" if term.op == "div" else term.data.name
         if name in _OPERATORS:
             return f" {_OPERATORS[name]} ".join(self._text(arg, _ATOM) for arg in args), _PRODUCT
@@ -113,13 +113,13 @@ class LemmaPrinter:
     def _choice(self, condition: Term, a: Term, b: Term) -> str:
         if t.has_role(condition, "column") and t.has_role(a, "column"):
             if self._is_status(a):
-                return self.place(a)
+                return self.location(a)
             if (condition.data.name, condition.args) == (a.data.name, a.args) and not a.data.path:
                 return f"({self._text(a, _ATOM)} ?? {self._text(b, _SUM)})"
         test, then, otherwise = (self._text(term, _OR) for term in (condition, a, b))
         return f"(if {test} {{ {then} }} else {{ {otherwise} }})"
 
-    def place(self, term: Term, keys: list[str] | None = None) -> str:
+    def location(self, term: Term, keys: list[str] | None = None) -> str:
         """Return the expression that reads a column."""
         key, *positions = keys or [self._text(arg, _OR) for arg in term.args] or [""]
         if term.data.role != "column":
@@ -222,5 +222,5 @@ def _row_fact(
         return [f"{row} = {missing}"]
     if not _is_meaningful(term, model):
         return []
-    place = printer.place(term, [key]) + (".len" if term.data.part == "size" else "")
-    return [f"{place} = {literal(model.value(term))}"]
+    location = printer.location(term, [key]) + (".len" if term.data.part == "size" else "")
+    return [f"{location} = {literal(model.value(term))}"]

@@ -22,7 +22,7 @@ from .terms import ITEM, ONE, TRUE, ZERO, Path, Term
 from .values import EXACT, STRING, Value
 
 
-class _Place(NamedTuple):
+class _Location(NamedTuple):
     """A row or one of its fields. `value` is meaningful if `exists` holds."""
 
     table: Table
@@ -88,13 +88,16 @@ class FactFinder:
             if write.key is None or write.key.op != "constant":
                 self._has_other_keys.add(write.table.name)
             for path in self._paths(write.table):
-                value, place = v.descend(write.value or v.NULL, path, ()), (write.table.name, path)
-                written = self._written.setdefault(place, {})
+                value, location = v.descend(write.value or v.NULL, path, ()), (
+                    write.table.name,
+                    path,
+                )
+                written = self._written.setdefault(location, {})
                 for leaf in (*_leaves(value.atom), *_leaves(value.number)):
                     written.update(dict.fromkeys((leaf, *compared.get(leaf, ()))))
                 if value.may_be(STRING, v.INT):
                     key = value.atom if value.may_be(STRING) else t.text(t.floor(value.number))
-                    self._targets.setdefault(place, {}).update(users.get(key, {}))
+                    self._targets.setdefault(location, {}).update(users.get(key, {}))
 
     def _paths(self, table: Table) -> list[Path]:
         return [path for path in self._types.paths(table) if ITEM not in path]
@@ -103,18 +106,18 @@ class FactFinder:
         constants = list(self._constant_keys.get(table.name, ()))[:CONSTANT_KEYS]
         return [KEY, *constants] if table.name in self._has_other_keys else constants
 
-    def _places(self, table: Table, key: Term, guard: Term = TRUE) -> Iterator[_Place]:
+    def _locations(self, table: Table, key: Term, guard: Term = TRUE) -> Iterator[_Location]:
         row = stored_row(self._types, BEFORE, table, key)
         for path in self._paths(table) if table.kind != "machine" else ():
             parents = (v.descend(row, path[:at], ()).is_(v.MAP) for at in range(len(path)))
             exists = t.and_(guard, BEFORE.has(table.name, key), *parents)
-            yield _Place(table, path, key, exists, v.descend(row, path, ()))
+            yield _Location(table, path, key, exists, v.descend(row, path, ()))
 
     def facts(self, names: Collection[str], rules: Sequence[Term]) -> list[Fact]:
         """Return facts about these tables, the most promising first."""
         tables = [self._tables[name] for name in names if self._types.at(self._tables[name], ())]
         rows = [(table, key) for table in tables for key in self._keys(table)]
-        places = [place for table, key in rows for place in self._places(table, key)]
+        locations = [location for table, key in rows for location in self._locations(table, key)]
         conditions = [
             term
             for step in self._steps
@@ -124,16 +127,16 @@ class FactFinder:
         pairable = [
             *(fact for table, key in rows for fact in _of_row(table, key, self._types)),
             *_of_conditions(rules),
-            *(fact for place in places for fact in self._of_content(place)),
-            *(fact for place in places for fact in self._of_reference(place, names)),
+            *(fact for location in locations for fact in self._of_content(location)),
+            *(fact for location in locations for fact in self._of_reference(location, names)),
             *_of_conditions(conditions),
-            *self._of_siblings(places),
+            *self._of_siblings(locations),
         ]
-        ranges = [fact for place in places for fact in self._of_range(place)]
-        ranges += self._of_ids(tables, places)
+        ranges = [fact for location in locations for fact in self._of_range(location)]
+        ranges += self._of_ids(tables, locations)
         others = [
             *(fact for table in tables for fact in self._of_items(table)),
-            *_of_totals(rules, places, rows),
+            *_of_totals(rules, locations, rows),
         ]
         in_pairs = dict.fromkeys(pairable, True)
         found = {term: False for term in ranges if term not in in_pairs} | in_pairs
@@ -141,30 +144,30 @@ class FactFinder:
         facts = (Fact(term, pairs) for term, pairs in found.items() if term.op != "constant")
         return [fact for fact in facts if all(name in names for name in fact.tables)]
 
-    def _of_content(self, place: _Place) -> Iterator[Term]:
-        value, written = place.value, self._written.get((place.table.name, place.path), {})
+    def _of_content(self, location: _Location) -> Iterator[Term]:
+        value, written = location.value, self._written.get((location.table.name, location.path), {})
         if value.may_be(v.BOOL):
-            yield from _both_ways(t.and_(place.exists, value.is_(v.BOOL)), value.truth)
+            yield from _both_polarities(t.and_(location.exists, value.is_(v.BOOL)), value.truth)
         if value.may_be(v.UNIT) and len(value.cases) > 1:
-            yield from _both_ways(place.exists, value.is_(v.UNIT))
+            yield from _both_polarities(location.exists, value.is_(v.UNIT))
         if value.may_be(STRING, v.VARIANT):
-            exists = t.and_(place.exists, value.is_(STRING, v.VARIANT))
+            exists = t.and_(location.exists, value.is_(STRING, v.VARIANT))
             for term in written:
                 if term.op == "constant" and term.sort == "String" and term is not t.EMPTY:
-                    yield from _both_ways(exists, t.eq(value.atom, term))
-        if place.is_number:
-            yield from _both_ways(place.has_number, t.eq(value.number, ZERO))
+                    yield from _both_polarities(exists, t.eq(value.atom, term))
+        if location.is_number:
+            yield from _both_polarities(location.has_number, t.eq(value.number, ZERO))
 
-    def _of_range(self, place: _Place) -> Iterator[Term]:
-        value = place.value
+    def _of_range(self, location: _Location) -> Iterator[Term]:
+        value = location.value
         yield from (
-            t.and_(place.exists, value.is_(name))
+            t.and_(location.exists, value.is_(name))
             for name in value.cases
             if value.cases[name] is not TRUE
         )
-        if not place.is_number:
+        if not location.is_number:
             return
-        written = self._written.get((place.table.name, place.path), {})
+        written = self._written.get((location.table.name, location.path), {})
         constants = [term for term in written if term.op == "constant" and term.sort == "Int"]
         largest = max((1, *(term.data for term in constants)))
         tests = [t.lt(value.number, ZERO), t.le(value.number, ZERO), t.lt(ONE, value.number)]
@@ -174,52 +177,56 @@ class FactFinder:
                 term.data
                 for key, some in self._written.items()
                 for term in some
-                if key[0] == place.table.name and term.op == "constant" and term.sort == "Int"
+                if key[0] == location.table.name and term.op == "constant" and term.sort == "Int"
             )
         )
         if unit > 1 and value.number.sort == "Int":
             tests.append(t.not_(t.eq(t.remainder(value.number, t.number(unit)), ZERO)))
-        yield from (t.and_(place.has_number, test) for test in tests)
+        yield from (t.and_(location.has_number, test) for test in tests)
 
-    def _of_reference(self, place: _Place, names: Collection[str]) -> Iterator[Term]:
+    def _of_reference(self, location: _Location, names: Collection[str]) -> Iterator[Term]:
         """Yield facts about the rows whose key a place holds."""
-        if not place.value.may_be(STRING, v.INT):
+        if not location.value.may_be(STRING, v.INT):
             return
-        guard, key = place.has_key, place.as_key
-        for name in self._targets.get((place.table.name, place.path), ()):
+        guard, key = location.has_key, location.as_key
+        for name in self._targets.get((location.table.name, location.path), ()):
             target = self._tables[name]
-            if name == place.table.name:
-                yield t.and_(guard, t.not_(t.eq(key, place.key)))
+            if name == location.table.name:
+                yield t.and_(guard, t.not_(t.eq(key, location.key)))
             elif name in names and self._types.at(target, ()):
                 yield from (t.and_(guard, fact) for fact in _of_row(target, key, self._types))
-                for other in self._places(target, key, guard):
-                    if place.table.name in self._targets.get((name, other.path), ()) or (
+                for other in self._locations(target, key, guard):
+                    if location.table.name in self._targets.get((name, other.path), ()) or (
                         other.value.may_be(STRING) and not other.path
                     ):
-                        points_back = t.and_(other.has_key, t.eq(other.as_key, place.key))
-                        yield from _both_ways(guard, points_back)
+                        points_back = t.and_(other.has_key, t.eq(other.as_key, location.key))
+                        yield from _both_polarities(guard, points_back)
                         yield t.and_(other.exists, t.not_(points_back))
-                    for own in self._places(place.table, place.key) if other.is_number else ():
+                    for own in (
+                        self._locations(location.table, location.key) if other.is_number else ()
+                    ):
                         if own.is_number:
                             yield from _orders(
                                 t.and_(guard, own.has_number), own.amount, other.amount
                             )
 
-    def _of_siblings(self, places: list[_Place]) -> Iterator[Term]:
+    def _of_siblings(self, locations: list[_Location]) -> Iterator[Term]:
         """Yield comparisons of two numbers under the same key."""
-        for a, b in combinations((place for place in places if place.is_number), 2):
+        for a, b in combinations((location for location in locations if location.is_number), 2):
             is_related = (a.table.name, b.table.name) in self._siblings
             if (a.key is b.key and is_related) or not (a.key.free or b.key.free):
                 yield from (t.lt(a.amount, b.amount), t.lt(b.amount, a.amount))
 
-    def _of_ids(self, tables: list[Table], places: list[_Place]) -> Iterator[Term]:
+    def _of_ids(self, tables: list[Table], locations: list[_Location]) -> Iterator[Term]:
         """Yield the facts that a key, or a reference, has an id that `next_id` may still return."""
         for ids in (table for table in tables if table.kind == "ids"):
             for table in tables:
                 yield t.and_(BEFORE.has(table.name, KEY), t.not_(BEFORE.has(ids.name, id_in(KEY))))
-            for place in places:
-                if self._targets.get((place.table.name, place.path)):
-                    yield t.and_(place.has_key, t.not_(BEFORE.has(ids.name, id_in(place.as_key))))
+            for location in locations:
+                if self._targets.get((location.table.name, location.path)):
+                    yield t.and_(
+                        location.has_key, t.not_(BEFORE.has(ids.name, id_in(location.as_key)))
+                    )
 
     def _of_items(self, table: Table) -> Iterator[Term]:
         """Yield the facts that a number in a stored List is not positive."""
@@ -247,13 +254,13 @@ def _leaves(term: Term) -> Iterator[Term]:
         seen.update(one.args)
 
 
-def _both_ways(guard: Term, test: Term) -> Iterator[Term]:
+def _both_polarities(guard: Term, test: Term) -> Iterator[Term]:
     yield from (t.and_(guard, test), t.and_(guard, t.not_(test)))
 
 
 def _orders(guard: Term, a: Term, b: Term) -> Iterator[Term]:
-    yield from _both_ways(guard, t.lt(a, b))
-    yield from _both_ways(guard, t.lt(b, a))
+    yield from _both_polarities(guard, t.lt(a, b))
+    yield from _both_polarities(guard, t.lt(b, a))
 
 
 def _of_row(table: Table, key: Term, types: RowTypes) -> Iterator[Term]:
@@ -262,16 +269,18 @@ def _of_row(table: Table, key: Term, types: RowTypes) -> Iterator[Term]:
         state = t.ite(has, stored_row(types, BEFORE, table, key).atom, t.string(table.states[0]))
         yield from (t.eq(state, t.string(name)) for name in table.states)
     elif table.kind != "ids":
-        yield from _both_ways(TRUE, has)
+        yield from _both_polarities(TRUE, has)
 
 
 def _of_totals(
-    rules: Sequence[Term], places: list[_Place], rows: list[tuple[Table, Term]]
+    rules: Sequence[Term], locations: list[_Location], rows: list[tuple[Table, Term]]
 ) -> Iterator[Term]:
     """Yield the bounds of the rules, tightened by what a table holds in reserve."""
     position = t.variable("row")
     reserves = [t.ite(BEFORE.has(table.name, KEY), ONE, ZERO) for table, key in rows if key is KEY]
-    reserves += (place.amount for place in places if place.is_number and place.key is KEY)
+    reserves += (
+        location.amount for location in locations if location.is_number and location.key is KEY
+    )
     for bound in t.subterms(rules):
         if bound.op == "<=" and bound.free <= {KEY} and _is_about_state(bound):
             for reserve in reserves:
@@ -291,7 +300,7 @@ def _of_conditions(conditions: Sequence[Term]) -> Iterator[Term]:
         if test.op in ("=", "<=") and test.args[0].sort in ("Int", "Real"):
             yield from _orders(_guard(test), *test.args)
         else:
-            yield from _both_ways(_guard(test), test)
+            yield from _both_polarities(_guard(test), test)
 
 
 def _generalized(test: Term) -> Iterator[Term]:

@@ -65,10 +65,14 @@ class ListQueries:
             return v.of_bool(t.not_(one.somewhere(t.not_(one.result.truth))))
         member = t.and_(one.member, one.result.truth)
         found = t.count(one.position, member)
-        kept = v.of_list(found, lambda at: t.substitute(member, one.position, at), items.item)
+        retained = v.of_list(found, lambda at: t.substitute(member, one.position, at), items.item)
         if name == "find":
-            return self._code.ops.item_at(kept, t.ZERO)
-        results = {"filter": kept, "count": v.of_int(found), "any": v.of_bool(t.lt(t.ZERO, found))}
+            return self._code.ops.item_at(retained, t.ZERO)
+        results = {
+            "filter": retained,
+            "count": v.of_int(found),
+            "any": v.of_bool(t.lt(t.ZERO, found)),
+        }
         return results[name]
 
     def sum_by(self, items: Value, name: str, node: n.Node) -> Value:

@@ -248,30 +248,30 @@ class Memory:
         run.fail(unclaimed)
         for machine, applies, current in choices:
             with run.when(applies):
-                self._move(machine, key, current, target, node)
+                self._apply_transition(machine, key, current, target, node)
         fields = {"id": key, "from": source, "to": target}
         return v.of_map({name: v.of_string(atom) for name, atom in fields.items()}, t.number(3))
 
-    def _move(
+    def _apply_transition(
         self, machine: n.Machine, key: Term, source: Term, target: Term, node: n.Node
     ) -> None:
-        run, arrows = self._run, list(_arrows(machine, source, target))
+        run, transitions = self._run, list(_transitions(machine, source, target))
         names = [v.of_string(atom) for atom in (source, target, key)]
-        run.fail(t.not_(t.or_(*(applies for _, applies in arrows))))
-        for arrow, applies in arrows:
-            if arrow.guard is not None:
+        run.fail(t.not_(t.or_(*(applies for _, applies in transitions))))
+        for transition, applies in transitions:
+            if transition.guard is not None:
                 with run.when(applies):
-                    allowed = self._read_only(arrow.guard, names)
+                    allowed = self._read_only(transition.guard, names)
                     run.fail(t.not_(t.and_(allowed.is_(BOOL), allowed.truth)))
         run.write(self._tables.of("machine", machine), key, v.of_string(target), node)
         for (start, end), taken in self._tables.counted(machine).items():
             starts = TRUE if start == "*" else t.eq(source, t.string(start))
             with run.when(t.and_(starts, t.eq(target, t.string(end)))):
                 run.write(taken, key, v.of_int(t.add(counter(run, taken, key), t.ONE)), node)
-        for arrow, applies in arrows:
-            if arrow.effect is not None:
+        for transition, applies in transitions:
+            if transition.effect is not None:
                 with run.when(applies):
-                    self._code.call(self._body(arrow.effect), names, node)
+                    self._code.call(self._body(transition.effect), names, node)
 
     # --- Ids and jobs -----------------------------------------------------------------------------
 
@@ -333,14 +333,16 @@ class Memory:
         return args
 
 
-def _arrows(machine: n.Machine, source: Term, target: Term) -> Iterator[tuple[n.Transition, Term]]:
+def _transitions(
+    machine: n.Machine, source: Term, target: Term
+) -> Iterator[tuple[n.Transition, Term]]:
     """Yield the transitions that may be taken, with the condition that each is the first to fit."""
     earlier = FALSE
-    for arrow in machine.transitions:
-        starts = TRUE if arrow.source == "*" else t.eq(source, t.string(arrow.source))
-        fits = t.and_(starts, t.eq(target, t.string(arrow.target)))
+    for transition in machine.transitions:
+        starts = TRUE if transition.source == "*" else t.eq(source, t.string(transition.source))
+        fits = t.and_(starts, t.eq(target, t.string(transition.target)))
         if fits is not FALSE:
-            yield arrow, t.and_(fits, t.not_(earlier))
+            yield transition, t.and_(fits, t.not_(earlier))
         earlier = t.or_(earlier, fits)
 
 

@@ -28,7 +28,7 @@ from .terms import TRUE, Term
 KEY = t.variable("_id")
 """The variable of every property and lemma. They hold for all its values."""
 
-_ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
+_TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 
 
 @dataclass(eq=False)
@@ -118,8 +118,10 @@ class _MachineProperties:
         for state in _strings(self._wanted.get("at_most_one")):
             if self._with(state):
                 yield Property("at_most_one", f"at most one {state}", partial(self._unique, state))
-        for arrow in _strings(self._wanted.get("once")):
-            if (found := _ARROW.fullmatch(arrow)) and (counts := self._counts(found[1], found[2])):
+        for transition in _strings(self._wanted.get("once")):
+            if (found := _TRANSITION.fullmatch(transition)) and (
+                counts := self._counts(found[1], found[2])
+            ):
                 yield Property("once", f"{found[1]} -> {found[2]} once", partial(_once, counts))
 
     def _with(self, state: str) -> list[Table]:
@@ -151,8 +153,9 @@ class _MachineProperties:
             self._tables.count_transition(machine, source, target)
             for machine in self._machines
             if any(
-                arrow.target == target and (source == "*" or arrow.source in (source, "*"))
-                for arrow in machine.transitions
+                transition.target == target
+                and (source == "*" or transition.source in (source, "*"))
+                for transition in machine.transitions
             )
         ]
 

@@ -38,12 +38,12 @@ def written(below: Layer, guard: Term, key: Term, value: Value | None) -> Layer:
     return read
 
 
-def thinned(below: Layer, stays: Callable[[Term], Term]) -> Layer:
-    """Return the content with only the rows whose key satisfies `stays`."""
+def thinned(below: Layer, survives: Callable[[Term], Term]) -> Layer:
+    """Return the content with only the rows whose key satisfies `survives`."""
 
     def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
         found = below(path, part, sort, at)
-        return t.and_(found, stays(at[0])) if part == HAS else found
+        return t.and_(found, survives(at[0])) if part == HAS else found
 
     return read
 

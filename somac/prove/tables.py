@@ -45,7 +45,11 @@ class Table:
 
 def states_of(machine: n.Machine) -> tuple[str, ...]:
     """Return the states of a machine, starting with the initial one."""
-    named = (state for arrow in machine.transitions for state in (arrow.source, arrow.target))
+    named = (
+        state
+        for transition in machine.transitions
+        for state in (transition.source, transition.target)
+    )
     return tuple(dict.fromkeys((machine.initial, *(state for state in named if state != "*"))))
 
 
@@ -110,8 +114,8 @@ class Tables:
 
     def _add_jobs(self, job: Body) -> None:
         # Keeping a job that a restart has lost only adds behaviours.
-        kept = self._persistent or self.is_clustered
-        table = Table(f"jobs of {job.name}", "jobs", job.cell, kept, consistency_of(job.cell))
+        retained = self._persistent or self.is_clustered
+        table = Table(f"jobs of {job.name}", "jobs", job.cell, retained, consistency_of(job.cell))
         self._add(table, job.root)
         self._add(replace(table, name=f"pending {job.name}", kind="pending"), job.root)
 

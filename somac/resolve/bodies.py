@@ -11,7 +11,7 @@ from ..frontend.program import LIVE_KINDS, handlers_of, sections
 
 RULE_NAMES = ("_id",)
 MACHINE_NAMES = ("_from", "_to", "_id")
-STAY_NAMES = ("_id",)
+TIMEOUT_NAMES = ("_id",)
 INVARIANT_NAMES = ("_slot_len", "_slot_name", "_key")
 
 
@@ -106,31 +106,31 @@ def _timers(cell: n.Cell) -> Iterator[Body]:
     for section in cell.sections:
         if isinstance(section, n.Every | n.After):
             word = "every" if isinstance(section, n.Every) else "after"
-            stays = isinstance(section, n.After) and section.state
-            params = STAY_NAMES if stays else ()
+            is_timeout = isinstance(section, n.After) and section.state
+            params = TIMEOUT_NAMES if is_timeout else ()
             yield Body(cell, word, f"{word} {describe_schedule(section)}", section.body, params)
 
 
 def _transition_bodies(cell: n.Cell) -> Iterator[Body]:
     for machine in sections(cell, n.Machine):
-        for arrow in machine.transitions:
-            if arrow.guard is None and arrow.effect is None:
+        for transition in machine.transitions:
+            if transition.guard is None and transition.effect is None:
                 continue
-            title = f"{arrow.source} -> {arrow.target}"
-            if arrow.guard is not None:
-                yield Body(cell, "guard", f"guard of {title}", arrow.guard, MACHINE_NAMES)
-            if arrow.effect is not None:
-                yield Body(cell, "effect", f"effect of {title}", arrow.effect, MACHINE_NAMES)
+            title = f"{transition.source} -> {transition.target}"
+            if transition.guard is not None:
+                yield Body(cell, "guard", f"guard of {title}", transition.guard, MACHINE_NAMES)
+            if transition.effect is not None:
+                yield Body(cell, "effect", f"effect of {title}", transition.effect, MACHINE_NAMES)
 
 
 def describe_schedule(timer: n.Every | n.After) -> str:
     """Return a short description of a timer's schedule."""
     if isinstance(timer, n.Every) and timer.calendar is not None:
         return calendar_text(timer.calendar)
-    place = f" in {timer.state}" if isinstance(timer, n.After) and timer.state else ""
+    suffix = f" in {timer.state}" if isinstance(timer, n.After) and timer.state else ""
     milliseconds = timer.milliseconds
-    days = 86_400_000 if place else 0  # For compatibility, only state timeouts use "d".
+    days = 86_400_000 if suffix else 0  # For compatibility, only state timeouts use "d".
     for size, unit in ((days, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
         if milliseconds and size and milliseconds % size == 0:
-            return f"{milliseconds // size}{unit}{place}"
-    return f"{milliseconds}ms{place}"
+            return f"{milliseconds // size}{unit}{suffix}"
+    return f"{milliseconds}ms{suffix}"

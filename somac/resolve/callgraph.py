@@ -168,9 +168,11 @@ class CallGraph:
         if state is not None:
             machines = machines_with(machines, state)
         for machine in machines:
-            for arrow in machine.transitions:
-                if state in (None, arrow.target):
-                    yield from (part for part in (arrow.guard, arrow.effect) if part is not None)
+            for transition in machine.transitions:
+                if state in (None, transition.target):
+                    yield from (
+                        part for part in (transition.guard, transition.effect) if part is not None
+                    )
 
     def _invariants(self, body: Body, target: n.Node) -> Sequence[n.Node]:
         """Return the invariants that are checked on a write to the slot `target`."""
@@ -191,4 +193,6 @@ def machines_with(machines: Sequence[n.Machine], state: str) -> tuple[n.Machine,
 
 
 def _names(machine: n.Machine, state: str) -> bool:
-    return any(state in (arrow.source, arrow.target) for arrow in machine.transitions)
+    return any(
+        state in (transition.source, transition.target) for transition in machine.transitions
+    )

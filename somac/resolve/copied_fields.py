@@ -24,13 +24,13 @@ def copied_fields(program: Program, cell: n.Cell, handler: n.Handler) -> set[str
     resolution, body = resolve(program), handler_body(cell, handler)
     whole = n.Name(row.name)
 
-    def written(pairs: list[tuple[str | None, n.Expr]], kept: set[str]) -> set[str]:
+    def written(pairs: list[tuple[str | None, n.Expr]], unchanged: set[str]) -> set[str]:
         for name, value in pairs:
             if name is None:
                 return set()
             is_copy = isinstance(value, n.Field) and (value.target, value.name) == (whole, name)
-            kept = kept | {name} if is_copy else kept - {name}
-        return kept
+            unchanged = unchanged | {name} if is_copy else unchanged - {name}
+        return unchanged
 
     def copied(node: n.Node) -> set[str]:
         if node == whole:

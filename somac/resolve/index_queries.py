@@ -69,7 +69,7 @@ class SlotQuery(Frozen):
         """The columns of the index that serves the query."""
         from somart.model.query import index_columns_for
 
-        return index_columns_for((asked.column, asked.op) for asked in self.conditions)
+        return index_columns_for((query.column, query.op) for query in self.conditions)
 
 
 class TopNQuery(Frozen):
@@ -98,7 +98,7 @@ class TopNQuery(Frozen):
         from somart.model.query import index_columns_for
 
         return index_columns_for(
-            ((asked.column, asked.op) for asked in self.conditions), self.order
+            ((query.column, query.op) for query in self.conditions), self.order
         )
 
 
@@ -116,7 +116,7 @@ class GroupCountQuery(Frozen):
         return (self.column,)
 
 
-Asking = SlotQuery | TopNQuery | GroupCountQuery
+IndexQuery = SlotQuery | TopNQuery | GroupCountQuery
 
 
 class _FilteredScan(NamedTuple):
@@ -133,15 +133,15 @@ class QueryAnalysis:
 
     def __init__(self, resolution: Resolution) -> None:
         self.resolution = resolution
-        self._known: dict[int, tuple[Asking, ...]] = {}
+        self._known: dict[int, tuple[IndexQuery, ...]] = {}
         self._columns: dict[int, dict[Columns, None]] | None = None
 
-    def of(self, body: Body) -> tuple[Asking, ...]:
+    def of(self, body: Body) -> tuple[IndexQuery, ...]:
         """Return the queries of one body."""
         found = self._known.get(id(body.root))
         if found is None:
-            asks = body.cell.kind != "test" and body.kind != "guard" and not body.native
-            found = tuple(QueryFinder(self.resolution, body).find()) if asks else ()
+            is_indexable = body.cell.kind != "test" and body.kind != "guard" and not body.native
+            found = tuple(QueryFinder(self.resolution, body).find()) if is_indexable else ()
             self._known[id(body.root)] = found
         return found
 
@@ -155,8 +155,8 @@ class QueryAnalysis:
         if self._columns is None:
             self._columns = {}
             for body in self.resolution.bodies():
-                for asked in self.of(body):
-                    self._columns.setdefault(id(asked.slot[1]), {})[index_of(asked)] = None
+                for query in self.of(body):
+                    self._columns.setdefault(id(query.slot[1]), {})[index_of(query)] = None
         return tuple(dict.fromkeys((*declared_indexes(slot), *self._columns.get(id(slot), ()))))
 
 
@@ -170,18 +170,18 @@ def declared_indexes(slot: n.Slot) -> tuple[Columns, ...]:
     return tuple(found)
 
 
-def index_of(asked: Asking) -> Columns:
+def index_of(query: IndexQuery) -> Columns:
     """Return the columns of the index that serves a query.
 
     This is a declared index if the query tests all its columns for equality, or else an implicit
     one.
     """
-    if not isinstance(asked, SlotQuery):
-        return asked.columns
+    if not isinstance(query, SlotQuery):
+        return query.columns
     from somart.model.query import best_declared_index
 
     return best_declared_index(
-        [(one.column, one.op) for one in asked.conditions], declared_indexes(asked.slot[1])
+        [(one.column, one.op) for one in query.conditions], declared_indexes(query.slot[1])
     )
 
 
@@ -201,7 +201,7 @@ class QueryFinder:
         self.body = body
         self.scopes: Scopes = resolution.scopes(body)
 
-    def find(self) -> Iterator[Asking]:
+    def find(self) -> Iterator[IndexQuery]:
         nodes = self.resolution.nodes(self.body)
         taken: set[int] = set()
         for name, args, node in calls(nodes):
@@ -211,12 +211,12 @@ class QueryFinder:
             elif name == "agg" and (tally := self._group_count(name, args, node)) is not None:
                 yield tally
             elif name in _FILTERS and id(node) not in taken:
-                question = self._filtered(name, args, node)
-                if question is not None:
-                    yield question
+                filtered = self._filtered(name, args, node)
+                if filtered is not None:
+                    yield filtered
         for node in nodes:
-            if isinstance(node, n.For) and (question := self._loop(node)) is not None:
-                yield question
+            if isinstance(node, n.For) and (filtered := self._loop(node)) is not None:
+                yield filtered
 
     def late(self) -> Iterator[tuple[n.Node, n.Expr]]:
         """Yield each filter that scans all rows only because its indexable condition is not first
@@ -313,7 +313,7 @@ class QueryFinder:
         if found is None:
             return rows, "", False
         texts = [literal_string(arg) for arg in found[1:]]
-        if not texts or len(texts) > 2 or not _is_column(texts[0]) or texts[1:] not in _WAYS:
+        if not texts or len(texts) > 2 or not _is_column(texts[0]) or texts[1:] not in _DIRECTIONS:
             return None, "", False
         return found[0], texts[0] or "", texts[1:] == ["desc"]
 
@@ -329,7 +329,7 @@ class QueryFinder:
         if condition is None or self.scopes.functions[id(test)].copies:
             return None
         conditions, complete = self._conditions(condition, test, slot)
-        states = any(asked.column.startswith(STATE_OF) for asked in conditions)
+        states = any(query.column.startswith(STATE_OF) for query in conditions)
         return _FilteredScan(slot, args[0], test, conditions) if complete and not states else None
 
     def _call(self, node: n.Expr, wanted: str) -> tuple[n.Expr, ...] | None:
@@ -358,10 +358,10 @@ class QueryFinder:
         """Return the leading indexable conditions, and whether they are the whole condition."""
         found: list[ColumnPredicate] = []
         for part in conjuncts(condition):
-            asked = self._condition(part, over, slot)
-            if asked is None:
+            query = self._condition(part, over, slot)
+            if query is None:
                 return tuple(found), False
-            found.append(asked)
+            found.append(query)
         return tuple(found), True
 
     def _condition(
@@ -428,7 +428,7 @@ class QueryFinder:
         return target.builtin.effects in Effect.REPEATABLE
 
 
-_WAYS: tuple[list[str | None], ...] = ([], ["desc"], ["asc"])
+_DIRECTIONS: tuple[list[str | None], ...] = ([], ["desc"], ["asc"])
 _FREE = (
     n.Int | n.Float | n.Str | n.Hole | n.Bool | n.Unit | n.Duration | n.Percent | n.Name | n.Field
     | n.Binary | n.Unary | n.Call | n.ListLit

@@ -131,8 +131,8 @@ def _job_handlers(program: Program) -> Iterator[n.Handler]:
     for cell in program.all_cells:
         handlers = handlers_of(cell)
         for name in (name for name, handler in handlers.items() if OUTSIDE in handler.annotations):
-            told = (f"{name}{ending}" for ending in ("", DONE, FAILED))
-            yield from (handlers[found] for found in told if found in handlers)
+            related = (f"{name}{ending}" for ending in ("", DONE, FAILED))
+            yield from (handlers[found] for found in related if found in handlers)
     for call in job_calls(program):
         if call.failed is not None and call.failed.handler is not None:
             yield call.failed.handler

@@ -56,8 +56,8 @@ class BodyChecker:
         self._check_result(body.root)
 
     def _check_result(self, node: n.Node) -> None:
-        place = f"result of '{self.context.body.name}'"
-        self.context.expect(node, self._result, place, returned=True)
+        label = f"result of '{self.context.body.name}'"
+        self.context.expect(node, self._result, label, returned=True)
 
     def infer(self, node: n.Node) -> Type:
         """Type a node, record the type and return it. A statement has the type of its value."""

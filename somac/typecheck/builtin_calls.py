@@ -143,14 +143,14 @@ def _check_arguments(call: Call, letters: str) -> bool:
     context = call.context
     declared = any(context.type(argument).declared for argument in call.args)
     for at, (letter, argument) in enumerate(zip(letters, call.args, strict=False), 1):
-        place = f"argument {at} of `{call.name}`"
-        found = context.present(argument, place) if letter.islower() else call.type(at - 1)
+        label = f"argument {at} of `{call.name}`"
+        found = context.present(argument, label) if letter.islower() else call.type(at - 1)
         wanted, kinds = _ACCEPTED[letter.lower()]
         if declared and not found.dynamic and any(m.kind not in kinds for m in found.options):
             if found.kind == "Int" and context.resolution.program.edition is None:
                 return False  # many builtins convert an Int, and released programs rely on that
             fix = conversion(found, _RESULTS.get(kinds[0], t.ANY))
-            context.reject(argument, f"{place}: expected {wanted}, got {found}", fix)
+            context.reject(argument, f"{label}: expected {wanted}, got {found}", fix)
             return False
     return True
 
@@ -178,9 +178,9 @@ def _higher_order(call: Call) -> Type:
 def _reduce(call: Call, step: n.Lambda) -> Type:
     """Type `reduce`. A start value that is not a scalar, such as `[]`, says too little."""
     start = call.context.type(call.args[1])
-    kept = start if start.kind in t.SCALARS else t.ANY
-    result, _ = call.context.apply(step, t.shape({"acc": kept, "val": call.item}))
-    return t.join(start, result) if kept is start else t.ANY
+    stable = start if start.kind in t.SCALARS else t.ANY
+    result, _ = call.context.apply(step, t.shape({"acc": stable, "val": call.item}))
+    return t.join(start, result) if stable is start else t.ANY
 
 
 # --- Maps ----------------------------------------------------------------------------------------
@@ -242,8 +242,8 @@ def _without(call: Call) -> Type:
         return base if base.kind == "Map" else t.MAP
     for name, key in zip(names, call.args[1:], strict=True):
         call.context.field(base, name or "", key)
-    kept = {name: field for name, field in known.items() if name not in names}
-    return t.shape(kept, call.node.span, base.name)
+    stable = {name: field for name, field in known.items() if name not in names}
+    return t.shape(stable, call.node.span, base.name)
 
 
 def _merge(call: Call) -> Type:

@@ -78,7 +78,7 @@ class BodyContext:
             self.narrowing.set_present(node)
         return found.present
 
-    def expect(self, node: n.Node, wanted: Type, place: str, returned: bool = False) -> bool:
+    def expect(self, node: n.Node, wanted: Type, label: str, returned: bool = False) -> bool:
         """Report unless the value of `node` fits `wanted`, and return whether it does.
 
         A handler may always return an HTTP response, or an error for `?`.
@@ -91,18 +91,18 @@ class BodyContext:
                 if results.kind != "Never":
                     results = results._replace(absence=found.absence, cause=found.cause)
                 found = results
-            if not self._fits(leaf, found, wanted, place):
+            if not self._fits(leaf, found, wanted, label):
                 return False
         return True
 
-    def _fits(self, node: n.Node, found: Type, wanted: Type, place: str) -> bool:
+    def _fits(self, node: n.Node, found: Type, wanted: Type, label: str) -> bool:
         if isinstance(node, n.ListLit) and wanted.kind == "List":
-            return all(self.expect(item, wanted.element, place) for item in node.items)
+            return all(self.expect(item, wanted.element, label) for item in node.items)
         misfit = self.declarations.misfit(found, wanted)
         if misfit is None:
             return True
         kind, span = ABSENT if misfit.absent else MISMATCH, misfit.origin or node.span
-        message, cause = f"{place}: {misfit.problem}", misfit.absent.cause if misfit.absent else 0
+        message, cause = f"{label}: {misfit.problem}", misfit.absent.cause if misfit.absent else 0
         self.mismatches.append(Mismatch(kind, span, message, misfit.fix, cause))
         self.narrowing.forget(node)
         return False

@@ -172,10 +172,10 @@ class Declarations:
                     yield _inside(f"field '{name}' of '{record}'", found, field)
             elif name != RECORD_MARK:
                 near = nearest(name, fields)
-                meant = f" (did you mean '{near}'?)" if near else ""
+                suggestion = f" (did you mean '{near}'?)" if near else ""
                 fix = f"use a field of {record}: {', '.join(fields)}"
                 misspelled.add(near)
-                yield Misfit(f"'{record}' has no field '{name}'{meant}", fix, field.origin)
+                yield Misfit(f"'{record}' has no field '{name}'{suggestion}", fix, field.origin)
         for name, field in fields.items():
             is_omissible = value.kind == "Shape" and (record, name) in self._omissible
             if (
@@ -187,8 +187,8 @@ class Declarations:
                 yield Misfit(problem, f"add '{name}', of type {field}", value.origin)
 
 
-def _inside(place: str, found: Misfit, field: Type) -> Misfit:
-    return found._replace(problem=f"{place}: {found.problem}", origin=found.origin or field.origin)
+def _inside(label: str, found: Misfit, field: Type) -> Misfit:
+    return found._replace(problem=f"{label}: {found.problem}", origin=found.origin or field.origin)
 
 
 def _different(value: Type, wanted: Type) -> Misfit:

@@ -177,25 +177,25 @@ def _slot_operation(
     return _SLOT_RESULTS.get(operation.name, t.ANY)
 
 
-def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, place: str) -> bool:
+def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, label: str) -> bool:
     if isinstance(key, n.ListLit) and len(key.items) == len(wanted.args):
         parts = map(context.declarations.type, wanted.args)
-        return all(context.expect(*pair, place) for pair in zip(key.items, parts, strict=True))
+        return all(context.expect(*pair, label) for pair in zip(key.items, parts, strict=True))
     found = context.type(key)
     if not isinstance(key, n.ListLit) and (found.dynamic or found.kind in ("List", "Union")):
         return True
-    message = f"{place}: expected {type_text(wanted)}, got `{quoted(key)}`"
+    message = f"{label}: expected {type_text(wanted)}, got `{quoted(key)}`"
     context.reject(key, message, f"write a tuple of {len(wanted.args)} values")
     return False
 
 
 def _check_key(context: BodyContext, slot: n.Slot, key: n.Expr, written: bool) -> bool:
     """Report a key that is a Map, or may be `()` in a write. Other keys are converted."""
-    place = f"key of slot '{slot.name}'"
-    found = context.present(key, place) if written else context.type(key)
+    label = f"key of slot '{slot.name}'"
+    found = context.present(key, label) if written else context.type(key)
     if tuple_key(slot):
-        return _check_tuple_key(context, slot.type.args[0], key, place)
+        return _check_tuple_key(context, slot.type.args[0], key, label)
     if found.kind not in t.MAPS or not found.declared:
         return True
-    context.reject(key, f"{place}: expected a String or a number, got {found}", "use its id")
+    context.reject(key, f"{label}: expected a String or a number, got {found}", "use its id")
     return False

@@ -305,9 +305,9 @@ def check_membership(
             if not found.get(claim):
                 found[claim] = model.refutation(formula, calm)
         if consistency != "strong":
-            walked, story = _others_up_to_date(MembershipSystem(nodes, consistency, 1))
+            walked, counterexample = _others_up_to_date(MembershipSystem(nodes, consistency, 1))
             states += walked
-            found[UP_TO_DATE] = found[UP_TO_DATE] or story
+            found[UP_TO_DATE] = found[UP_TO_DATE] or counterexample
     return states, tuple(MembershipClaim(claim, diagram) for claim, diagram in found.items())
 
 
@@ -319,8 +319,8 @@ def _others_up_to_date(system: MembershipSystem) -> tuple[int, tuple[str, ...]]:
         return [UP_TO_DATE] if any(system.phase(now, k) == DISTRIBUTED for k in lacking) else []
 
     found = explore(system.initial(), system.steps, out_of_date)
-    story = found.broken.get(UP_TO_DATE)
-    return found.states, tuple(diagram(system, story, None)) if story else ()
+    counterexample = found.broken.get(UP_TO_DATE)
+    return found.states, tuple(diagram(system, counterexample, None)) if counterexample else ()
 
 
 class _MembershipModel:
@@ -351,7 +351,7 @@ class _MembershipModel:
         return ProductGraph(
             self.unfolded,
             self.labels,
-            kept=lambda action: action[0] not in FAULTS,
+            retained=lambda action: action[0] not in FAULTS,
         )
 
     def refutation(self, formula: str, calm: bool) -> tuple[str, ...]:
@@ -366,9 +366,9 @@ class _MembershipModel:
             at = starts.find(0) if calm else starts.find(0, 0, 1)
             if at >= 0:
                 stem = self.all.graph.shortest_path(0, at.__eq__) or [at]
-                story = self.unfolded.trace(stem)
+                counterexample = self.unfolded.trace(stem)
                 path, loop = product.counter_example(wanted, at)
-                return tuple(diagram(self.system, story + path[1:], loop))
+                return tuple(diagram(self.system, counterexample + path[1:], loop))
         return ()
 
 

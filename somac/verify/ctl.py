@@ -217,8 +217,12 @@ def _token(found: re.Match[str]) -> tuple[str, str, int]:
             raise FormulaError("unterminated quoted name", offset)
         hint = None
         if other == "=":
-            arrow = found.string.startswith("=>", offset)
-            hint = "implication is `->`" if arrow else "use the bare state name: `AG !cancelled`"
+            is_implication = found.string.startswith("=>", offset)
+            hint = (
+                "implication is `->`"
+                if is_implication
+                else "use the bare state name: `AG !cancelled`"
+            )
         raise FormulaError(f"unexpected character '{other}'", offset, hint)
     if quoted is not None:
         return "quoted", quoted, offset

@@ -93,11 +93,11 @@ def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
     If the rule calls `get_status`, cells with a state machine take precedence.
     """
     names = {node.name for node in walk(rule) if isinstance(node, n.Name)}
-    asks = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
+    reads_state = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
 
     def fit(cell: n.Cell) -> tuple[bool, int]:
-        moves = bool(sections(cell, n.Machine))
-        return asks and moves, len(names & slots_of(cell).keys())
+        sites = bool(sections(cell, n.Machine))
+        return reads_state and sites, len(names & slots_of(cell).keys())
 
     return max(program.live, key=fit, default=None)
 

@@ -50,9 +50,9 @@ class ReportSummary(Frozen):
 def summarize_report(report: VerifyReport) -> ReportSummary:
     """Summarize a report. Declared properties come first, and failures lead each group."""
     blocks = {block.name: block for block in report.blocks}
-    told = {finding.sentence for finding in report.findings}
-    found = [(v, _of_verdict(m, v, told)) for m in report.temporal for v in m.verdicts]
-    others = [finding for _, finding in found if not finding.demand and finding.status != "pass"]
+    reported = {finding.sentence for finding in report.findings}
+    found = [(v, _of_verdict(m, v, reported)) for m in report.temporal for v in m.verdicts]
+    others = [finding for _, finding in found if not finding.prop and finding.status != "pass"]
     # Properties that a replica or its client may not observe, with the sentence that says so.
     unobserved: dict[str, str] = {}
     for survival in report.survivals:
@@ -73,7 +73,7 @@ def summarize_report(report: VerifyReport) -> ReportSummary:
             else finding
         )
         for verdict, finding in found
-        if finding.demand
+        if finding.prop
     ]
     everything = [*declared, *_deduplicate(report.findings), *others]
     return ReportSummary(
@@ -86,17 +86,17 @@ def summarize_report(report: VerifyReport) -> ReportSummary:
 
 def _deduplicate(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Yield the findings, dropping failing calls that repeat an earlier reason."""
-    told = set()
+    reported = set()
     for finding in findings:
         found = _REASON.search(finding.sentence)
         reason = found[0] if found else ""
-        if finding.demand or not reason or reason not in told:
+        if finding.prop or not reason or reason not in reported:
             yield finding
-        told.add(reason)
+        reported.add(reason)
 
 
 def _severity_key(finding: Finding) -> tuple[bool, bool]:
-    return not finding.demand, finding.status != "fail"
+    return not finding.prop, finding.status != "fail"
 
 
 def _is_reported(diagnostic: Diagnostic) -> bool:
@@ -107,7 +107,7 @@ def _of_diagnostic(found: Diagnostic) -> Finding:
     advice = tuple(text for text in (found.hint, found.fix) if text)
     counted = found.severity is Severity.WARNING and found.counted
     text = _PREFIX.sub("", found.message)
-    return Finding("warning", text, place=found.span, steps=advice, counted=counted)
+    return Finding("warning", text, location=found.span, steps=advice, counted=counted)
 
 
 # --- Machines and their properties ----------------------------------------------------------------
@@ -133,13 +133,15 @@ def join_names(names: Iterable[str], word: str = "or") -> str:
 
 def _machine(block: ReportBlock, temporal: TemporalResults) -> str:
     text = f"{block.name}: {len(block.states)} states, initial state '{block.initial}'"
-    return f"{text}; checked as declared, because {temporal.drawn}" if temporal.drawn else text
+    return (
+        f"{text}; checked as declared, because {temporal.declared}" if temporal.declared else text
+    )
 
 
-def describe_property(demand: TemporalProperty, what: str) -> str:
+def describe_property(prop: TemporalProperty, what: str) -> str:
     """Describe a property from soma.toml in English. `what` is the entity noun."""
-    goals = join_names(demand.names)
-    match demand.kind:
+    goals = join_names(prop.names)
+    match prop.kind:
         case "deadlock_free":
             return f"no {what} gets stuck"
         case "eventually":
@@ -149,40 +151,40 @@ def describe_property(demand: TemporalProperty, what: str) -> str:
         case "always":
             return f"every {what} is always {goals}"
         case "after_eventually":
-            return f"after '{demand.start}', {_with_article(what)} is eventually {goals}"
+            return f"after '{prop.start}', {_with_article(what)} is eventually {goals}"
         case "after_never":
-            return f"after '{demand.start}', {_with_article(what)} is never {goals}"
-    return f"{demand.title}: {demand.formula}"
+            return f"after '{prop.start}', {_with_article(what)} is never {goals}"
+    return f"{prop.title}: {prop.formula}"
 
 
-def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, told: set[str]) -> Finding:
-    """Return a verdict as a finding. It keeps a sentence in `told`, and so refers to that one."""
+def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, reported: set[str]) -> Finding:
+    """Return a verdict as a finding. A sentence in `reported` is reused as a cross-reference."""
     what = entity_noun(machine.machine)
-    wanted = describe_property(verdict.demand, what) if verdict.demand is not None else ""
+    wanted = describe_property(verdict.prop, what) if verdict.prop is not None else ""
     status = status_of(verdict)
-    steps = tuple(step.told for step in verdict.steps)
+    steps = tuple(step.description for step in verdict.steps)
     if verdict.loop is not None and steps:
         steps = (*steps, f"repeats forever from '{verdict.steps[verdict.loop].source}'")
-    place = verdict.steps[-1].place if verdict.steps else None
-    if place is None and verdict.demand is not None:
-        place = verdict.demand.place
-    sentence = verdict.message if verdict.message in told else _sentence(verdict, what)
-    return Finding(status, sentence, wanted, place, steps, verdict=verdict_of(verdict))
+    location = verdict.steps[-1].location if verdict.steps else None
+    if location is None and verdict.prop is not None:
+        location = verdict.prop.location
+    sentence = verdict.message if verdict.message in reported else _sentence(verdict, what)
+    return Finding(status, sentence, wanted, location, steps, verdict=verdict_of(verdict))
 
 
 def _sentence(verdict: PropertyVerdict, what: str) -> str:
     """Describe a verdict: for a violation, what happens instead."""
     if verdict.passed:
-        stuck = verdict.property == "deadlock_free" and verdict.doubtful
+        stuck = verdict.property == "deadlock_free" and verdict.inconclusive
         return (
             f"{_with_article(what)} can get stuck: {verdict.message}" if stuck else verdict.message
         )
     path = verdict.counter_example
-    if verdict.demand is None or not path:
+    if verdict.prop is None or not path:
         return verdict.message
     if verdict.message.startswith("holds on one node"):
         return f"{verdict.message}: {' → '.join(path)}"
-    if verdict.demand.kind == "deadlock_free":
+    if verdict.prop.kind == "deadlock_free":
         return f"{_with_article(what)} gets stuck in '{path[-1]}': no transition leaves this state"
     if verdict.loop is not None:
         return f"{_with_article(what)} can loop forever: {' → '.join(path)}"
@@ -205,30 +207,30 @@ def _of_lines(
         if kind in _SILENT:
             continue
         checks = [check for check, _ in group]
-        abouts = [check.about for check in checks if check.about is not None]
+        subjects = [check.about for check in checks if check.about is not None]
         sentence = _PREFIX.sub("", checks[0].message)
         if kind in SENTENCES:
-            sentence = SENTENCES[kind](entity_noun(machine), abouts)
-        place = abouts[0].place if abouts else None
+            sentence = SENTENCES[kind](entity_noun(machine), subjects)
+        location = subjects[0].location if subjects else None
         steps = []
         for check, diagram in group:
             text = _PREFIX.sub("", check.message)
             steps += [text] if text != sentence else []
             steps += [f"  {' → '.join(check.trace)}"] if check.trace else []
             steps += [f"  {line}" for line in diagram]
-        yield kind, Finding(checks[0].status, sentence, "", place, tuple(steps))
+        yield kind, Finding(checks[0].status, sentence, "", location, tuple(steps))
 
 
-def _names(abouts: Iterable[CheckSubject]) -> list[str]:
-    return list(dict.fromkeys(name for about in abouts for name in about.names))
+def _names(subjects: Iterable[CheckSubject]) -> list[str]:
+    return list(dict.fromkeys(name for about in subjects for name in about.names))
 
 
-def _states(abouts: Iterable[CheckSubject]) -> str:
-    return join_names((f"'{name}'" for name in _names(abouts)), "or")
+def _states(subjects: Iterable[CheckSubject]) -> str:
+    return join_names((f"'{name}'" for name in _names(subjects)), "or")
 
 
-def _twice(what: str, abouts: Sequence[CheckSubject]) -> str:
-    first, *others = map(_code, _names(abouts))
+def _twice(what: str, subjects: Sequence[CheckSubject]) -> str:
+    first, *others = map(_code, _names(subjects))
     also = f" (also {', '.join(others)})" if others else ""
     return f"two nodes can both run {first} for one {what}{also}"
 
@@ -237,17 +239,19 @@ def _code(name: str) -> str:
     return f"`{name}`" if " " not in name or name.startswith(("after ", "every ")) else name
 
 
-def _lost(what: str, abouts: Sequence[CheckSubject]) -> str:
-    loser, winner, undone, kept = abouts[0].names
+def _lost(what: str, subjects: Sequence[CheckSubject]) -> str:
+    loser, winner, undone, retained = subjects[0].names
     first = f"`{loser}`" if loser else f"a transition to '{undone}'"
-    other = f"`{winner}`" if winner else f"one to '{kept}'"
+    other = f"`{winner}`" if winner else f"one to '{retained}'"
     return f"{first} can succeed and then be undone by {other} on another node"
 
 
-def _unused(what: str, abouts: Sequence[CheckSubject]) -> str:
-    if len(abouts) == 1:
-        return f"no handler performs the transition {abouts[0].names[0]} for {_with_article(what)}"
-    return f"{len(abouts)} transitions are unused: {join_names(_names(abouts), 'and')}"
+def _unused(what: str, subjects: Sequence[CheckSubject]) -> str:
+    if len(subjects) == 1:
+        return (
+            f"no handler performs the transition {subjects[0].names[0]} for {_with_article(what)}"
+        )
+    return f"{len(subjects)} transitions are unused: {join_names(_names(subjects), 'and')}"
 
 
 SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
@@ -307,7 +311,7 @@ def _passed_summary(report: VerifyReport) -> Iterator[str]:
     checks = [*report.checks, *(c for s in report.survivals for c, _ in s.checks)]
     bad = {check.about.kind for check in checks if check.about and check.status != "pass"}
     kinds = [check.about.kind for check in checks if check.about and check.status == "pass"]
-    if any(v.demand is not None and v.demand.kind == "deadlock_free" for v in report.verdicts):
+    if any(v.prop is not None and v.prop.kind == "deadlock_free" for v in report.verdicts):
         bad.add(STUCK)  # Already reported as a property.
     yield from dict.fromkeys(kind for kind in kinds if kind not in bad)
     if report.survivals and all(

@@ -15,11 +15,11 @@ ENFORCED = "enforced"
 class Finding(Frozen):
     """The result for a declared property, or a possible problem. All strings are plain text.
 
-    `status` is "pass", "warning" or "fail". `demand` describes the user's property, and is empty
+    `status` is "pass", "warning" or "fail". `prop` describes the user's property, and is empty
     for a built-in check. A finding that did not pass is numbered in the summary and shown with its
-    `sentence` and the source line at `place`. A property that passed is listed with its `extent`,
-    which gives the coverage of a bounded search. `steps` explain the counterexample, and `calls`
-    are the shell commands that reproduce it.
+    `sentence` and the source line at `location`. A property that passed is listed with its
+    `extent`, which gives the coverage of a bounded search. `steps` explain the counterexample, and
+    `calls` are the shell commands that reproduce it.
 
     A warning that casts no doubt on this program is not `counted`, so `--strict` accepts it. If
     data blocks an entity, `stuck` names the machine and the state.
@@ -31,8 +31,8 @@ class Finding(Frozen):
 
     status: str
     sentence: str
-    demand: str = ""
-    place: Span | None = None
+    prop: str = ""
+    location: Span | None = None
     steps: tuple[str, ...] = ()
     calls: tuple[str, ...] = ()
     counted: bool = True
@@ -44,7 +44,7 @@ class Finding(Frozen):
     remarks: tuple[tuple[str, str], ...] = ()
 
     @property
-    def refused(self) -> bool:
+    def fails_strict(self) -> bool:
         """Whether `--strict` rejects the program because of this finding."""
         return self.status == "fail" or (self.status == "warning" and self.counted)
 
@@ -53,8 +53,8 @@ def finding_lines(findings: Sequence[Finding], marks: dict[str, str]) -> list[st
     """Return the "Rules" section of the detailed report, with each finding in full."""
     lines = ["", "  Rules:"] if findings else []
     for found in findings:
-        lines.append(f"  {marks[found.status]} {found.demand or found.sentence}")
-        lines[-1] += f" — {found.sentence}" if found.demand else ""
+        lines.append(f"  {marks[found.status]} {found.prop or found.sentence}")
+        lines[-1] += f" — {found.sentence}" if found.prop else ""
         remarks = list(found.remarks)
         if found.verdict and found.status == "pass":
             lines[-1] += f" ({found.verdict})"

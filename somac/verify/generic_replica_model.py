@@ -44,14 +44,14 @@ AMISS = "amiss"
 
 def merge_results(memory: ModelCache, setting: ModelBounds, causal: bool, histories: bool) -> Any:
     """Return the cached result of `explore_merge_system`."""
-    question = ["merging", causal, setting, histories]
-    return memory.recall(question, lambda: explore_merge_system(setting, causal, histories))
+    cache_key = ["merging", causal, setting, histories]
+    return memory.recall(cache_key, lambda: explore_merge_system(setting, causal, histories))
 
 
 def log_results(memory: ModelCache, setting: ModelBounds, histories: bool) -> Any:
     """Return the cached result of `explore_log_system`."""
-    question = ["logging", setting, histories]
-    return memory.recall(question, lambda: explore_log_system(setting, histories))
+    cache_key = ["logging", setting, histories]
+    return memory.recall(cache_key, lambda: explore_log_system(setting, histories))
 
 
 class _FreeObserver(HistoryObserver):
@@ -92,31 +92,31 @@ class FreeMergeSystem(MergeSystem):
         steps = [(last.source, last.target, w.source, w.target) for w in before[1:]]
         return tuple(
             ("again", *step)
-            for place, step in enumerate(steps, start=1)
-            if not last.seen >> place & 1
+            for position, step in enumerate(steps, start=1)
+            if not last.seen >> position & 1
         )
 
     def _possible(self, mine: int, at: int, seen: int) -> Iterator[tuple[Action, int, int]]:
-        shown, place = self.table[mine], seen.bit_length() - 1
+        shown, position = self.table[mine], seen.bit_length() - 1
         for clock in CLOCKS:
             write = AcknowledgedWrite(
-                at, shown.target, place, tick(shown.stamp, clock, str(at + 1)), seen
+                at, shown.target, position, tick(shown.stamp, clock, str(at + 1)), seen
             )
-            yield ("acknowledges", at, shown.target, place), self.number(write), place
+            yield ("acknowledges", at, shown.target, position), self.number(write), position
 
     def _reads(self, now: Merging, found: list[tuple[Action, Merging]]) -> None:
         """Add the client's reads, each recording what the client saw before.
 
         If one state fills two places, a read may turn out to change nothing.
         """
-        writes, shown, heard, started, down, cut, (saw, token, watching), _ = now
+        writes, shown, received, started, down, cut, (saw, token, watching), _ = now
         for at in range(self.replicas):
-            if at != down and self._can_serve(writes, heard[at], token):
+            if at != down and self._can_serve(writes, received[at], token):
                 after = self.table[writes[shown[at]]].target
-                seen = heard[at] | token if self.causal else 1
+                seen = received[at] | token if self.causal else 1
                 client = (after, seen, watching | self.observer.starts(after))
                 read: Finding = ("read", saw, after, token, watching)
-                state = (writes, shown, heard, started, down, cut, client, (read,))
+                state = (writes, shown, received, started, down, cut, client, (read,))
                 found.append((("reads", at, after), state))
 
 
@@ -134,8 +134,8 @@ def explore_merge_system(setting: ModelBounds, causal: bool, histories: bool) ->
     groups: dict[Any, set[Any]] = {}
     firsts: dict[tuple[int, ...], dict[Finding, list[Any]]] = {}
     for number, state in enumerate(queue):  # The queue grows during iteration.
-        writes, shown, heard, started, down, cut, client, wrong = state
-        groups.setdefault((writes, shown, heard, down, cut), set()).add((started, client, wrong))
+        writes, shown, received, started, down, cut, client, wrong = state
+        groups.setdefault((writes, shown, received, down, cut), set()).add((started, client, wrong))
         script = tuple(system.table[write].source for write in writes[1:])
         first = firsts.setdefault(script, {})
         noted = (*system.breaks(state), *system.repeats(state))
@@ -167,16 +167,16 @@ def _choices_to(
     The index is that among the enabled steps; for a write it is that of the first clock reading.
     Other steps have 0 for the place and the reading.
     """
-    way = []
+    path = []
     while (came := found[queue[number]])[0] >= 0:
         before, index = came
         grown = len(queue[number][0]) - len(queue[before][0])
-        place = len(queue[before][0]) if grown else 0
+        position = len(queue[before][0]) if grown else 0
         steps = system.steps(queue[before])
         first = next(k for k, step in enumerate(steps) if step[0] == steps[index][0])
-        way.append((first, place, index - first) if grown else (index, 0, 0))
+        path.append((first, position, index - first) if grown else (index, 0, 0))
         number = before
-    return way[::-1]
+    return path[::-1]
 
 
 class FreeLogSystem(LogSystem):
@@ -197,12 +197,12 @@ class FreeLogSystem(LogSystem):
         agreed, log, underway, made, applied, started, down, behind, cut, client, _ = now
         if made >= self.setting.transitions or (at >= self.beginners and not made):
             return
-        place = applied[at]
-        known = sum(sent.node == at and sent.revision == place for sent in underway)
-        new = Proposal(at, place, -known if known else place + 1, place)
+        position = applied[at]
+        known = sum(sent.node == at and sent.revision == position for sent in underway)
+        new = Proposal(at, position, -known if known else position + 1, position)
         for sent in [underway] * bool(known) + [tuple(sorted((*underway, new)))]:
             after = (agreed, log, sent, made + 1, applied, started, down, behind, cut, client, ())
-            found.append((("proposes", at, place), after))
+            found.append((("proposes", at, position), after))
 
 
 def explore_log_system(setting: ModelBounds, histories: bool) -> list[Any] | None:
@@ -227,6 +227,8 @@ def explore_log_system(setting: ModelBounds, histories: bool) -> list[Any] | Non
     for (_, log, underway, *_), variants in groups.items():
         made = Counter((sent.revision, sent.node) for sent in underway)
         taken = {(sent.revision, sent.node) for sent in log}
-        choices = sorted((place, n, (place, node) in taken) for (place, node), n in made.items())
+        choices = sorted(
+            (position, n, (position, node) in taken) for (position, node), n in made.items()
+        )
         counted[len(log), tuple(choices), tuple(sorted(variants))] += 1
     return [[number, *kind] for kind, number in counted.items()]

@@ -23,25 +23,25 @@ from .kripke import Kripke, members
 from .machine_owner import MachineOwner
 from .state_graph import MachineGraph
 from .trace_steps import edges_taken
-from .transition_calls import THE_ARROW, TransitionCall
+from .transition_calls import THE_TRANSITION, TransitionCall
 
 
 @dataclass(eq=False, repr=False)
 class EffectiveMachine:
-    """A state machine as declared (`drawn`) and as checked (`judged`).
+    """A state machine as declared (`declared`) and as checked (`checked`).
 
-    `reason` says why the two are the same. It is empty if `judged` has only the transitions that
-    handlers take. `moved` says whether anything drives the machine at all. `graph` is `judged` plus
-    the transient states, which come after the machine's own. In the states `stays`, an instance is
-    stuck because no job advances it; `remarks` say why (see `job_liveness`).
+    `reason` says why the two are the same. It is empty if `checked` has only the transitions that
+    handlers take. `moved` says whether anything drives the machine at all. `graph` is `checked`
+    plus the transient states, which come after the machine's own. In the states `stalled`, an
+    instance is stuck because no job advances it; `remarks` say why (see `job_liveness`).
     """
 
-    drawn: MachineGraph
-    judged: MachineGraph
+    declared: MachineGraph
+    checked: MachineGraph
     graph: Kripke
     reason: str = ""
     moved: bool = True
-    stays: frozenset[int] = frozenset()
+    stalled: frozenset[int] = frozenset()
     remarks: tuple[Diagnostic, ...] = ()
 
     @cached_property
@@ -51,10 +51,10 @@ class EffectiveMachine:
         These are the `final` states or, without `final`, the sinks that have no declared transition
         of their own. `* -> x` does not count, because it stands for "any unfinished state".
         """
-        if self.drawn.final is not None:
-            index = self.judged.graph.index
-            return [index[name] for name in self.drawn.final if name in index]
-        left = self._states_with_edges | self.stays
+        if self.declared.final is not None:
+            index = self.checked.graph.index
+            return [index[name] for name in self.declared.final if name in index]
+        left = self._states_with_edges | self.stalled
         return [state for state in self._sinks if state not in left]
 
     @cached_property
@@ -76,92 +76,92 @@ class EffectiveMachine:
 
     @cached_property
     def _states_with_edges(self) -> set[int]:
-        return {edge.source for edge in self.drawn.edges if edge.arrow.source != "*"}
+        return {edge.source for edge in self.declared.edges if edge.transition.source != "*"}
 
 
-def effective_machine(driver: MachineOwner, life: MachineGraph) -> EffectiveMachine:
+def effective_machine(driver: MachineOwner, fsm: MachineGraph) -> EffectiveMachine:
     """Restrict a machine to the transitions of reachable handlers, timers, effects and guards."""
-    moves = [move for _, found in driver.reachable_transitions_of(life.name) for move in found]
-    if not moves:
-        idle = driver.transitions_of(life.name)  # Those of private handlers that are never called.
+    sites = [site for _, found in driver.reachable_transitions_of(fsm.name) for site in found]
+    if not sites:
+        idle = driver.transitions_of(fsm.name)  # Those of private handlers that are never called.
         reason = (
             "no reachable handler performs its transitions"
             if idle
             else "no handler performs its transitions"
         )
-        return EffectiveMachine(life, life, life.graph, reason, moved=False)
-    computed = next((move for move in moves if move.target is None), None)
+        return EffectiveMachine(fsm, fsm, fsm.graph, reason, moved=False)
+    computed = next((site for site in sites if site.target is None), None)
     if computed is not None:
         reason = f"`{computed.body.name}` computes its target state"
-        return EffectiveMachine(life, life, life.graph, reason)
-    moves = _feasible_transitions(moves, life)
-    judged = MachineGraph(
-        life.machine, life.final, {e for m in moves for e in edges_taken(m, life)}
-    )
-    awaited = JobProgress(driver.program, driver.running, judged, moves)
-    graph, stays = awaited.graph_with_stuck_states(_RunGraphBuilder(judged, moves).graph())
-    return EffectiveMachine(life, judged, graph, stays=stays, remarks=tuple(awaited.remarks))
+        return EffectiveMachine(fsm, fsm, fsm.graph, reason)
+    sites = _feasible_transitions(sites, fsm)
+    checked = MachineGraph(fsm.machine, fsm.final, {e for m in sites for e in edges_taken(m, fsm)})
+    awaited = JobProgress(driver.program, driver.running, checked, sites)
+    graph, stalled = awaited.graph_with_stuck_states(_RunGraphBuilder(checked, sites).graph())
+    return EffectiveMachine(fsm, checked, graph, stalled=stalled, remarks=tuple(awaited.remarks))
 
 
-def _feasible_transitions(moves: list[TransitionCall], life: MachineGraph) -> list[TransitionCall]:
-    """Return `moves` without those that only follow calls that always fail."""
+def _feasible_transitions(sites: list[TransitionCall], fsm: MachineGraph) -> list[TransitionCall]:
+    """Return `sites` without those that only follow calls that always fail."""
     while True:
-        works = {(id(m.body.root), m.number) for m in moves if edges_taken(m, life)}
-        kept = [
-            move
-            for move in moves
-            if not move.follows
-            or THE_ARROW in move.follows
-            or any((id(move.body.root), number) in works for number in move.follows)
+        works = {(id(m.body.root), m.number) for m in sites if edges_taken(m, fsm)}
+        retained = [
+            site
+            for site in sites
+            if not site.follows
+            or THE_TRANSITION in site.follows
+            or any((id(site.body.root), number) in works for number in site.follows)
         ]
-        if len(kept) == len(moves):
-            return moves
-        moves = kept
+        if len(retained) == len(sites):
+            return sites
+        sites = retained
 
 
 class _RunGraphBuilder:
     """Builder of the graph that accounts for consecutive `transition` calls in one run."""
 
-    def __init__(self, life: MachineGraph, moves: Sequence[TransitionCall]) -> None:
-        self.life = life
-        self.moves = moves
+    def __init__(self, fsm: MachineGraph, sites: Sequence[TransitionCall]) -> None:
+        self.fsm = fsm
+        self.sites = sites
         # Keyed by the id of a call or an effect.
         self.followers: dict[int, list[TransitionCall]] = {}
         self.last: set[int] = set()  # Keys of `followers` that nothing follows in some runs.
-        calls = {(id(move.body.root), move.number): id(move) for move in moves}
-        for move in moves:
-            block = id(move.body.root)
-            for number in move.follows:
-                key = block if number == THE_ARROW else calls.get((block, number))
+        calls = {(id(site.body.root), site.number): id(site) for site in sites}
+        for site in sites:
+            block = id(site.body.root)
+            for number in site.follows:
+                key = block if number == THE_TRANSITION else calls.get((block, number))
                 if key is None:
                     continue  # That call always fails.
-                self.followers.setdefault(key, []).append(move)
-                if number in move.last:
+                self.followers.setdefault(key, []).append(site)
+                if number in site.last:
                     self.last.add(key)
-        self.states = list(range(len(life.names)))  # The machine state of each node.
-        self.successors: list[list[int]] = [[] for _ in life.names]
+        self.states = list(range(len(fsm.names)))  # The machine state of each node.
+        self.successors: list[list[int]] = [[] for _ in fsm.names]
         self.passed: dict[tuple[int, int], int] = {}  # The nodes of transient states.
 
     def graph(self) -> Kripke:
         """Return the graph. It is the machine's own if no state has to be split."""
-        life = self.life
+        fsm = self.fsm
         self.twofold = self._split_states() if self.followers else set()
         if not self.twofold:
-            return life.graph
-        for move in self.moves:
-            for source, target in edges_taken(move, life):
-                if not move.follows or source not in self.twofold:
-                    self.step(source, target, source, move)
+            return fsm.graph
+        for site in self.sites:
+            for source, target in edges_taken(site, fsm):
+                if not site.follows or source not in self.twofold:
+                    self.step(source, target, source, site)
         self.undo()
-        for state in life.loops:
+        for state in fsm.loops:
             if self.successors[state] == [state]:  # Only a self-loop, so an instance rests here.
                 self.successors[state] = []
         for node, targets in enumerate(self.successors):  # Search in declaration order.
-            drawn = {state: at for at, state in enumerate(life.graph.successors[self.states[node]])}
-            targets.sort(key=lambda target: drawn.get(self.states[target], -1))
-        rests = [life.graph.index[name] for name in life.final or () if name in life.graph.index]
-        names = [life.names[state] for state in self.states]
-        return Kripke(names, self.successors, life.graph.initial, rests)
+            declared = {
+                state: at for at, state in enumerate(fsm.graph.successors[self.states[node]])
+            }
+            targets.sort(key=lambda target: declared.get(self.states[target], -1))
+        finals = [fsm.graph.index[name] for name in fsm.final or () if name in fsm.graph.index]
+        names = [fsm.names[state] for state in self.states]
+        return Kripke(names, self.successors, fsm.graph.initial, finals)
 
     def _split_states(self) -> set[int]:
         """Return the states to split into a resting and a transient node.
@@ -169,14 +169,14 @@ class _RunGraphBuilder:
         These are the states where an instance can rest but that have exits available only mid-run,
         and the states where a run fails because its next transition is not declared.
         """
-        free = {e for move in self.moves if not move.follows for e in edges_taken(move, self.life)}
-        tied = {e for move in self.moves if move.follows for e in edges_taken(move, self.life)}
+        free = {e for site in self.sites if not site.follows for e in edges_taken(site, self.fsm)}
+        tied = {e for site in self.sites if site.follows for e in edges_taken(site, self.fsm)}
         staying, vain = set(), set()
-        for move in self.moves:
-            for source, target in edges_taken(move, self.life):
+        for site in self.sites:
+            for source, target in edges_taken(site, self.fsm):
                 sure = [
                     found
-                    for key, found in self.after(move, source, target)
+                    for key, found in self.after(site, source, target)
                     if found and key not in self.last
                 ]
                 if not sure:
@@ -185,28 +185,28 @@ class _RunGraphBuilder:
                     vain.add(target)
         return staying & {source for source, _ in tied - free} | vain
 
-    def leave(self, state: int, moves: Iterable[TransitionCall]) -> bool:
-        """Return whether one of `moves` can take a declared transition out of `state`."""
-        return any(state == edge[0] for move in moves for edge in edges_taken(move, self.life))
+    def leave(self, state: int, sites: Iterable[TransitionCall]) -> bool:
+        """Return whether one of `sites` can take a declared transition out of `state`."""
+        return any(state == edge[0] for site in sites for edge in edges_taken(site, self.fsm))
 
     def after(
-        self, move: TransitionCall, source: int, target: int
+        self, site: TransitionCall, source: int, target: int
     ) -> Iterator[tuple[int, list[TransitionCall]]]:
         """Yield the calls that follow a transition, in its handler and in its effect."""
-        yield id(move), self.followers.get(id(move), [])
-        arrow = self.life.arrows.get((source, target))
-        if arrow is not None and arrow.effect is not None:
-            yield id(arrow.effect), self.followers.get(id(arrow.effect), [])
+        yield id(site), self.followers.get(id(site), [])
+        transition = self.fsm.transitions.get((source, target))
+        if transition is not None and transition.effect is not None:
+            yield id(transition.effect), self.followers.get(id(transition.effect), [])
 
-    def step(self, source: int, target: int, node: int, move: TransitionCall) -> None:
-        """Add the edges for `move` taking `source -> target`, starting at `node`."""
-        stays = True
+    def step(self, source: int, target: int, node: int, site: TransitionCall) -> None:
+        """Add the edges for `site` taking `source -> target`, starting at `node`."""
+        stalled = True
         if target in self.twofold:
-            for key, followers in self.after(move, source, target):
+            for key, followers in self.after(site, source, target):
                 if followers:
-                    stays = stays and key in self.last
+                    stalled = stalled and key in self.last
                     self.successors[node].append(self.passing(key, target, followers))
-        if stays:
+        if stalled:
             self.successors[node].append(target)
 
     def passing(self, key: int, state: int, followers: Iterable[TransitionCall]) -> int:
@@ -216,10 +216,10 @@ class _RunGraphBuilder:
             node = self.passed[key, state] = len(self.states)
             self.states.append(state)
             self.successors.append([])
-            for move in followers:
-                for source, target in edges_taken(move, self.life):
+            for site in followers:
+                for source, target in edges_taken(site, self.fsm):
                     if source == state:
-                        self.step(source, target, node, move)
+                        self.step(source, target, node, site)
         return node
 
     def undo(self) -> None:

@@ -38,12 +38,12 @@ class JobProgress:
         self,
         program: Program,
         running: Reachability,
-        life: MachineGraph,
-        moves: Sequence[TransitionCall],
+        fsm: MachineGraph,
+        sites: Sequence[TransitionCall],
     ) -> None:
         self.running = running
-        self.life = life
-        self.moves = moves
+        self.fsm = fsm
+        self.sites = sites
         self.calls = {id(c.node): c for c in job_calls(program) if c.callee and not c.cancels}
         self.graph = call_graph(program)
         self.remarks: list[Diagnostic] = []
@@ -54,36 +54,36 @@ class JobProgress:
         if not waiting:
             return graph, frozenset()
         names, successors = list(graph.names), [list(t) for t in graph.successors]
-        stays: set[int] = set()
+        stalled: set[int] = set()
         for state in waiting:
             if state == graph.initial:
-                self._add_diagnostic(state, self.life.machine, "no job is enqueued in this state")
+                self._add_diagnostic(state, self.fsm.machine, "no job is enqueued in this state")
                 successors[state] = []
-                stays.add(state)
+                stalled.add(state)
                 continue
             sources = [s for s, t in enumerate(graph.successors) if state in t and s != state]
             left = [s for s in sources if self._may_be_stuck(graph, s, state)]
             if left:
-                stays.add(len(names))
+                stalled.add(len(names))
                 for source in left:
                     successors[source].append(len(names))
                 names.append(graph.names[state])
                 successors.append([])
-        rests = [s for s in members(graph.ends) if graph.successors[s]]
-        return Kripke(names, successors, graph.initial, rests), frozenset(stays)
+        finals = [s for s in members(graph.ends) if graph.successors[s]]
+        return Kripke(names, successors, graph.initial, finals), frozenset(stalled)
 
     def _waiting(self, graph: Kripke) -> list[int]:
         """Return the states that only a job can leave and in which no such job is enqueued."""
         free = {
             source
-            for move in self.moves
-            if self.running.runs_without_job(move.body.root)
-            for source, target in edges_taken(move, self.life)
+            for site in self.sites
+            if self.running.runs_without_job(site.body.root)
+            for source, target in edges_taken(site, self.fsm)
             if source != target
         }
         return [
             state
-            for state in range(len(self.life.names))
+            for state in range(len(self.fsm.names))
             if graph.reachable[state]
             and graph.successors[state]
             and not graph.ends[state]
@@ -93,7 +93,7 @@ class JobProgress:
 
     def _is_enqueued_in(self, call: JobCall, state: int) -> bool:
         """Return whether `call` can enqueue an advancing job for an instance already in `state`."""
-        moving = {id(move.body.root) for move in self.moves}
+        moving = {id(site.body.root) for site in self.sites}
         runs = self.running.runs_without_job(call.caller.root)
         return runs and id(call.caller.root) not in moving and not self._stuck_reason(call, state)
 
@@ -101,26 +101,26 @@ class JobProgress:
 
     def _may_be_stuck(self, graph: Kripke, source: int, state: int) -> bool:
         """Return whether `state` can be entered from `source` without a job that advances it."""
-        start = self.life.graph.index[graph.names[source]]
-        moves = [m for m in self.moves if (start, state) in edges_taken(m, self.life)]
-        arrow = self.life.arrows.get((start, state))
+        start = self.fsm.graph.index[graph.names[source]]
+        sites = [m for m in self.sites if (start, state) in edges_taken(m, self.fsm)]
+        transition = self.fsm.transitions.get((start, state))
         if (
-            arrow is not None
-            and arrow.effect is not None
-            and self._always_enqueues(arrow.effect, state)
+            transition is not None
+            and transition.effect is not None
+            and self._always_enqueues(transition.effect, state)
         ):
             return False
         left = [
-            move
-            for move in moves
-            if not self._has_advancing_job(move.body, move.call, state, set())
+            site
+            for site in sites
+            if not self._has_advancing_job(site.body, site.call, state, set())
         ]
-        for move in left:
-            self._add_diagnostic(state, move, self._reason(move.body, state))
+        for site in left:
+            self._add_diagnostic(state, site, self._reason(site.body, state))
         return bool(left)
 
-    def _has_advancing_job(self, body: Body, place: Span, state: int, seen: set[int]) -> bool:
-        """Return whether a job that leaves `state` is enqueued with the code at `place`.
+    def _has_advancing_job(self, body: Body, location: Span, state: int, seen: set[int]) -> bool:
+        """Return whether a job that leaves `state` is enqueued with the code at `location`.
 
         It may be enqueued by an enclosing block or, for a private handler, by all its callers.
         """
@@ -128,7 +128,7 @@ class JobProgress:
             return False
         seen.add(id(body.root))
         for block in walk(body.root):
-            around = isinstance(block, n.Block) and any(p.span == place for p in walk(block))
+            around = isinstance(block, n.Block) and any(p.span == location for p in walk(block))
             if around and self._always_enqueues(block, state):
                 return True
         steps = self.graph.callers(body)
@@ -181,15 +181,15 @@ class JobProgress:
     def _always_advances(self, body: Body, state: int) -> bool:
         """Return whether `body` always moves an instance out of `state`."""
         moved = {
-            (id(move.body.root), move.call)
-            for move in self.moves
-            if any(source == state != target for source, target in edges_taken(move, self.life))
+            (id(site.body.root), site.call)
+            for site in self.sites
+            if any(source == state != target for source, target in edges_taken(site, self.fsm))
         }
 
-        def leads(found: n.Node) -> bool:
+        def advances(found: n.Node) -> bool:
             return any(found.span == call for _, call in moved)
 
-        return self._always_runs(body.root, leads, body, set())
+        return self._always_runs(body.root, advances, body, set())
 
     def _always_runs(self, node: n.Node, wanted: Wanted, body: Body | None, seen: set[int]) -> bool:
         """Return whether every successful run of `node` runs a node that satisfies `wanted`."""
@@ -240,7 +240,7 @@ class JobProgress:
 
     def _add_diagnostic(self, state: int, where: TransitionCall | n.Node, reason: str) -> None:
         span = where.call if isinstance(where, TransitionCall) else where.span
-        text = f"an instance may remain in '{self.life.names[state]}' forever: {reason}"
+        text = f"an instance may remain in '{self.fsm.names[state]}' forever: {reason}"
         found = Diagnostic("N285", Severity.NOTE, text, span, counted=False)
         if found not in self.remarks:
             self.remarks.append(found)

@@ -41,7 +41,7 @@ def json_report(report: VerifyReport) -> str:
             {
                 "state_machine": machine.machine,
                 "properties": [_verdict(verdict) for verdict in machine.verdicts],
-                **({"drawn": machine.drawn} if machine.drawn else {}),
+                **({"drawn": machine.declared} if machine.declared else {}),
             }
             for machine in report.temporal
         ],
@@ -68,8 +68,8 @@ def summary(report: VerifyReport) -> Data:
     `mistakes` lists errors in the manifest; if there are any, nothing was verified.
     """
     wrong = [d.message for d in report.diagnostics if d.severity is Severity.ERROR]
-    doubtful = [d for d in report.diagnostics if d.severity is Severity.WARNING]
-    verdicts = Counter(verdict_of(one) for one in report.verdicts if one.demand is not None)
+    inconclusive = [d for d in report.diagnostics if d.severity is Severity.WARNING]
+    verdicts = Counter(verdict_of(one) for one in report.verdicts if one.prop is not None)
     verdicts.update(found.verdict for found in report.findings if found.verdict)
     return {
         "passed": report.passed and not wrong,
@@ -91,8 +91,8 @@ def summary(report: VerifyReport) -> Data:
         **_nonempty(
             replicas=[_findings(found) for found in report.survivals if not found.of_cluster],
             cluster=[_findings(found) for found in report.survivals if found.of_cluster],
-            rules=[_certified(found) for found in report.findings if found.demand],
-            warnings=[found.message for found in doubtful],
+            rules=[_certified(found) for found in report.findings if found.prop],
+            warnings=[found.message for found in inconclusive],
         ),
     }
 
@@ -135,13 +135,13 @@ def _verdict(verdict: PropertyVerdict) -> Data:
 
 
 def _inconclusive(verdict: PropertyVerdict) -> Data:
-    return {"doubtful": True} if verdict.doubtful else {}
+    return {"doubtful": True} if verdict.inconclusive else {}
 
 
 def _step(step: TraceStep, short: bool = False) -> Data:
     """Return a step with its handlers and location. `short` omits the file's directory."""
     data: Data = {"from": step.source, "to": step.target, "handlers": list(step.takers)}
-    return {**data, **_location(step.place, short)}
+    return {**data, **_location(step.location, short)}
 
 
 def _location(span: Span | None, short: bool = False) -> Data:
@@ -155,10 +155,10 @@ def _finding(found: Finding) -> Data:
     return {
         "status": found.status,
         "message": found.sentence,
-        **({"demand": found.demand, "verdict": found.verdict} if found.demand else {}),
+        **({"demand": found.prop, "verdict": found.verdict} if found.prop else {}),
         **_nonempty(calls=list(found.calls), steps=list(found.steps)),
         **dict(found.remarks),
-        **_location(found.place),
+        **_location(found.location),
     }
 
 
@@ -166,8 +166,8 @@ def _certified(found: Finding) -> Data:
     remarks = {
         key: text for key, text in found.remarks if found.verdict == PROVED or key == "proof"
     }
-    data = {"demand": found.demand, "passed": found.status != "fail", "verdict": found.verdict}
-    return {**data, **remarks, **_location(found.declared or found.place, short=True)}
+    data = {"demand": found.prop, "passed": found.status != "fail", "verdict": found.verdict}
+    return {**data, **remarks, **_location(found.declared or found.location, short=True)}
 
 
 def _replication_report(found: ReplicationReport) -> Data:

@@ -1,8 +1,8 @@
 """Kripke structures (finite transition graphs) and the traversals that all checks share.
 
 States are numbered from 0. A path may end where an entity may rest: in a state without successors,
-or in one of `rests`. No function here is recursive, and each is linear in the number of states plus
-transitions.
+or in one of `finals`. No function here is recursive, and each is linear in the number of states
+plus transitions.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class Kripke:
     """A graph of named states with one initial state.
 
     `successors[s]` lists the targets of the edges that leave `s`, in the order in which searches
-    try them; repeated targets are dropped. `rests` are states in which a path may end although
+    try them; repeated targets are dropped. `finals` are states in which a path may end although
     edges leave them.
     """
 
@@ -28,7 +28,7 @@ class Kripke:
         names: Sequence[str],
         successors: Sequence[Sequence[int]],
         initial: int = 0,
-        rests: Iterable[int] = (),
+        finals: Iterable[int] = (),
     ) -> None:
         if len(names) != len(successors) or not 0 <= initial < len(names):
             raise ValueError("a graph needs an initial state, and successors for each state")
@@ -36,7 +36,7 @@ class Kripke:
         self.successors = [_distinct(targets) for targets in successors]
         self.initial = initial
         self.ends = bytearray(not targets for targets in self.successors)
-        for state in rests:
+        for state in finals:
             self.ends[state] = 1
 
     def __len__(self) -> int:

@@ -40,7 +40,7 @@ class MachineOwner:
         return owner
 
     @cached_property
-    def moves(self) -> list[tuple[str, list[TransitionCall]]]:
+    def sites(self) -> list[tuple[str, list[TransitionCall]]]:
         """The `transition` calls of each body that has any, under the body's name in the report.
 
         If the program has only one machine, cells without a machine drive it too.
@@ -55,7 +55,7 @@ class MachineOwner:
                 found += [
                     (f"{cell.name}.{body.name}", self._transition_calls(body)) for body in bodies
                 ]
-        return [(name, moves) for name, moves in found if moves]
+        return [(name, sites) for name, sites in found if sites]
 
     def _is_driven_by(self, cell: n.Cell) -> bool:
         return resolve(self.program).machine_cell(cell) is self.cell
@@ -80,7 +80,7 @@ class MachineOwner:
         known = self.constants.of(body.handler)
         entered = self._effect_states.get(id(body.root), "")
         found = self._timeout_states.get(id(body.root), "")
-        moves = transition_calls(
+        sites = transition_calls(
             self.program,
             body,
             self._status_values,
@@ -90,14 +90,18 @@ class MachineOwner:
             found,
         )
         if self.forgets:  # what a body has learnt about the state may be outdated by the call
-            return [move._replace(sources=None, follows=frozenset()) for move in moves]
-        return moves
+            return [site._replace(sources=None, follows=frozenset()) for site in sites]
+        return sites
 
     @cached_property
     def _effect_states(self) -> dict[int, str]:
         """The state in which each effect of the first machine finds its instance."""
-        arrows = self.machines[0].transitions if self.machines else ()
-        return {id(arrow.effect): arrow.target for arrow in arrows if arrow.effect is not None}
+        transitions = self.machines[0].transitions if self.machines else ()
+        return {
+            id(transition.effect): transition.target
+            for transition in transitions
+            if transition.effect is not None
+        }
 
     @cached_property
     def _timeout_states(self) -> dict[int, str]:
@@ -118,21 +122,21 @@ class MachineOwner:
 
     def transitions_of(self, machine: str) -> list[tuple[str, list[TransitionCall]]]:
         """Return the calls on one machine, including those with a computed or unknown target."""
-        kept = [
-            (name, [m for m in moves if self.states.get(m.target or "", machine) == machine])
-            for name, moves in self.moves
+        retained = [
+            (name, [m for m in sites if self.states.get(m.target or "", machine) == machine])
+            for name, sites in self.sites
         ]
         if machine != self.machines[0].name:  # `get_status` describes only the first machine.
-            kept = [
-                (name, [m._replace(sources=None, follows=frozenset()) for m in moves])
-                for name, moves in kept
+            retained = [
+                (name, [m._replace(sources=None, follows=frozenset()) for m in sites])
+                for name, sites in retained
             ]
-        return [(name, moves) for name, moves in kept if moves]
+        return [(name, sites) for name, sites in retained if sites]
 
     def reachable_transitions_of(self, machine: str) -> list[tuple[str, list[TransitionCall]]]:
         """Return the calls on one machine that are in reachable code."""
         return [
-            (name, moves)
-            for name, moves in self.transitions_of(machine)
-            if self.running.can_run(moves[0].body.root)
+            (name, sites)
+            for name, sites in self.transitions_of(machine)
+            if self.running.can_run(sites[0].body.root)
         ]

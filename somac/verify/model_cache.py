@@ -28,10 +28,10 @@ class ModelCache:
 
     def __init__(
         self,
-        answers: dict[str, Any] | None = None,
+        results: dict[str, Any] | None = None,
         more: Callable[[], dict[str, Any]] | None = None,
     ) -> None:
-        self.answers = {} if answers is None else answers
+        self.results = {} if results is None else results
         self.more = more
         self.changed = False
         self._given: dict[str, Any] = {}
@@ -39,18 +39,18 @@ class ModelCache:
     @property
     def own(self) -> dict[str, Any]:
         """The results that did not come from `more`; only these need to be saved."""
-        return {key: answer for key, answer in self.answers.items() if key not in self._given}
+        return {key: compute for key, compute in self.results.items() if key not in self._given}
 
-    def recall(self, question: Sequence[Any], answer: Callable[[], Any]) -> Any:
-        """Return the cached result for `question`, calling `answer` on a miss."""
-        key = json.dumps(question, separators=(",", ":"))
-        if key not in self.answers and self.more is not None:
+    def recall(self, cache_key: Sequence[Any], compute: Callable[[], Any]) -> Any:
+        """Return the cached result for `cache_key`, calling `compute` on a miss."""
+        key = json.dumps(cache_key, separators=(",", ":"))
+        if key not in self.results and self.more is not None:
             self._given, self.more = self.more(), None
-            self.answers = {**self._given, **self.answers}
-        if key not in self.answers:
-            self.answers[key] = answer()
+            self.results = {**self._given, **self.results}
+        if key not in self.results:
+            self.results[key] = compute()
             self.changed = True
-        return self.answers[key]
+        return self.results[key]
 
 
 def shape(graph: Kripke) -> list[Any]:

@@ -40,7 +40,7 @@ class ProductGraph(Generic[S]):
     """The graph of an unfolded system, with labels, resting states and fairness.
 
     `fair` returns the names of the strong fairness constraints that an action belongs to. `offers`
-    names the constraints that a state enables although none of their steps start there. `kept`
+    names the constraints that a state enables although none of their steps start there. `retained`
     filters the steps; the states stay the same.
     """
 
@@ -49,18 +49,20 @@ class ProductGraph(Generic[S]):
         unfolded: Unfolded[S],
         labels: Mapping[str, States],
         fair: Callable[[Action], Iterable[Hashable]] = lambda action: (),
-        rests: Callable[[S], object] | None = None,
+        finals: Callable[[S], object] | None = None,
         offers: Callable[[S], Iterable[Hashable]] | None = None,
-        kept: Callable[[Action], bool] | None = None,
+        retained: Callable[[Action], bool] | None = None,
     ) -> None:
         self.unfolded = unfolded
         steps = unfolded.steps
-        if kept is not None:
-            steps = [[step for step in leaving if kept(step[0])] for leaving in steps]
+        if retained is not None:
+            steps = [[step for step in leaving if retained(step[0])] for leaving in steps]
         self.graph = Kripke(
             [""] * len(steps),
             [[to for _, to in leaving] for leaving in steps],
-            rests=() if rests is None else (n for n, s in enumerate(unfolded.states) if rests(s)),
+            finals=(
+                () if finals is None else (n for n, s in enumerate(unfolded.states) if finals(s))
+            ),
         )
         offered: dict[Hashable, set[int]] = {}
         for number, state in enumerate(unfolded.states if offers else ()):

@@ -37,8 +37,8 @@ def precomputed_results() -> dict[str, Any]:
         found = json.loads(FILE.read_text("utf-8"))
     except (OSError, ValueError):
         return {}
-    answers = found["answers"] if found["rules"] == digest() else {}
-    return dict(answers)
+    results = found["answers"] if found["rules"] == digest() else {}
+    return dict(results)
 
 
 def digest() -> str:
@@ -60,8 +60,8 @@ def recompute_results() -> str:
                 log_results(memory, run, False)
             else:
                 merge_results(memory, run, level == "causal", False)
-    answers = ",\n".join(
-        f"{json.dumps(question)}: {json.dumps(answer, separators=(',', ':'))}"
-        for question, answer in memory.answers.items()
+    results = ",\n".join(
+        f"{json.dumps(cache_key)}: {json.dumps(result, separators=(',', ':'))}"
+        for cache_key, result in memory.results.items()
     )
-    return f'{{"rules": "{digest()}",\n"answers": {{\n{answers}\n}}}}\n'
+    return f'{{"rules": "{digest()}",\n"answers": {{\n{results}\n}}}}\n'

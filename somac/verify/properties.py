@@ -18,12 +18,12 @@ from ..frontend.spelling import nearest
 from ..manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, Manifest
 from .ctl import Formula, FormulaError, any_of, atom, atoms, negation, parse
 
-_ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
+_TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 
 COMPARED_MAX = 2000  # Most states to search for a spelling suggestion (about 0.1 s).
 LISTED_MAX = 8  # Most states to list in a hint.
 
-Arrow = tuple[str, str]
+StatePair = tuple[str, str]
 
 
 class TemporalProperty(Frozen):
@@ -38,8 +38,8 @@ class TemporalProperty(Frozen):
     start: str = ""
     formula: Formula | None = None
     title: str = ""
-    place: Span | None = None
-    start_place: Span | None = None
+    location: Span | None = None
+    start_location: Span | None = None
 
     @property
     def to_formula(self) -> Formula:
@@ -64,7 +64,7 @@ class MachineProperties(Frozen):
 
     properties: tuple[TemporalProperty, ...] = ()
     final: tuple[str, ...] | None = None
-    fair: tuple[tuple[Arrow, ...], ...] = ()
+    fair: tuple[tuple[StatePair, ...], ...] = ()
     deadlock_free: bool = False
 
 
@@ -95,7 +95,7 @@ class VerifyConfig:
         self.inner = frozenset(inner)
         self.everywhere = {state for states in machines.values() for state in states}
         self.diagnostics: list[Diagnostic] = []
-        self._places = ManifestLocations(manifest.source)
+        self._locations = ManifestLocations(manifest.source)
         self._sections = [_VerifySection("verify", manifest.verify)]
         self._find_sections(manifest.verify)
         for section in self._sections:
@@ -107,8 +107,8 @@ class VerifyConfig:
         total = 0
         for section in self._sections:
             total += section.table.get("deadlock_free") is True
-            for demand in section.properties:
-                total += 1 if demand.kind == "ctl" else len(demand.names)
+            for prop in section.properties:
+                total += 1 if prop.kind == "ctl" else len(prop.names)
         return total
 
     def of(self, machine: str) -> MachineProperties:
@@ -116,7 +116,7 @@ class VerifyConfig:
         states = self.machines[machine]
         properties: list[TemporalProperty] = []
         final: tuple[str, ...] | None = None
-        fair: list[tuple[Arrow, ...]] = []
+        fair: list[tuple[StatePair, ...]] = []
         deadlock_free = False
         for section in self._sections:
             if section.machine not in (None, machine):
@@ -132,24 +132,24 @@ class VerifyConfig:
                 elsewhere = section.machine is None and not self.everywhere.isdisjoint(wanted)
                 if known or not elsewhere:  # Otherwise it applies to other machines.
                     final = known
-            fair += [arrows for arrows, _ in self._fair(section)]
+            fair += [transitions for transitions, _ in self._fair(section)]
         ordered = [d for d in properties if d.kind != "ctl"]
         ordered += [d for d in properties if d.kind == "ctl"]
         return MachineProperties(tuple(ordered), final, tuple(fair), deadlock_free)
 
-    def unknown(self, machine: str, demand: TemporalProperty) -> Iterator[Diagnostic]:
+    def unknown(self, machine: str, prop: TemporalProperty) -> Iterator[Diagnostic]:
         """Yield warnings for the states in a property that the machine does not have."""
         states = self.machines[machine]
-        mentioned = [*demand.names, *([demand.start] if demand.start else [])]
-        if demand.formula is not None:
-            mentioned += [a.name for a in atoms(demand.formula)]
-        matters = demand.kind in ("eventually", "always")
+        mentioned = [*prop.names, *([prop.start] if prop.start else [])]
+        if prop.formula is not None:
+            mentioned += [a.name for a in atoms(prop.formula)]
+        matters = prop.kind in ("eventually", "always")
         for name in dict.fromkeys(mentioned):
             if name in states or (name in self.everywhere and not matters):
                 continue
-            place = self._places.text(demand.place, name)
-            if name == demand.start:
-                place = demand.start_place
+            location = self._locations.text(prop.location, name)
+            if name == prop.start:
+                location = prop.start_location
             fix = None
             if name in self.everywhere:
                 owner = next(m for m, known in self.machines.items() if name in known)
@@ -158,7 +158,7 @@ class VerifyConfig:
                 "W282",
                 Severity.WARNING,
                 f"soma.toml: state '{name}' is not declared in state machine '{machine}'",
-                place,
+                location,
                 hint=_suggestion(name, states),
                 fix=fix,
             )
@@ -187,9 +187,9 @@ class VerifyConfig:
         message = f"soma.toml: unknown key `{key}` in [{section}]"
         if table:
             message = f"soma.toml: [{section}.{key}] refers to an unknown state machine"
-        place = self._places.key(section, key)
+        location = self._locations.key(section, key)
         hint = f"did you mean '{near}'?" if near else None
-        self.diagnostics.append(Diagnostic("E281", Severity.ERROR, message, place, hint=hint))
+        self.diagnostics.append(Diagnostic("E281", Severity.ERROR, message, location, hint=hint))
 
     def _read(self, section: _VerifySection) -> Iterator[TemporalProperty]:
         table, path = section.table, section.path
@@ -197,24 +197,26 @@ class VerifyConfig:
         def names(key: str) -> tuple[str, ...]:
             return tuple(table.get(key, ()))
 
-        def place(key: str, path: str = path) -> Span | None:
-            return self._places.key(path, key)
+        def location(key: str, path: str = path) -> Span | None:
+            return self._locations.key(path, key)
 
         if names("eventually"):
-            yield TemporalProperty("eventually", names("eventually"), place=place("eventually"))
+            yield TemporalProperty(
+                "eventually", names("eventually"), location=location("eventually")
+            )
         for kind in ("never", "always"):
             for name in names(kind):
-                yield TemporalProperty(kind, (name,), place=place(kind))
+                yield TemporalProperty(kind, (name,), location=location(kind))
         for start, rules in sorted(table.get("after", {}).items()):
             inner = f"{path}.after.{start}"
-            head = self._places.key(f"{path}.after", start)
+            head = self._locations.key(f"{path}.after", start)
             if rules.get("eventually"):
-                where = place("eventually", inner)
+                where = location("eventually", inner)
                 yield TemporalProperty(
                     "after_eventually", tuple(rules["eventually"]), start, None, "", where, head
                 )
             for name in rules.get("never", ()):
-                where = place("never", inner)
+                where = location("never", inner)
                 yield TemporalProperty("after_never", (name,), start, None, "", where, head)
             for key in rules:
                 if key not in ("eventually", "never"):
@@ -223,38 +225,38 @@ class VerifyConfig:
             yield from self._formula(path, title, text)
 
     def _formula(self, path: str, title: str, text: str) -> Iterator[TemporalProperty]:
-        place = self._places.key(f"{path}.ctl", title)
+        location = self._locations.key(f"{path}.ctl", title)
         try:
-            yield TemporalProperty("ctl", formula=parse(text), title=title, place=place)
+            yield TemporalProperty("ctl", formula=parse(text), title=title, location=location)
         except FormulaError as error:
-            where = self._places.text(place, text, error.offset)
+            where = self._locations.text(location, text, error.offset)
             message = f"soma.toml: formula `{title}`: {error.message}"
             self.diagnostics.append(
                 Diagnostic("E280", Severity.ERROR, message, where, hint=error.hint)
             )
 
-    def _applies_to(self, demand: TemporalProperty, machine: str) -> bool:
+    def _applies_to(self, prop: TemporalProperty, machine: str) -> bool:
         """Return whether a property in `[verify]` applies to a machine.
 
         A formula applies to the machines that have its states, and any other property to all. Both
         apply to all if they fit no machine. An interior machine gets only the properties that fit
         it, or that would otherwise apply to no machine.
         """
-        wanted = {*demand.names, *([demand.start] if demand.start else [])}
-        wanted |= {a.name for a in atoms(demand.formula)} if demand.formula is not None else set()
+        wanted = {*prop.names, *([prop.start] if prop.start else [])}
+        wanted |= {a.name for a in atoms(prop.formula)} if prop.formula is not None else set()
         states = self.machines[machine]
         if wanted <= states:
             return True
         inside = machine in self.inner
         if any(wanted <= known for known in self.machines.values()):
-            return demand.formula is None and not inside
+            return prop.formula is None and not inside
         return not inside or self.inner == self.machines.keys() or not wanted.isdisjoint(states)
 
-    def _fair(self, section: _VerifySection) -> Iterator[tuple[tuple[Arrow, ...], str]]:
+    def _fair(self, section: _VerifySection) -> Iterator[tuple[tuple[StatePair, ...], str]]:
         """Yield a section's fairness constraints: each a transition or a list of alternatives."""
         for item in section.table.get("fair", ()):
             texts = [item] if isinstance(item, str) else item
-            found = [_ARROW.fullmatch(text) for text in texts]
+            found = [_TRANSITION.fullmatch(text) for text in texts]
             yield tuple((m[1], m[2]) for m in found if m is not None), str(
                 texts[0] if texts else ""
             )
@@ -266,13 +268,17 @@ class VerifyConfig:
                 self._known_state(section, "final", name, known)
             for item in section.table.get("fair", ()):
                 for text in [item] if isinstance(item, str) else item:
-                    found = _ARROW.fullmatch(text)
+                    found = _TRANSITION.fullmatch(text)
                     if found is None:
-                        place = self._places.text(self._places.key(section.path, "fair"), text)
+                        location = self._locations.text(
+                            self._locations.key(section.path, "fair"), text
+                        )
                         message = (
                             f'soma.toml: `fair` expects transitions such as "a -> b", got "{text}"'
                         )
-                        self.diagnostics.append(Diagnostic("E280", Severity.ERROR, message, place))
+                        self.diagnostics.append(
+                            Diagnostic("E280", Severity.ERROR, message, location)
+                        )
                         continue
                     for name in found.groups():
                         if name != "*":
@@ -280,10 +286,12 @@ class VerifyConfig:
 
     def _known_state(self, section: _VerifySection, key: str, name: str, known: set[str]) -> None:
         if name not in known:
-            place = self._places.text(self._places.key(section.path, key), name)
+            location = self._locations.text(self._locations.key(section.path, key), name)
             message = f"soma.toml: `{key}` in [{section.path}] names the unknown state '{name}'"
             hint = _suggestion(name, known)
-            self.diagnostics.append(Diagnostic("W282", Severity.WARNING, message, place, hint=hint))
+            self.diagnostics.append(
+                Diagnostic("W282", Severity.WARNING, message, location, hint=hint)
+            )
 
 
 def _suggestion(name: str, states: Collection[str]) -> str | None:

@@ -59,7 +59,7 @@ def _entry_points(program: Program) -> Iterator[n.Node]:
             if isinstance(section, n.Every | n.After):
                 yield section.body
     for cell in program.all_cells:  # Under `soma run`, a parent's `runtime` signals its interior.
-        spoken = {
+        emitted = {
             entry.name
             for runtime in sections(cell, n.Runtime)
             for entry in runtime.entries
@@ -67,7 +67,7 @@ def _entry_points(program: Program) -> Iterator[n.Node]:
         }
         for child in _children(cell):
             found = handlers_of(child)
-            yield from (found[name].body for name in spoken & found.keys())
+            yield from (found[name].body for name in emitted & found.keys())
 
 
 def _children(cell: n.Cell) -> Iterable[n.Cell]:

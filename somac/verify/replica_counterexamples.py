@@ -38,7 +38,7 @@ class ReplicaCounterexample(Frozen):
     refutes: str
     trace: Trace[Any]
     system: TraceableSystem
-    life: MachineGraph
+    fsm: MachineGraph
     driver: MachineOwner
 
     @property
@@ -85,28 +85,28 @@ class ReplicaEvent(Frozen):
     write: int = 0
 
 
-def prefix_steps(story: ReplicaCounterexample) -> tuple[TraceStep, ...]:
+def prefix_steps(counterexample: ReplicaCounterexample) -> tuple[TraceStep, ...]:
     """Return the steps from the initial state to the agreed state where the trace begins."""
-    graph = story.life.graph
-    agreed = graph.index[story.shown[0][0]]
+    graph = counterexample.fsm.graph
+    agreed = graph.index[counterexample.shown[0][0]]
     path = graph.shortest_path(graph.initial, lambda state: state == agreed) or []
-    return _steps(story, path)
+    return _steps(counterexample, path)
 
 
-def events(story: ReplicaCounterexample) -> list[ReplicaEvent]:
+def events(counterexample: ReplicaCounterexample) -> list[ReplicaEvent]:
     """Return a counterexample's events, for replay on running programs.
 
     Raises ValueError for a trace of the replicated log, which replicas without a cluster lack.
     """
-    if not isinstance(story.system, MergeSystem):
+    if not isinstance(counterexample.system, MergeSystem):
         raise ValueError(
             "it depends on the cluster's Raft log, which standalone programs do not have"
         )
     found = []
-    for (_, before), (action, after) in pairwise(story.trace):
+    for (_, before), (action, after) in pairwise(counterexample.trace):
         kind, at, *_ = action
         if kind == "acknowledges":
-            found.append(_acknowledged(story, story.system, before, after))
+            found.append(_acknowledged(counterexample, counterexample.system, before, after))
         elif kind == "hears":
             new = before[2][at] ^ after[2][at]
             write = new.bit_length() - 1 if new else after[1][at]
@@ -117,17 +117,17 @@ def events(story: ReplicaCounterexample) -> list[ReplicaEvent]:
 
 
 def _acknowledged(
-    story: ReplicaCounterexample, system: MergeSystem, before: Merging, after: Merging
+    counterexample: ReplicaCounterexample, system: MergeSystem, before: Merging, after: Merging
 ) -> ReplicaEvent:
     write = system.table[after[0][-1]]
     mine = system.table[before[0][before[1][write.node]]]
     clock = next(c for c in CLOCKS if tick(mine.stamp, c, str(write.node + 1)) == write.stamp)
-    (step,) = _steps(story, [write.source, write.target])
+    (step,) = _steps(counterexample, [write.source, write.target])
     return ReplicaEvent("acknowledges", write.node + 1, step, clock)
 
 
-def _steps(story: ReplicaCounterexample, path: Sequence[int]) -> tuple[TraceStep, ...]:
-    names = story.life.names
-    return StepResolver(story.driver, story.life).of(
+def _steps(counterexample: ReplicaCounterexample, path: Sequence[int]) -> tuple[TraceStep, ...]:
+    names = counterexample.fsm.names
+    return StepResolver(counterexample.driver, counterexample.fsm).of(
         [(names[a], names[b]) for a, b in pairwise(path)]
     )

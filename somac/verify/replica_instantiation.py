@@ -23,18 +23,20 @@ NAMINGS_MAX = 30_000
 """Maximum namings per machine (about 0.5 s). Handwritten machines have hundreds."""
 
 States = tuple[int, ...]
-Way = Sequence[Sequence[int]]  # A trace of a free system, as `generic_replica_model` encodes it.
-Course = tuple[Finding, States, Way]
+IndexPath = Sequence[
+    Sequence[int]
+]  # A trace of a free system, as `generic_replica_model` encodes it.
+Course = tuple[Finding, States, IndexPath]
 """A violation, a naming and the free trace that the naming turns into a counterexample."""
 
 
 class _NamingViolation(NamedTuple):
-    """A violation shared by all namings of a class. `places` still have to be named."""
+    """A violation shared by all namings of a class. `positions` still have to be named."""
 
     kind: Finding
-    places: States
+    positions: States
     rank: tuple[int, int]  # order among the violations in one state
-    way: Way
+    path: IndexPath
 
 
 class NamedSystem:
@@ -82,14 +84,14 @@ class NamedSystem:
             count, wrongs = known[kind]
             states += count
             for wrong in wrongs:
-                finding = (*wrong.kind, *(names[place] for place in wrong.places))
-                length = len(wrong.way)
+                finding = (*wrong.kind, *(names[position] for position in wrong.positions))
+                length = len(wrong.path)
                 if finding in best and best[finding][0][:2] < (length, start):
                     continue
-                steps = [(first, turns[place], clock) for first, place, clock in wrong.way]
+                steps = [(first, turns[position], clock) for first, position, clock in wrong.path]
                 rank = (length, start, steps, wrong.rank)
                 if finding not in best or rank < best[finding][0]:
-                    best[finding] = (rank, (finding, names, wrong.way))
+                    best[finding] = (rank, (finding, names, wrong.path))
         return states, [course for _, course in sorted(best.values(), key=itemgetter(0))]
 
     def _namings(self, scripts: Any) -> Iterator[tuple[int, States, States, States]]:
@@ -102,10 +104,10 @@ class NamedSystem:
         while todo:
             start, script, names, turns = naming = todo.pop()
             yield naming
-            for place, name in enumerate(names):
-                if (*script, place) in scripts:
+            for position, name in enumerate(names):
+                if (*script, position) in scripts:
                     for turn, target in enumerate(self.successors[name]):
-                        longer = (*script, place), (*names, target), (*turns, turn)
+                        longer = (*script, position), (*names, target), (*turns, turn)
                         todo.append((start, *longer))
 
     def _equivalence_key(self, names: States) -> tuple[Any, ...]:
@@ -119,9 +121,9 @@ class NamedSystem:
     ) -> tuple[int, list[_NamingViolation]]:
         """Return the state count and the violations under one naming."""
         wrongs = [
-            _NamingViolation(kind, places, (order, sub), way)
-            for finding, order, way in firsts
-            for sub, (kind, places) in enumerate(self._violations(finding, names))
+            _NamingViolation(kind, positions, (order, sub), path)
+            for finding, order, path in firsts
+            for sub, (kind, positions) in enumerate(self._violations(finding, names))
         ]
         states = 0
         for count, group in groups:
@@ -134,17 +136,17 @@ class NamedSystem:
         """Return the states of a group that remain distinct under a naming."""
         found = set()
         for started, client, wrong in group:
-            judged = []
+            checked = []
             for finding in wrong:
-                for kind, places in self._violations(finding, names):
-                    judged.append((*kind, *map(names.__getitem__, places)))
+                for kind, positions in self._violations(finding, names):
+                    checked.append((*kind, *map(names.__getitem__, positions)))
             knows = self._client(client, names)
-            if wrong and wrong[0][0] == "read" and not judged:
+            if wrong and wrong[0][0] == "read" and not checked:
                 _, saw, _, token, watching = wrong[0]
                 if self._client((saw, token, watching), names) == knows:
                     continue  # The read has no observable effect.
             begun = tuple([self._started_watches(history, names) for history in started])
-            found.add((begun, knows, tuple(judged)))
+            found.add((begun, knows, tuple(checked)))
         return found
 
     def _client(self, client: Sequence[int], names: States) -> States:
@@ -156,8 +158,8 @@ class NamedSystem:
         found = 0
         if not (history and self.observer.watches):
             return found
-        for place, name in enumerate(names):
-            if history >> place & 1:
+        for position, name in enumerate(names):
+            if history >> position & 1:
                 found |= self._starts[name]
         return found
 
@@ -171,7 +173,7 @@ class NamedSystem:
                 yield ("lost",), tuple(about)
         elif what == "again":
             source, target, *other = about
-            same = [names[place] for place in other] == [names[source], names[target]]
+            same = [names[position] for position in other] == [names[source], names[target]]
             if same and names[source] != names[target]:
                 yield ("twice",), (source, target)
         elif what in ("shown", "read"):
@@ -216,7 +218,9 @@ class NamedSystem:
         """
         return sum(
             count
-            * prod(comb(max(degrees[place] - took, 0), n - took) for place, n, took in choices)
+            * prod(
+                comb(max(degrees[position] - took, 0), n - took) for position, n, took in choices
+            )
             * len(
                 {
                     (
@@ -230,29 +234,32 @@ class NamedSystem:
         )
 
 
-def replay_named(names: States, way: Way, system: MergeSystem, histories: bool) -> Trace[Merging]:
+def replay_named(
+    names: States, path: IndexPath, system: MergeSystem, histories: bool
+) -> Trace[Merging]:
     """Replay a free trace under a naming, and return the trace in the concrete `system`."""
     free = FreeMergeSystem(system.setting, system.causal, histories)
-    place = next(iter(free.initial()))
-    at = next(state for state in system.initial() if _same(free, place, system, state, names))
+    position = next(iter(free.initial()))
+    at = next(state for state in system.initial() if _same(free, position, system, state, names))
     trace: Trace[Merging] = [("", at)]
-    for first, _, clock in way:
-        place = free.steps(place)[first + clock][1]
+    for first, _, clock in path:
+        position = free.steps(position)[first + clock][1]
         trace.append(
-            next(step for step in system.steps(at) if _same(free, place, system, step[1], names))
+            next(step for step in system.steps(at) if _same(free, position, system, step[1], names))
         )
         at = trace[-1][1]
     return trace
 
 
 def _same(
-    free: FreeMergeSystem, place: Merging, system: MergeSystem, state: Merging, names: States
+    free: FreeMergeSystem, position: Merging, system: MergeSystem, state: Merging, names: States
 ) -> bool:
-    """Return whether `state` is the free state `place` under the naming `names`."""
-    last, other = free.table[place[0][-1]], system.table[state[0][-1]]
-    saw, token, _ = place[6]
+    """Return whether `state` is the free state `position` under the naming `names`."""
+    last, other = free.table[position[0][-1]], system.table[state[0][-1]]
+    saw, token, _ = position[6]
     return (
-        (len(place[0]), *place[1:3], *place[4:6]) == (len(state[0]), *state[1:3], *state[4:6])
+        (len(position[0]), *position[1:3], *position[4:6])
+        == (len(state[0]), *state[1:3], *state[4:6])
         and (last.node, last.stamp, names[last.target]) == (other.node, other.stamp, other.target)
-        and (place[6] == NO_CLIENT or (names[saw], token) == state[6][:2])
+        and (position[6] == NO_CLIENT or (names[saw], token) == state[6][:2])
     )

@@ -51,29 +51,29 @@ class LivenessResult(NamedTuple):
 
 
 def check_liveness(
-    life: MachineGraph, demands: MachineProperties, consistency: str, memory: ModelCache
+    fsm: MachineGraph, props: MachineProperties, consistency: str, memory: ModelCache
 ) -> Iterator[LivenessResult]:
     """Check convergence, and each path property that holds on one node, on two replicas."""
-    fair = constraints(life.graph, demands.fair)
-    checker = CtlChecker(life.graph, fair)
-    wanted = [(text, formula) for d in demands.properties for text, formula in _formula(life, d)]
+    fair = constraints(fsm.graph, props.fair)
+    checker = CtlChecker(fsm.graph, fair)
+    wanted = [(text, formula) for d in props.properties for text, formula in _formula(fsm, d)]
     wanted = [(text, formula) for text, formula in wanted if checker.holds(formula)]
     formulas = [formula for _, formula in wanted]
     converge = check_convergence(memory, consistency)
     if converge and (all(map(_counts_steps, formulas)) or _one_log(consistency, memory)):
-        answer: Any = [1, None, *[None] * len(formulas)]
+        outcome: Any = [1, None, *[None] * len(formulas)]
     else:
-        question = [
+        cache_key = [
             "endless",
             consistency,
-            shape(life.graph),
+            shape(fsm.graph),
             [sorted(found.edges) for found in fair],
-            [anonymize_formula(formula, life.graph) for formula in formulas],
+            [anonymize_formula(formula, fsm.graph) for formula in formulas],
         ]
-        answer = memory.recall(
-            question, lambda: _model_check(life.graph, consistency, fair, formulas, converge)
+        outcome = memory.recall(
+            cache_key, lambda: _model_check(fsm.graph, consistency, fair, formulas, converge)
         )
-    if answer is None:
+    if outcome is None:
         texts = [text for text, _ in wanted]
         if converge:
             yield LivenessResult(CONVERGE)
@@ -82,8 +82,8 @@ def check_liveness(
                 text, "the two-replica model of this state machine has too many states"
             )
         return
-    window, differing, *refuted = answer
-    model = model_of(life.graph, consistency, window)
+    window, differing, *refuted = outcome
+    model = model_of(fsm.graph, consistency, window)
     yield _liveness_result(CONVERGE, model, differing)
     for (text, formula), against in zip(wanted, refuted, strict=True):
         if _counts_steps(formula):
@@ -118,19 +118,19 @@ def _model_check(
     """Return the result to cache, or None if there are too many states.
 
     The result is the model's window, then the counterexample (or None) for convergence and for each
-    formula. A counterexample is a `Way` and the index where its loop starts.
+    formula. A counterexample is a `IndexPath` and the index where its loop starts.
     """
     found = unbounded_model(graph, consistency)
     if found is None:
         return None
     model = cast(Any, found[0])
 
-    def way(against: tuple[Trace[Any], int | None] | None) -> list[Any] | None:
+    def encode(against: tuple[Trace[Any], int | None] | None) -> list[Any] | None:
         if against is None:
             return None
         return [choices_of(model.initial(), model.steps, against[0]), against[1]]
 
-    answer = [model.window, None if converge else way(find_divergence(*found))]
+    outcome = [model.window, None if converge else encode(find_divergence(*found))]
     product = product_of(*found, [f.edges for f in fair]) if formulas else None
     for formula in formulas:
         at = (
@@ -138,35 +138,35 @@ def _model_check(
             if _counts_steps(formula) or not product
             else product.first_violating_state(formula)
         )
-        answer.append(
-            way(product.counter_example(formula, at)) if product and at is not None else None
+        outcome.append(
+            encode(product.counter_example(formula, at)) if product and at is not None else None
         )
-    return answer
+    return outcome
 
 
 def _liveness_result(text: str, model: Endless, against: list[Any] | None) -> LivenessResult:
     """Build a property's result from its cached counterexample. Without one, it holds."""
     if against is None:
         return LivenessResult(text)
-    way, loop = against
-    trace = walk(model.initial(), cast(Any, model.steps), way)
+    encode, loop = against
+    trace = walk(model.initial(), cast(Any, model.steps), encode)
     edges = transitions_taken(action for action, _ in trace[:LINES_MAX])
     return LivenessResult(text, "", tuple(_diagram(model, trace, loop)), tuple(edges))
 
 
-def _formula(life: MachineGraph, demand: TemporalProperty) -> Iterator[tuple[str, Formula]]:
-    """Yield the report name and the formula of `demand`, if it is a path property."""
-    among = f"state in {format_states(list(demand.names))}"
-    if demand.kind == "eventually":
-        yield f"eventually({among})", demand.to_formula
-    elif demand.kind == "always":
-        yield f"always(state == '{demand.names[0]}')", demand.to_formula
-    elif demand.kind == "after_eventually":
-        start = life.graph.index.get(demand.start)
-        if start is not None and life.graph.reachable[start]:
-            yield f"after('{demand.start}', {among})", demand.to_formula
-    elif demand.formula is not None:
-        yield f"{demand.title}: {demand.formula}", demand.formula
+def _formula(fsm: MachineGraph, prop: TemporalProperty) -> Iterator[tuple[str, Formula]]:
+    """Yield the report name and the formula of `prop`, if it is a path property."""
+    among = f"state in {format_states(list(prop.names))}"
+    if prop.kind == "eventually":
+        yield f"eventually({among})", prop.to_formula
+    elif prop.kind == "always":
+        yield f"always(state == '{prop.names[0]}')", prop.to_formula
+    elif prop.kind == "after_eventually":
+        start = fsm.graph.index.get(prop.start)
+        if start is not None and fsm.graph.reachable[start]:
+            yield f"after('{prop.start}', {among})", prop.to_formula
+    elif prop.formula is not None:
+        yield f"{prop.title}: {prop.formula}", prop.formula
 
 
 def _counts_steps(formula: Formula) -> bool:

@@ -49,7 +49,7 @@ class LiveWrite(NamedTuple):
     node: int
     source: int
     target: int
-    heard: int  # bitmask of the replicas that have received it
+    received: int  # bitmask of the replicas that have received it
     seen: int  # under `causal`, bitmask of the live writes that its author had seen
 
 
@@ -117,7 +117,7 @@ class UnboundedMergeModel(_UnboundedModel):
         self.causal = causal
         self.forms: list[AbstractState] = []
         self._numbers: dict[AbstractState, int] = {}
-        self._moves: dict[int, list[tuple[AbstractStep, ...]]] = {}
+        self._step_cache: dict[int, list[tuple[AbstractStep, ...]]] = {}
 
     def initial(self) -> Iterator[Merged]:
         start = self.graph.initial
@@ -142,15 +142,15 @@ class UnboundedMergeModel(_UnboundedModel):
 
     def settled(self, now: Merged) -> bool:
         """Return whether no write is in flight."""
-        return all(write.heard == EVERYBODY for write in self.forms[now[0]].live)
+        return all(write.received == EVERYBODY for write in self.forms[now[0]].live)
 
     def steps(self, now: Merged) -> Iterator[tuple[Action, Merged]]:
         form, states = now
-        moves = self._moves.get(form)
-        if moves is None:
-            moves = self._moves[form] = list(self._enabled_steps(self.forms[form]))
+        options = self._step_cache.get(form)
+        if options is None:
+            options = self._step_cache[form] = list(self._enabled_steps(self.forms[form]))
         state_of = states.__getitem__
-        for choices in moves:
+        for choices in options:
             kind, at, about, following, was = choices[0]
             if kind != "acknowledges":
                 action: Action = (kind, at, *map(state_of, about))
@@ -159,23 +159,23 @@ class UnboundedMergeModel(_UnboundedModel):
             source = states[about[0]]
             for target in self.graph.successors[source]:
                 known = (*states, target).__getitem__
-                for move in choices:  # One per clock reading.
-                    yield (kind, at, source, target), (move.form, tuple(map(known, move.was)))
+                for option in choices:  # One per clock reading.
+                    yield (kind, at, source, target), (option.form, tuple(map(known, option.was)))
 
     def _enabled_steps(self, now: AbstractState) -> Iterator[tuple[AbstractStep, ...]]:
         """Yield the enabled steps, in groups that differ only in the clock reading."""
-        if now.cut or any(write.heard != EVERYBODY for write in now.live):
+        if now.cut or any(write.received != EVERYBODY for write in now.live):
             yield (
                 self._make_step(
                     "heals" if now.cut else "cut", 0, (), now._replace(cut=not now.cut)
                 ),
             )
         for at in range(REPLICAS):
-            own = sum(w.node == at and w.heard != EVERYBODY for w in now.live)
+            own = sum(w.node == at and w.received != EVERYBODY for w in now.live)
             if own < self.window:
                 yield tuple(self._writes(now, at))
             if not now.cut:
-                yield from ((move,) for move in self._deliveries(now, at))
+                yield from ((option,) for option in self._deliveries(now, at))
 
     def _make_step(
         self, kind: str, at: int, states: tuple[int, ...], after: AbstractState
@@ -188,12 +188,12 @@ class UnboundedMergeModel(_UnboundedModel):
         return AbstractStep(kind, at, states, self._number(after._replace(live=live)), was)
 
     def _writes(self, now: AbstractState, at: int) -> Iterator[AbstractStep]:
-        place = now.shown[at]
-        mine = now.live[place]
-        known = sum(1 << k for k, write in enumerate(now.live) if write.heard >> at & 1)
+        position = now.shown[at]
+        mine = now.live[position]
+        known = sum(1 << k for k, write in enumerate(now.live) if write.received >> at & 1)
         ahead, new = 2 * len(now.live), 2 * len(now.live)
-        for clock in (0, ahead) if place + 1 < len(now.live) else (0,):
-            stamp = tick(_stamp(place, mine), clock, str(at))
+        for clock in (0, ahead) if position + 1 < len(now.live) else (0,):
+            stamp = tick(_stamp(position, mine), clock, str(at))
             stamps = [_stamp(k, write) for k, write in enumerate(now.live)]
             rank = sum(other < stamp for other in stamps)
             seen = _shifted(known, rank) | 1 << rank if self.causal else 0
@@ -207,20 +207,20 @@ class UnboundedMergeModel(_UnboundedModel):
 
     def _deliveries(self, now: AbstractState, at: int) -> Iterator[AbstractStep]:
         mine = now.shown[at]
-        known = sum(1 << k for k, write in enumerate(now.live) if write.heard >> at & 1)
-        for place, write in enumerate(now.live):
-            if write.heard >> at & 1 or (
+        known = sum(1 << k for k, write in enumerate(now.live) if write.received >> at & 1)
+        for position, write in enumerate(now.live):
+            if write.received >> at & 1 or (
                 self.causal and not self._is_deliverable(now, known, write)
             ):
                 continue
-            kept = latest(
+            retained = latest(
                 LwwRegister(mine, _stamp(mine, now.live[mine])),
-                LwwRegister(place, _stamp(place, write)),
+                LwwRegister(position, _stamp(position, write)),
             ).value
             live = list(now.live)
-            live[place] = write._replace(heard=write.heard | 1 << at)
+            live[position] = write._replace(received=write.received | 1 << at)
             shown = list(now.shown)
-            shown[at] = kept
+            shown[at] = retained
             yield self._make_step(
                 "hears", at, (write.source, write.target), _normalize(live, shown, now.cut)
             )
@@ -234,17 +234,19 @@ class UnboundedMergeModel(_UnboundedModel):
         return deliverable(_counts(now.live, known), str(write.node), _counts(now.live, write.seen))
 
 
-def _stamp(place: int, write: LiveWrite) -> HlcTimestamp:
-    """Return a timestamp ordered by `place`, with gaps for new writes in between."""
+def _stamp(position: int, write: LiveWrite) -> HlcTimestamp:
+    """Return a timestamp ordered by `position`, with gaps for new writes in between."""
     return (
-        BEGINNING if write.node < 0 and not place else HlcTimestamp(2 * place, 0, str(write.node))
+        BEGINNING
+        if write.node < 0 and not position
+        else HlcTimestamp(2 * position, 0, str(write.node))
     )
 
 
 def _counts(live: Sequence[LiveWrite], which: int) -> dict[str, int]:
     found: dict[str, int] = {}
-    for place, write in enumerate(live):
-        if which >> place & 1 and write.node >= 0:
+    for position, write in enumerate(live):
+        if which >> position & 1 and write.node >= 0:
             found[str(write.node)] = found.get(str(write.node), 0) + 1
     return found
 
@@ -263,15 +265,15 @@ def _without(bits: int, at: int) -> int:
 
 def _normalize(live: list[LiveWrite], shown: list[int], cut: bool) -> AbstractState:
     """Drop fully delivered writes that no replica shows, and erase the origin of the other ones."""
-    for place in range(len(live) - 1, -1, -1):
-        if live[place].heard == EVERYBODY and place not in shown:
-            del live[place]
-            live = [w._replace(seen=_without(w.seen, place)) for w in live]
-            shown = [k - (k > place) for k in shown]
-    kept = (
-        w._replace(node=-1, source=w.target, seen=0) if w.heard == EVERYBODY else w for w in live
+    for position in range(len(live) - 1, -1, -1):
+        if live[position].received == EVERYBODY and position not in shown:
+            del live[position]
+            live = [w._replace(seen=_without(w.seen, position)) for w in live]
+            shown = [k - (k > position) for k in shown]
+    retained = (
+        w._replace(node=-1, source=w.target, seen=0) if w.received == EVERYBODY else w for w in live
     )
-    return AbstractState(tuple(kept), tuple(shown), cut)
+    return AbstractState(tuple(retained), tuple(shown), cut)
 
 
 class PendingProposal(NamedTuple):
@@ -416,7 +418,7 @@ def _divergent_trace(
     unfolded: Unfolded[Any], agree: bytearray
 ) -> tuple[Trace[Any], int | None] | None:
     calm = ProductGraph(
-        unfolded, {"agree": agree}, kept=lambda action: action[0] not in CALLS_AND_CUTS
+        unfolded, {"agree": agree}, retained=lambda action: action[0] not in CALLS_AND_CUTS
     )
     settling = parse("AF AG agree")
     at = calm.checker.states(settling).find(0)
@@ -438,27 +440,29 @@ def product_of(
     replicas acknowledge locally, and otherwise at the end of the log.
     """
     graph = model.graph
-    arrows = [frozenset(edges) for edges in fair]
+    transitions = [frozenset(edges) for edges in fair]
 
     def constraints(action: Action) -> Iterator[Hashable]:
-        kind, at, *arrow = action
+        kind, at, *transition = action
         if kind in ("acknowledges", "proposes"):
             yield "client calls"
         elif kind != "cut":
             yield action
         if kind in ("acknowledges", "takes"):  # Fairness is per replica, or shared by the log.
             who = at if kind == "acknowledges" else "the log"
-            yield from ((who, k) for k, edges in enumerate(arrows) if tuple(arrow) in edges)
+            yield from (
+                (who, k) for k, edges in enumerate(transitions) if tuple(transition) in edges
+            )
 
     def offers(state: Any) -> Iterator[Hashable]:
         if isinstance(state, LogState):
-            for k, edges in enumerate(arrows):
+            for k, edges in enumerate(transitions):
                 if any(source == state.tail[-1] for source, _ in edges):
                     yield "the log", k
 
-    def rests(state: Any) -> bool:
+    def finals(state: Any) -> bool:
         return model.settled(state) and bool(graph.ends[model.shows(state, 0)])
 
     shown = [model.shows(state, 0) for state in unfolded.states]
     labels = {name: bytearray(map(number.__eq__, shown)) for number, name in enumerate(graph.names)}
-    return ProductGraph(unfolded, labels, constraints, rests, offers)
+    return ProductGraph(unfolded, labels, constraints, finals, offers)

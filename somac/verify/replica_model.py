@@ -88,11 +88,11 @@ class HistoryObserver:
         known = self._known.get((started, before, after))
         if known is None:
             wrong = tuple(self._wrong(started, before, after))
-            told = tuple(("client", *finding) for finding in wrong)
+            description = tuple(("client", *finding) for finding in wrong)
             known = self._known[started, before, after] = (
                 started | self.starts(after),
                 wrong,
-                told,
+                description,
             )
         return known
 
@@ -133,7 +133,7 @@ class ReplicaSystem:
             client = (state, 1, started) if self.setting.client else NO_CLIENT
             yield state, (started,) * self.replicas, client
 
-    def told(self, action: Action) -> str:
+    def description(self, action: Action) -> str:
         """Describe an action."""
         return describe_action(action, self.observer.graph.names, self.replicas)
 
@@ -226,19 +226,19 @@ class MergeSystem(ReplicaSystem):
 
     def steps(self, now: Merging) -> list[tuple[Action, Merging]]:
         """Return each enabled action with its next state."""
-        writes, shown, heard, started, down, cut, client, _ = now
+        writes, shown, received, started, down, cut, client, _ = now
         found: list[tuple[Action, Merging]] = []
         begun = len(writes) > 1
         if down >= 0:
-            back = (writes, shown, heard, started, CRASHED - down, cut, client, ())
+            back = (writes, shown, received, started, CRASHED - down, cut, client, ())
             found.append((("rejoins", down), back))
         elif down == NOBODY and 1 < len(writes) <= self.setting.transitions:
             for at in range(self.replicas):
-                gone = (writes, shown, heard, started, at, cut, client, ())
+                gone = (writes, shown, received, started, at, cut, client, ())
                 found.append((("crashes", at), gone))
         if begun:
             for action, after in self.partition_steps(cut):
-                found.append((action, (writes, shown, heard, started, down, after, client, ())))
+                found.append((action, (writes, shown, received, started, down, after, client, ())))
         for at in range(self.replicas):
             if at != down:
                 if len(writes) <= self.setting.transitions and (begun or at < self.beginners):
@@ -251,8 +251,8 @@ class MergeSystem(ReplicaSystem):
 
     def breaks(self, now: Merging) -> Findings:
         """Return the violations of a state and of the step that led to it."""
-        shown, heard = now[1], now[2]
-        if heard.count(heard[0]) == len(heard) and shown.count(shown[0]) != len(shown):
+        shown, received = now[1], now[2]
+        if received.count(received[0]) == len(received) and shown.count(shown[0]) != len(shown):
             return (*now[7], ("diverged",))
         return now[7]
 
@@ -264,20 +264,22 @@ class MergeSystem(ReplicaSystem):
         found = self._repeats.get(now[0])
         if found is None:
             *before, last = (self.table[number] for number in now[0])
-            unheard = [w for place, w in enumerate(before) if place and not last.seen >> place & 1]
+            unheard = [
+                w for position, w in enumerate(before) if position and not last.seen >> position & 1
+            ]
             found = self._repeats[now[0]] = _repeated(last, unheard)
         return found
 
     def view(self, now: Merging) -> list[str]:
         """Return the name of the state that each replica shows."""
         names, writes, down = self.observer.graph.names, now[0], now[4]
-        shown = [names[self.table[writes[place]].target] for place in now[1]]
+        shown = [names[self.table[writes[position]].target] for position in now[1]]
         return ["(down)" if at == down else name for at, name in enumerate(shown)]
 
     def _writes(self, now: Merging, at: int, found: list[tuple[Action, Merging]]) -> None:
-        writes, shown, heard, started, down, cut, client, _ = now
-        place = len(writes)
-        seen = heard[at] | 1 << place
+        writes, shown, received, started, down, cut, client, _ = now
+        position = len(writes)
+        seen = received[at] | 1 << position
         mine = writes[shown[at]]
         possible = self._writing.get((mine, at, seen))
         if possible is None:
@@ -288,8 +290,8 @@ class MergeSystem(ReplicaSystem):
             )
             following = (
                 (*writes, number),
-                replaced(shown, at, place),
-                replaced(heard, at, seen),
+                replaced(shown, at, position),
+                replaced(received, at, seen),
                 replaced(started, at, begun),
                 down,
                 cut,
@@ -310,56 +312,62 @@ class MergeSystem(ReplicaSystem):
 
     def _deliveries(self, now: Merging, at: int, found: list[tuple[Action, Merging]]) -> None:
         """Add the steps that deliver a write to replica `at`, including duplicates."""
-        writes, shown, heard, started, down, cut, client, _ = now
-        mine, known = shown[at], heard[at]
+        writes, shown, received, started, down, cut, client, _ = now
+        mine, known = shown[at], received[at]
         arriving = self._arriving.get((writes, known))
         if arriving is None:
             arriving = self._arriving[writes, known] = self._deliverable(writes, known)
-        for place in arriving:
-            number = writes[place]
+        for position in arriving:
+            number = writes[position]
             if cut >= 0 and (cut == at) != (cut == self.table[number].node):
                 continue
-            fate = self._fates.get((writes[mine], mine, number, place, at))
+            fate = self._fates.get((writes[mine], mine, number, position, at))
             if fate is None:
-                fate = self._resolve_conflict(writes[mine], mine, number, place, at)
-            action, kept, before, after, wrong = fate
-            if kept == mine and known >> place & 1:
+                fate = self._resolve_conflict(writes[mine], mine, number, position, at)
+            action, retained, before, after, wrong = fate
+            if retained == mine and known >> position & 1:
                 continue  # A duplicate delivery that changes nothing.
-            if self.causal and self.table[number].seen & ~(known | 1 << place):
+            if self.causal and self.table[number].seen & ~(known | 1 << position):
                 wrong = (*wrong, ("early", before, after))
             begun = started
-            if kept != mine:
+            if retained != mine:
                 watches, bad, _ = self.observer.observe_change(started[at], before, after)
                 wrong += bad
                 begun = replaced(started, at, watches)
-            shows, has = replaced(shown, at, kept), replaced(heard, at, known | 1 << place)
+            shows, has = replaced(shown, at, retained), replaced(
+                received, at, known | 1 << position
+            )
             found.append((action, (writes, shows, has, begun, down, cut, client, wrong)))
 
     def _deliverable(self, writes: tuple[int, ...], known: int) -> list[int]:
         """Return the indexes of the writes deliverable to a replica that has those in `known`."""
-        places = range(1, len(writes))
+        positions = range(1, len(writes))
         if not self.causal:
-            return list(places)
+            return list(positions)
         delivered = self._counts(writes, known)
         made = [self.table[number] for number in writes]
         return [
-            place
-            for place in places
-            if deliverable(delivered, str(made[place].node), self._counts(writes, made[place].seen))
+            position
+            for position in positions
+            if deliverable(
+                delivered, str(made[position].node), self._counts(writes, made[position].seen)
+            )
         ]
 
-    def _resolve_conflict(self, number: int, mine: int, other: int, place: int, at: int) -> Fate:
+    def _resolve_conflict(self, number: int, mine: int, other: int, position: int, at: int) -> Fate:
         """Return the outcome for a replica that shows one write and receives another."""
         here, there = self.table[number], self.table[other]
-        kept = latest(LwwRegister(mine, here.stamp), LwwRegister(place, there.stamp)).value
-        loser, lost, winner = (here, mine, there) if kept == place else (there, place, here)
+        retained = latest(LwwRegister(mine, here.stamp), LwwRegister(position, there.stamp)).value
+        loser, lost, winner = (
+            (here, mine, there) if retained == position else (there, position, here)
+        )
         wrong: Findings = ()
         if not winner.seen >> lost & 1 and loser.target != winner.target:
             wrong = (("lost", loser.source, loser.target, winner.source, winner.target),)
         action = ("hears", at, there.source, there.target)
-        fate = self._fates[number, mine, other, place, at] = (
+        fate = self._fates[number, mine, other, position, at] = (
             action,
-            kept,
+            retained,
             here.target,
             there.target,
             wrong,
@@ -368,15 +376,15 @@ class MergeSystem(ReplicaSystem):
 
     def _reads(self, now: Merging, found: list[tuple[Action, Merging]]) -> None:
         """Add the client's reads from each replica that its token allows."""
-        writes, shown, heard, started, down, cut, (saw, token, watching), _ = now
+        writes, shown, received, started, down, cut, (saw, token, watching), _ = now
         for at in range(self.replicas):
-            if at == down or not self._can_serve(writes, heard[at], token):
+            if at == down or not self._can_serve(writes, received[at], token):
                 continue
             after = self.table[writes[shown[at]]].target
             begun, _, wrong = self.observer.observe_change(watching, saw, after)
-            client = (after, heard[at] | token if self.causal else 1, begun)
+            client = (after, received[at] | token if self.causal else 1, begun)
             if client != now[6] or wrong:
-                read = (writes, shown, heard, started, down, cut, client, wrong)
+                read = (writes, shown, received, started, down, cut, client, wrong)
                 found.append((("reads", at, after), read))
 
     def _can_serve(self, writes: tuple[int, ...], known: int, token: int) -> bool:
@@ -390,8 +398,8 @@ class MergeSystem(ReplicaSystem):
     def _counts(self, writes: Sequence[int], which: int) -> dict[str, int]:
         """Return the version vector of the writes in the bitmask `which`."""
         found: dict[str, int] = {}
-        for place, number in enumerate(writes):
-            if place and which >> place & 1:
+        for position, number in enumerate(writes):
+            if position and which >> position & 1:
                 node = str(self.table[number].node)
                 found[node] = found.get(node, 0) + 1
         return found
@@ -475,9 +483,13 @@ class LogSystem(ReplicaSystem):
                 continue
             if not _recovering(down, behind, at, applied[at]):
                 self._proposes(now, at, found)
-                if client is not NO_CLIENT and applied[at] == len(log) and self.hears(cut, at):
+                if (
+                    client is not NO_CLIENT
+                    and applied[at] == len(log)
+                    and self.can_receive(cut, at)
+                ):
                     self._reads(now, at, found)
-            if applied[at] < len(log) and self.hears(cut, at):
+            if applied[at] < len(log) and self.can_receive(cut, at):
                 self._apply_steps(now, at, found)
             if down == NOBODY and applied[at]:
                 fresh = replaced(applied, at, 0)  # It replays the log from the start.
@@ -485,7 +497,7 @@ class LogSystem(ReplicaSystem):
                 found.append((("crashes", at), gone))
         return found
 
-    def hears(self, cut: int, at: int) -> bool:
+    def can_receive(self, cut: int, at: int) -> bool:
         """Return whether replica `at` can reach the majority."""
         return cut == WHOLE or (self.replicas > 2 and at != cut)
 
@@ -503,7 +515,7 @@ class LogSystem(ReplicaSystem):
         """Add the steps that commit a proposal, which must start from the state it replaces."""
         agreed, log, underway, made, applied, started, down, behind, cut, client, _ = now
         for sent in underway:
-            if self.hears(cut, sent.node) and _takes_effect(sent, len(log)):
+            if self.can_receive(cut, sent.node) and _takes_effect(sent, len(log)):
                 value = _state_after(agreed, log, len(log))
                 wrong: Findings = ()
                 if sent.source != value:

@@ -50,8 +50,8 @@ STATES_MAX = 300_000  # The budget for all searches of one machine (about two se
 
 
 def check_replication(
-    life: MachineGraph,
-    demands: MachineProperties,
+    fsm: MachineGraph,
+    props: MachineProperties,
     plan: ScalePlan,
     delivers: Delivers,
     driver: MachineOwner,
@@ -60,7 +60,7 @@ def check_replication(
     """Check a machine on its replicas. Return None if there is only one replica."""
     if plan.replicas <= 1:
         return None
-    return _ReplicationChecker(life, demands, plan, delivers, driver, memory).check_replicated()
+    return _ReplicationChecker(fsm, props, plan, delivers, driver, memory).check_replicated()
 
 
 def check_cluster(
@@ -70,8 +70,8 @@ def check_cluster(
     if plan.replicas <= 1:
         return None
     nodes = tuple(count for count in NODES if count <= plan.replicas)
-    question = ["cluster", plan.consistency, nodes]
-    states, findings = memory.recall(question, lambda: check_membership(plan.consistency, nodes))
+    cache_key = ["cluster", plan.consistency, nodes]
+    states, findings = memory.recall(cache_key, lambda: check_membership(plan.consistency, nodes))
     title = f"cluster '{name}' (consistency: {plan.consistency}): {states:,} states"
     checks: list[tuple[CheckResult, tuple[str, ...]]] = []
     for claim, diagram in findings:
@@ -90,33 +90,33 @@ def _claimed(text: str, delivered: bool) -> CheckResult:
 class _ReplicationChecker:
     def __init__(
         self,
-        life: MachineGraph,
-        demands: MachineProperties,
+        fsm: MachineGraph,
+        props: MachineProperties,
         plan: ScalePlan,
         delivers: Delivers,
         driver: MachineOwner,
         memory: ModelCache,
     ) -> None:
         self.memory = memory
-        self.life = life
+        self.fsm = fsm
         self.driver = driver
         self.plan = plan
         self.delivers = delivers
-        self.watched = [w for d in demands.properties if (w := _watch(life, d)) is not None]
-        self.observer = HistoryObserver(life.graph, [watch for watch, _ in self.watched])
+        self.watched = [w for d in props.properties if (w := _watch(fsm, d)) is not None]
+        self.observer = HistoryObserver(fsm.graph, [watch for watch, _ in self.watched])
         self.histories = bool(self.watched)
         self.named = NamedSystem(self.observer)
-        self.ways: dict[Finding, tuple[Callable[[], Trace[Any]], LogSystem | MergeSystem]] = {}
-        self.stories: list[ReplicaCounterexample] = []
-        self.demands = demands
+        self.paths: dict[Finding, tuple[Callable[[], Trace[Any]], LogSystem | MergeSystem]] = {}
+        self.counterexamples: list[ReplicaCounterexample] = []
+        self.props = props
         self.left = STATES_MAX
 
     def check_replicated(self) -> ReplicationReport:
         level = self.plan.consistency
-        title = f"state machine '{self.life.name}' on replicas (consistency: {level})"
-        if len(self.life.names) > LARGEST:
+        title = f"state machine '{self.fsm.name}' on replicas (consistency: {level})"
+        if len(self.fsm.names) > LARGEST:
             text = f"not checked: more than {LARGEST} states"
-            return ReplicationReport(self.life.name, title, ((warned(text), ()),))
+            return ReplicationReport(self.fsm.name, title, ((warned(text), ()),))
         found = [self.walk(run) for run in RUNS if run.replicas <= self.plan.replicas]
         title += f": {sum(e.states for e in found):,} states of the protocol model"
         duplicate_ids = list(self.duplicate_transitions())
@@ -130,7 +130,11 @@ class _ReplicationChecker:
             checks.append((advisory(self.remedy(), "remedy"), ()))
         first = duplicate_ids[0][0].message if duplicate_ids else ""
         return ReplicationReport(
-            self.life.name, title, (*duplicate_ids, *checks), tuple(self.stories), headline=first
+            self.fsm.name,
+            title,
+            (*duplicate_ids, *checks),
+            tuple(self.counterexamples),
+            headline=first,
         )
 
     def walk(self, setting: ModelBounds) -> SearchSummary:
@@ -145,24 +149,24 @@ class _ReplicationChecker:
             return self.search(setting) if count is None else SearchSummary(count, True, {})
         causal = self.plan.consistency == "causal"
 
-        def answer() -> Any:
+        def compute() -> Any:
             free = merge_results(self.memory, setting, causal, self.histories)
             return self.named.merging(free)
 
-        found = self.memory.recall(["named", *self.question(setting)], answer)
+        found = self.memory.recall(["named", *self.cache_key(setting)], compute)
         if found is None:
             return self.search(setting)
         states, courses = found
         system = MergeSystem(self.observer, setting, causal)
-        for finding, names, way in courses:
-            trace = partial(replay_named, names, way, system, self.histories)
-            self.ways.setdefault(tuple(finding), (trace, system))
+        for finding, names, path in courses:
+            trace = partial(replay_named, names, path, system, self.histories)
+            self.paths.setdefault(tuple(finding), (trace, system))
         return SearchSummary(states, True, {})
 
-    def question(self, setting: ModelBounds) -> list[Any]:
+    def cache_key(self, setting: ModelBounds) -> list[Any]:
         """Return the cache key: everything that the replicas' behavior depends on."""
         watches = [(watch.forbidden, watch.start) for watch, _ in self.watched]
-        return [self.plan.consistency, setting, shape(self.life.graph), watches]
+        return [self.plan.consistency, setting, shape(self.fsm.graph), watches]
 
     def search(self, setting: ModelBounds) -> SearchSummary:
         """Explore one bounded system directly."""
@@ -173,31 +177,31 @@ class _ReplicationChecker:
             system = MergeSystem(self.observer, setting, self.plan.consistency == "causal")
         model = cast(Any, system)
 
-        def answer() -> list[Any]:
-            states, complete, ways = search(
+        def compute() -> list[Any]:
+            states, complete, paths = search(
                 model.initial(),
                 model.steps,
                 lambda state: (*model.breaks(state), *model.repeats(state)),
                 self.left,
             )
-            return [states, complete, list(ways.items())]
+            return [states, complete, list(paths.items())]
 
-        question = ["replicas", *self.question(setting), self.left]
-        states, complete, ways = self.memory.recall(question, answer)
+        cache_key = ["replicas", *self.cache_key(setting), self.left]
+        states, complete, paths = self.memory.recall(cache_key, compute)
         self.left = max(0, self.left - states)
-        for finding, way in ways:
-            trace = partial(lambda way: walk(model.initial(), model.steps, way), way)
-            self.ways.setdefault(tuple(finding), (trace, system))
+        for finding, path in paths:
+            trace = partial(lambda path: walk(model.initial(), model.steps, path), path)
+            self.paths.setdefault(tuple(finding), (trace, system))
         return SearchSummary(states, complete, {})
 
     def trace(self, finding: Finding) -> tuple[Trace[Any], LogSystem | MergeSystem]:
         """Return the counterexample for a violation, and the system that it belongs to."""
-        trace, system = self.ways[finding]
+        trace, system = self.paths[finding]
         return trace(), system
 
     def called(self, edges: Sequence[tuple[int, int]]) -> Iterator[str]:
         """Yield the lines below a diagram, which name the handlers behind its transitions."""
-        yield from callers(self.driver, self.life, edges)
+        yield from callers(self.driver, self.fsm, edges)
 
     def duplicate_transitions(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
         """Report the transitions that two replicas can both take for one entity.
@@ -205,44 +209,48 @@ class _ReplicationChecker:
         They are in declaration order, and each handler that can run twice is named once. Only the
         first has a diagram.
         """
-        twice = {finding[1:] for finding in self.ways if finding[0] == "twice"}
-        edges = dict.fromkeys((edge.source, edge.target) for edge in self.life.edges)
-        told: set[str] = set()
+        twice = {finding[1:] for finding in self.paths if finding[0] == "twice"}
+        edges = dict.fromkeys((edge.source, edge.target) for edge in self.fsm.edges)
+        description: set[str] = set()
         for edge in (edge for edge in edges if edge in twice):
-            source, target = (self.life.names[state] for state in edge)
-            (step,) = StepResolver(self.driver, self.life).of([(source, target)])
-            new = [name for name in step.takers or ("its side effects",) if name not in told]
+            source, target = (self.fsm.names[state] for state in edge)
+            (step,) = StepResolver(self.driver, self.fsm).of([(source, target)])
+            new = [name for name in step.takers or ("its side effects",) if name not in description]
             if new:
                 who = " and ".join(f"`{name}`" if name in step.takers else name for name in new)
                 text = f"{source} → {target} can succeed on two replicas for one entity: {who}"
-                about = CheckSubject("twice", tuple(new), step.place)
+                about = CheckSubject("twice", tuple(new), step.location)
                 found = warned(f"{text} can run twice{step.where}", about)
-                yield (found, ()) if told else self.told(("twice", *edge), found)
-                told.update(new)
+                yield (found, ()) if description else self.description(("twice", *edge), found)
+                description.update(new)
 
     def checks(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
-        names = self.life.names
-        lost = [finding for finding in self.ways if finding[0] == "lost"]
+        names = self.fsm.names
+        lost = [finding for finding in self.paths if finding[0] == "lost"]
         if lost:
             worst = min(lost, key=self._loss_rank)
             a, b, c, d = (names[cast(int, state)] for state in worst[1:])
             text = f"acknowledged transitions can be lost: {a} → {b} to a concurrent {c} → {d}"
-            loser, winner = StepResolver(self.driver, self.life).of([(a, b), (c, d)])
+            loser, winner = StepResolver(self.driver, self.fsm).of([(a, b), (c, d)])
             who = [(step.takers or ("",))[0] for step in (loser, winner)]
-            yield self.told(worst, warned(text, CheckSubject("lost", (*who, b, d), loser.place)))
+            yield self.description(
+                worst, warned(text, CheckSubject("lost", (*who, b, d), loser.location))
+            )
         else:
             yield self.claim(
                 "no acknowledged transition is lost", CheckSubject("no transition is lost")
             )
-        backwards = [finding for finding in self.ways if finding[0] == "backwards"]
+        backwards = [finding for finding in self.paths if finding[0] == "backwards"]
         if backwards:
             before, after = (names[cast(int, state)] for state in backwards[0][1:])
             text = f"a replica can show '{after}' after '{before}', which the state machine forbids"
-            yield self.told(backwards[0], warned(text, CheckSubject("backwards", (before, after))))
+            yield self.description(
+                backwards[0], warned(text, CheckSubject("backwards", (before, after)))
+            )
         else:
             yield self.claim("no replica shows a history that the state machine forbids")
-        if ("diverged",) in self.ways:
-            yield self.told(("diverged",), warned("replicas with the same writes diverge"))
+        if ("diverged",) in self.paths:
+            yield self.description(("diverged",), warned("replicas with the same writes diverge"))
         else:
             yield self.claim("replicas with the same writes have the same state")
         if self.plan.consistency == "causal":
@@ -250,22 +258,22 @@ class _ReplicationChecker:
         yield self.clients()
         for number, (_, text) in enumerate(self.watched):
             seen = ("client", "watch", number)
-            if ("watch", number) in self.ways:
+            if ("watch", number) in self.paths:
                 broken = failed(
                     f"{text} does not survive", about=CheckSubject("covered by its verdict")
                 )
-                yield self.told(("watch", number), broken, text)
-            elif seen in self.ways:
+                yield self.description(("watch", number), broken, text)
+            elif seen in self.paths:
                 about = CheckSubject("unseen", (text,))
                 text = f"{text} does not hold for a client that switches replicas"
-                yield self.told(seen, warned(text, about))
+                yield self.description(seen, warned(text, about))
             else:
                 yield self.claim(f"{text} holds on every replica and for every client")
 
     def liveness_checks(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
         """Check convergence and the path properties on replicas that run forever."""
         level = self.plan.consistency
-        for prospect in check_liveness(self.life, self.demands, level, self.memory):
+        for prospect in check_liveness(self.fsm, self.props, level, self.memory):
             text = prospect.property
             about = "as observed on one replica" if text != CONVERGE else "for the merge rule"
             if prospect.reason:
@@ -283,7 +291,7 @@ class _ReplicationChecker:
 
     def order(self) -> tuple[CheckResult, tuple[str, ...]]:
         """Check that no transition is delivered before its causal dependencies."""
-        for finding in self.ways:
+        for finding in self.paths:
             if finding[0] == "early":
                 text = "a replica can receive a transition before its causal dependencies"
                 return warned(text), self.diagram(*self.trace(finding))
@@ -291,21 +299,23 @@ class _ReplicationChecker:
 
     def clients(self) -> tuple[CheckResult, tuple[str, ...]]:
         """Check that a client sees a valid history, whichever replicas it reads from."""
-        for finding in self.ways:
+        for finding in self.paths:
             if finding[:2] == ("client", "backwards"):
-                before, after = (self.life.names[cast(int, state)] for state in finding[2:])
+                before, after = (self.fsm.names[cast(int, state)] for state in finding[2:])
                 text = f"a client that switches replicas can see '{after}' after '{before}'"
                 about = CheckSubject("client", (before, after))
-                return self.told(finding, warned(f"{text}, which the state machine forbids", about))
+                return self.description(
+                    finding, warned(f"{text}, which the state machine forbids", about)
+                )
         return self.claim("no client sees a history that the state machine forbids, on any replica")
 
-    def told(
+    def description(
         self, finding: Finding, check: CheckResult, refutes: str = ""
     ) -> tuple[CheckResult, tuple[str, ...]]:
-        """Return `check` with its diagram, and record the counterexample in `stories`."""
+        """Return `check` with its diagram, and record the counterexample in `counterexamples`."""
         trace, system = self.trace(finding)
-        self.stories.append(
-            ReplicaCounterexample(check.message, refutes, trace, system, self.life, self.driver)
+        self.counterexamples.append(
+            ReplicaCounterexample(check.message, refutes, trace, system, self.fsm, self.driver)
         )
         return check, self.diagram(trace, system)
 
@@ -328,7 +338,7 @@ class _ReplicationChecker:
         target cannot reach the winning one.
         """
         _, source, target, other, winner = cast(tuple[str, int, int, int, int], finding)
-        broken = {w for k, (w, _) in enumerate(self.watched) if ("watch", k) in self.ways}
+        broken = {w for k, (w, _) in enumerate(self.watched) if ("watch", k) in self.paths}
         return (
             SafetyMonitor(winner, target) not in broken,
             source != other,
@@ -336,7 +346,7 @@ class _ReplicationChecker:
         )
 
     def remedy(self) -> str:
-        graph, names = self.life.graph, self.life.names
+        graph, names = self.fsm.graph, self.fsm.names
         forks = [names[s] for s, targets in enumerate(graph.successors) if len(targets) > 1]
         text = "to fix this, use `consistency: strong`; or a property that allows both outcomes"
         if forks:
@@ -344,21 +354,21 @@ class _ReplicationChecker:
         return text
 
 
-def _watch(life: MachineGraph, demand: TemporalProperty) -> tuple[SafetyMonitor, str] | None:
+def _watch(fsm: MachineGraph, prop: TemporalProperty) -> tuple[SafetyMonitor, str] | None:
     """Return a monitor and its name for a `never` property that holds on one node, else None."""
-    graph = life.graph
-    if demand.kind not in ("never", "after_never") or demand.names[0] not in graph.index:
+    graph = fsm.graph
+    if prop.kind not in ("never", "after_never") or prop.names[0] not in graph.index:
         return None
-    forbidden = graph.index[demand.names[0]]
-    if demand.kind == "never":
-        text = f"never(state == '{demand.names[0]}')"
+    forbidden = graph.index[prop.names[0]]
+    if prop.kind == "never":
+        text = f"never(state == '{prop.names[0]}')"
         return None if graph.reachable[forbidden] else (SafetyMonitor(forbidden), text)
-    start = graph.index.get(demand.start)
+    start = graph.index.get(prop.start)
     if start is None or not graph.reachable[start]:
         return None
     if start == forbidden or graph.forward(graph.successors[start])[forbidden]:
         return None
-    return SafetyMonitor(forbidden, start), f"after('{demand.start}', state != '{demand.names[0]}')"
+    return SafetyMonitor(forbidden, start), f"after('{prop.start}', state != '{prop.names[0]}')"
 
 
 def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]:
@@ -369,23 +379,27 @@ def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]
     yield "".join(head.ljust(width) for head in heads).rstrip()
     for (action, _), row in zip(trace, rows, strict=True):
         cells = "".join(cell.ljust(width) for cell in row)
-        told = (
-            system.told(action)
+        description = (
+            system.description(action)
             if action
             else "replicas agree; then the network delays all messages"
         )
-        yield f"{cells}{told}"
+        yield f"{cells}{description}"
 
 
 def on_replicas(
     verdicts: Iterable[PropertyVerdict], survival: ReplicationReport | None, consistency: str
 ) -> Iterator[PropertyVerdict]:
     """Yield the single-node verdicts, failing those that the declared consistency violates."""
-    told = {story.refutes: story for story in survival.stories} if survival is not None else {}
+    description = (
+        {counterexample.refutes: counterexample for counterexample in survival.counterexamples}
+        if survival is not None
+        else {}
+    )
     for verdict in verdicts:
-        story = told.get(verdict.property)
-        if story is None or not verdict.passed:
+        counterexample = description.get(verdict.property)
+        if counterexample is None or not verdict.passed:
             yield verdict
             continue
         message = f"holds on one node, fails on replicas (consistency: {consistency})"
-        yield replace(verdict, passed=False, message=message, counter_example=story.path)
+        yield replace(verdict, passed=False, message=message, counter_example=counterexample.path)

@@ -22,15 +22,15 @@ if TYPE_CHECKING:
 class CheckSubject(Frozen):
     """The structured content of a check result, from which `finding_messages` rewords it.
 
-    `kind` groups similar results, `names` are the things that it mentions, and `place` is its
-    source location. `aside` marks an advisory, which applies to any program built this way and
-    casts no doubt on this one.
+    `kind` groups similar results, `names` are the things that it mentions, and `location` is its
+    source location. `is_advisory` marks an advisory, which applies to any program built this way
+    and casts no doubt on this one.
     """
 
     kind: str
     names: tuple[str, ...] = ()
-    place: Span | None = None
-    aside: bool = False
+    location: Span | None = None
+    is_advisory: bool = False
 
 
 class CheckResult(Frozen):
@@ -47,7 +47,7 @@ class CheckResult(Frozen):
     @property
     def is_inconclusive(self) -> bool:
         """Whether the result is a warning about this program, as opposed to an advisory."""
-        return self.status == "warning" and not (self.about is not None and self.about.aside)
+        return self.status == "warning" and not (self.about is not None and self.about.is_advisory)
 
 
 def passed(message: str, about: CheckSubject | None = None) -> CheckResult:
@@ -64,7 +64,7 @@ def failed(message: str, *trace: str, about: CheckSubject | None = None) -> Chec
 
 def advisory(message: str, kind: str = "", *names: str) -> CheckResult:
     """Return a warning that casts no doubt on this program."""
-    return warned(message, CheckSubject(kind, names, aside=True))
+    return warned(message, CheckSubject(kind, names, is_advisory=True))
 
 
 class ReportBlock(Frozen):
@@ -81,8 +81,8 @@ class PropertyVerdict(Frozen):
     """The verdict on one temporal property of one machine.
 
     A failed property has a counterexample, and an existential one that holds has a witness. A
-    `doubtful` verdict is inconclusive, and its message says what could violate the property.
-    `demand` is the user's property, or None for a built-in check.
+    `inconclusive` verdict is inconclusive, and its message says what could violate the property.
+    `prop` is the user's property, or None for a built-in check.
     """
 
     property: str
@@ -92,21 +92,21 @@ class PropertyVerdict(Frozen):
     witness: tuple[str, ...] = ()
     steps: tuple[TraceStep, ...] = ()
     loop: int | None = None  # the step at which a lasso's loop starts
-    doubtful: bool = False
-    demand: TemporalProperty | None = field(default=None, compare=False)
+    inconclusive: bool = False
+    prop: TemporalProperty | None = field(default=None, compare=False)
 
-    def on(self, demand: TemporalProperty | None, doubt: str = "") -> PropertyVerdict:
-        """Return a copy tied to `demand`. A `doubt` makes it inconclusive, with that message."""
-        message, doubtful = doubt or self.message, bool(doubt) or self.doubtful
+    def on(self, prop: TemporalProperty | None, caveat: str = "") -> PropertyVerdict:
+        """Return a copy tied to `prop`. A `caveat` makes it inconclusive, with that message."""
+        message, inconclusive = caveat or self.message, bool(caveat) or self.inconclusive
         shown = self.counter_example, self.witness, self.steps, self.loop
-        return PropertyVerdict(self.property, self.passed, message, *shown, doubtful, demand)
+        return PropertyVerdict(self.property, self.passed, message, *shown, inconclusive, prop)
 
 
 def status_of(verdict: PropertyVerdict) -> str:
     """Return a verdict's status, using the values of `CheckResult.status`."""
     if not verdict.passed:
         return "fail"
-    return "warning" if verdict.doubtful else "pass"
+    return "warning" if verdict.inconclusive else "pass"
 
 
 def verdict_of(verdict: PropertyVerdict) -> str:
@@ -117,26 +117,26 @@ def verdict_of(verdict: PropertyVerdict) -> str:
 class TemporalResults(Frozen):
     """The verdicts on one machine, in the order of the manifest's keys.
 
-    `drawn` says why the declared graph was checked instead of the transitions that handlers take.
-    It is empty if those are known.
+    `declared` says why the declared graph was checked instead of the transitions that handlers
+    take. It is empty if those are known.
     """
 
     machine: str
     verdicts: tuple[PropertyVerdict, ...]
-    drawn: str = ""
+    declared: str = ""
 
 
 class ReplicationReport(Frozen):
     """The check results for one machine on its replicas, or for the cluster itself.
 
     A violation comes with the lines of a space-time diagram; on replicas its counterexample is also
-    in `stories`. `headline` is the warning to show first, if any.
+    in `counterexamples`. `headline` is the warning to show first, if any.
     """
 
     machine: str
     title: str
     checks: tuple[tuple[CheckResult, tuple[str, ...]], ...]
-    stories: tuple[ReplicaCounterexample, ...] = ()
+    counterexamples: tuple[ReplicaCounterexample, ...] = ()
     of_cluster: bool = False
     headline: str = ""
 
@@ -188,6 +188,6 @@ class VerifyReport(Frozen):
         return (
             any(check.is_inconclusive for check in (*self.checks, *on_replicas))
             or "warning" in map(status_of, self.verdicts)
-            or any(finding.refused for finding in self.findings)
+            or any(finding.fails_strict for finding in self.findings)
             or any(diagnostic.counted for diagnostic in self.diagnostics)
         )

@@ -15,7 +15,7 @@ class Edge(NamedTuple):
 
     source: int
     target: int
-    arrow: n.Transition
+    transition: n.Transition
 
 
 class MachineGraph:
@@ -52,8 +52,8 @@ class MachineGraph:
         for state in self.loops:
             if successors[state]:  # The loop can be taken forever.
                 successors[state].append(state)
-        rests = [index[name] for name in final or () if name in index]
-        self.graph = Kripke(self.names, successors, index[machine.initial], rests)
+        finals = [index[name] for name in final or () if name in index]
+        self.graph = Kripke(self.names, successors, index[machine.initial], finals)
 
     @property
     def name(self) -> str:
@@ -75,31 +75,31 @@ class MachineGraph:
         return sorted(self.names[state] for state in self.sinks)
 
     @cached_property
-    def arrows(self) -> dict[tuple[int, int], n.Transition]:
+    def transitions(self) -> dict[tuple[int, int], n.Transition]:
         """The declared transition for each edge. The first match wins, as at run time."""
         edges = self.edges
         if self.wildcard_targets:  # Wildcard edges were placed after all others.
-            order = {id(arrow): at for at, arrow in enumerate(self.machine.transitions)}
-            edges = sorted(edges, key=lambda edge: order[id(edge.arrow)])
-        return {(edge.source, edge.target): edge.arrow for edge in reversed(edges)}
+            order = {id(transition): at for at, transition in enumerate(self.machine.transitions)}
+            edges = sorted(edges, key=lambda edge: order[id(edge.transition)])
+        return {(edge.source, edge.target): edge.transition for edge in reversed(edges)}
 
 
 def state_names(machine: n.Machine) -> list[str]:
     """Return a machine's states in order of first mention."""
     mentioned = {machine.initial: None}
-    for arrow in machine.transitions:
-        mentioned[arrow.source] = mentioned[arrow.target] = None
+    for transition in machine.transitions:
+        mentioned[transition.source] = mentioned[transition.target] = None
     mentioned.pop("*", None)
     return list(mentioned)
 
 
 def _edges(machine: n.Machine, index: dict[str, int]) -> Iterator[Edge]:
-    for arrow in machine.transitions:
-        if arrow.source != "*":
-            yield Edge(index[arrow.source], index[arrow.target], arrow)
-    for arrow in machine.transitions:
-        if arrow.source == "*":
-            target = index[arrow.target]
+    for transition in machine.transitions:
+        if transition.source != "*":
+            yield Edge(index[transition.source], index[transition.target], transition)
+    for transition in machine.transitions:
+        if transition.source == "*":
+            target = index[transition.target]
             for source in range(len(index)):
                 if source != target:
-                    yield Edge(source, target, arrow)
+                    yield Edge(source, target, transition)

@@ -67,7 +67,7 @@ class StatusFacts:
         instance = _instance(value)
         if instance is not None and not _mentions(instance, name):
             names[name] = instance
-        made = {e: moves for e, moves in self.made.items() if e in known}
+        made = {e: sites for e, sites in self.made.items() if e in known}
         return StatusFacts(self.states, known, names, made, self.latest)
 
     def merged(self, other: StatusFacts) -> StatusFacts:
@@ -90,10 +90,10 @@ class StatusFacts:
                 for part in parts:
                     facts = facts.assuming(part, truth)
                 return facts
-            ways = [self.assuming(part, truth) for part in parts]
-            facts = ways[0]
-            for way in ways[1:]:
-                facts = facts.merged(way)
+            branches = [self.assuming(part, truth) for part in parts]
+            facts = branches[0]
+            for branch in branches[1:]:
+                facts = facts.merged(branch)
             return facts
         if isinstance(condition, n.Binary) and condition.op in ("==", "!="):
             for one, other in (

@@ -15,7 +15,7 @@ S = TypeVar("S", bound=Hashable)
 Action = Any  # A step's label, which is only compared and shown in traces.
 Successors = Callable[[S], Iterable[tuple[Action, S]]]
 Trace = list[tuple[Action, S]]
-Way = list[int]  # A trace as indexes: of the initial state, then of each step taken.
+IndexPath = list[int]  # A trace as indexes: of the initial state, then of each step taken.
 
 
 class ReachabilityResult(NamedTuple, Generic[S]):
@@ -45,7 +45,7 @@ class SearchSummary(NamedTuple):
 
     states: int
     complete: bool
-    ways: dict[Hashable, Way]
+    paths: dict[Hashable, IndexPath]
 
 
 def explore(
@@ -60,7 +60,7 @@ def explore(
     """
     starts = list(initial)
     found = search(starts, successors, breaks, limit)
-    traces = {name: walk(starts, successors, way) for name, way in found.ways.items()}
+    traces = {name: walk(starts, successors, path) for name, path in found.paths.items()}
     return ReachabilityResult(found.states, found.complete, traces)
 
 
@@ -70,7 +70,7 @@ def search(
     breaks: Callable[[S], Iterable[Hashable]] | None = None,
     limit: int = 1_000_000,
 ) -> SearchSummary:
-    """Search like `explore`, but return each counterexample as a `Way` instead of a trace."""
+    """Search like `explore`, but return each counterexample as a `IndexPath` instead of a trace."""
     found = dict.fromkeys(initial, -1)
     queue = list(found)
     broken: dict[Hashable, int] = {}
@@ -87,32 +87,32 @@ def search(
             if len(found) > len(queue):
                 queue.append(following)
     after: dict[int, list[S]] = {}  # Cached, since counterexamples share many states.
-    ways = {}
+    paths = {}
     for name, at in broken.items():
-        way: Way = []
+        path: IndexPath = []
         while (came_from := found[queue[at]]) >= 0:
             if came_from not in after:
                 after[came_from] = [state for _, state in successors(queue[came_from])]
-            way.append(after[came_from].index(queue[at]))
+            path.append(after[came_from].index(queue[at]))
             at = came_from
-        ways[name] = [at, *reversed(way)]
-    return SearchSummary(len(queue), complete, ways)
+        paths[name] = [at, *reversed(path)]
+    return SearchSummary(len(queue), complete, paths)
 
 
-def walk(initial: Iterable[S], successors: Successors[S], way: Way) -> Trace[S]:
-    """Expand a `Way` into its trace."""
-    trace: Trace[S] = [("", list(dict.fromkeys(initial))[way[0]])]
-    for number in way[1:]:
+def walk(initial: Iterable[S], successors: Successors[S], path: IndexPath) -> Trace[S]:
+    """Expand a `IndexPath` into its trace."""
+    trace: Trace[S] = [("", list(dict.fromkeys(initial))[path[0]])]
+    for number in path[1:]:
         trace.append(list(successors(trace[-1][1]))[number])
     return trace
 
 
-def choices_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S]) -> Way:
-    """Encode a trace as a `Way`."""
-    way = [list(dict.fromkeys(initial)).index(trace[0][1])]
+def choices_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S]) -> IndexPath:
+    """Encode a trace as a `IndexPath`."""
+    path = [list(dict.fromkeys(initial)).index(trace[0][1])]
     for (_, before), step in pairwise(trace):
-        way.append(list(successors(before)).index(step))
-    return way
+        path.append(list(successors(before)).index(step))
+    return path
 
 
 class Unfolded(NamedTuple, Generic[S]):

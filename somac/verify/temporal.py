@@ -13,7 +13,7 @@ from .handler_graph import EffectiveMachine
 from .kripke import Kripke, members
 from .machine_owner import MachineOwner
 from .model_checker import CtlChecker, vacuous
-from .properties import Arrow, MachineProperties, TemporalProperty
+from .properties import MachineProperties, StatePair, TemporalProperty
 from .report import PropertyVerdict
 from .report_format import format_states
 from .trace_steps import StepResolver, TraceStep
@@ -23,19 +23,19 @@ from .witness_paths import Trace, TraceFinder, format_trace
 ON_ALL_PATHS = "all paths eventually satisfy the predicate"
 
 
-def constraints(graph: Kripke, fair: tuple[tuple[Arrow, ...], ...]) -> list[FairnessConstraint]:
+def constraints(graph: Kripke, fair: tuple[tuple[StatePair, ...], ...]) -> list[FairnessConstraint]:
     """Return the fairness constraints over the graph's edges, including `* -> x` self-loops.
 
     A constraint whose transitions no handler takes is dropped.
     """
     found = []
     names = graph.names
-    for arrows in fair:
+    for transitions in fair:
         edges = frozenset(
             (source, target)
             for source, targets in enumerate(graph.successors)
             for target in targets
-            if not {(names[source], names[target]), ("*", names[target])}.isdisjoint(arrows)
+            if not {(names[source], names[target]), ("*", names[target])}.isdisjoint(transitions)
         )
         if edges:
             found.append(FairnessConstraint(edges))
@@ -47,24 +47,24 @@ class TemporalChecker:
 
     def __init__(
         self,
-        conduct: EffectiveMachine,
-        demands: MachineProperties,
+        effective: EffectiveMachine,
+        props: MachineProperties,
         driver: MachineOwner,
-        doubts: Interference,
+        caveats: Interference,
     ) -> None:
-        self.conduct = conduct
-        self.life = conduct.judged
-        self.graph = conduct.graph
-        self.demands = demands
+        self.effective = effective
+        self.fsm = effective.checked
+        self.graph = effective.graph
+        self.props = props
         self.driver = driver
-        self.doubts = doubts
-        self.checker = CtlChecker(self.graph, constraints(self.graph, demands.fair))
+        self.caveats = caveats
+        self.checker = CtlChecker(self.graph, constraints(self.graph, props.fair))
         self.explainer = TraceFinder(self.checker)
         self.diagnostics: list[Diagnostic] = []
 
     def verdicts(self) -> Iterator[PropertyVerdict]:
         """Yield the verdict on `deadlock_free`, then the others in the manifest's key order."""
-        demanded = TemporalProperty("deadlock_free") if self.demands.deadlock_free else None
+        demanded = TemporalProperty("deadlock_free") if self.props.deadlock_free else None
         yield self.deadlock_free().on(demanded)
         decide = {
             "eventually": self.eventually,
@@ -74,39 +74,39 @@ class TemporalChecker:
             "after_never": self.after,
             "ctl": self.formula,
         }
-        for demand in self.demands.properties:
-            verdict = decide[demand.kind](demand)
-            doubt = self.doubts.of(demand, self.checker) if verdict.passed else ""
-            if doubt == RESTART:
-                self.diagnostics.append(self.doubts.remark())
-            yield verdict.on(demand, doubt)
+        for prop in self.props.properties:
+            verdict = decide[prop.kind](prop)
+            caveat = self.caveats.of(prop, self.checker) if verdict.passed else ""
+            if caveat == RESTART:
+                self.diagnostics.append(self.caveats.remark())
+            yield verdict.on(prop, caveat)
 
     def deadlock_free(self) -> PropertyVerdict:
-        stuck = self.conduct.stuck_states
+        stuck = self.effective.stuck_states
         if not stuck:
             return PropertyVerdict("deadlock_free", True, "no deadlocks in any reachable state")
-        if self.demands.final is None and not self.demands.deadlock_free:
-            return PropertyVerdict("deadlock_free", True, stuck_message(stuck), doubtful=True)
+        if self.props.final is None and not self.props.deadlock_free:
+            return PropertyVerdict("deadlock_free", True, stuck_message(stuck), inconclusive=True)
         trace = self.path_to(stuck[0])
         return self.refuted("deadlock_free", f"deadlock states: {format_states(stuck)}", trace)
 
-    def eventually(self, demand: TemporalProperty) -> PropertyVerdict:
-        text = f"eventually({_among(demand)})"
-        goals = any_of(demand.names)
+    def eventually(self, prop: TemporalProperty) -> PropertyVerdict:
+        text = f"eventually({_among(prop)})"
+        goals = any_of(prop.names)
         if self.checker.holds(Formula("AF", (goals,))):
             return PropertyVerdict(text, True, ON_ALL_PATHS)
         trace = self.explainer.avoid(self.checker.states(goals), self.graph.initial)
         return self.refuted(text, "exists a path that never satisfies the predicate", trace)
 
-    def never(self, demand: TemporalProperty) -> PropertyVerdict:
-        (name,) = demand.names
+    def never(self, prop: TemporalProperty) -> PropertyVerdict:
+        (name,) = prop.names
         text = f"never(state == '{name}')"
         if not self.reached(name):
             return PropertyVerdict(text, True, "never reached in any execution")
         return self.refuted(text, f"violated: state '{name}' is reachable", self.path_to(name))
 
-    def always(self, demand: TemporalProperty) -> PropertyVerdict:
-        (name,) = demand.names
+    def always(self, prop: TemporalProperty) -> PropertyVerdict:
+        (name,) = prop.names
         text = f"always(state == '{name}')"
         names = self.graph.names
         path = self.graph.shortest_path(self.graph.initial, lambda state: names[state] != name)
@@ -116,34 +116,34 @@ class TemporalChecker:
         message = f"violated in state '{names[path[-1]]}'"
         return self.refuted(text, message, Trace(tuple(path)))
 
-    def after(self, demand: TemporalProperty) -> PropertyVerdict:
-        start = demand.start
-        never = demand.kind == "after_never"
-        predicate = f"state != '{demand.names[0]}'" if never else _among(demand)
+    def after(self, prop: TemporalProperty) -> PropertyVerdict:
+        start = prop.start
+        never = prop.kind == "after_never"
+        predicate = f"state != '{prop.names[0]}'" if never else _among(prop)
         text = f"after('{start}', {predicate})"
         begins = self.reached(start)
         if not begins:
             if start in self.graph.index:
-                self.doubt(demand, f"state '{start}' is unreachable: '{text}' holds vacuously")
+                self.caveat(prop, f"state '{start}' is unreachable: '{text}' holds vacuously")
             return PropertyVerdict(text, True, f"state '{start}' is unreachable (vacuously true)")
         for state in begins:
-            ending = self._reaching(state, demand) if never else self._avoiding(state, demand)
+            ending = self._reaching(state, prop) if never else self._avoiding(state, prop)
             if ending is not None:
                 stem = self.graph.shortest_path(self.graph.initial, state.__eq__) or [state]
                 message = f"after reaching '{start}', predicate can be avoided"
                 return self.refuted(text, message, ending.after(stem))
         return PropertyVerdict(text, True, f"after '{start}', {ON_ALL_PATHS}")
 
-    def _avoiding(self, start: int, demand: TemporalProperty) -> Trace | None:
-        goals = any_of(demand.names)
+    def _avoiding(self, start: int, prop: TemporalProperty) -> Trace | None:
+        goals = any_of(prop.names)
         if self.checker.holds(Formula("AF", (goals,)), start):
             return None
         return self.explainer.avoid(self.checker.states(goals), start)
 
-    def _reaching(self, start: int, demand: TemporalProperty) -> Trace | None:
+    def _reaching(self, start: int, prop: TemporalProperty) -> Trace | None:
         """Return a shortest path of at least one step to the forbidden state, if any."""
-        goals = self.graph.named(demand.names[0])
-        if start in goals and start in self.life.loops:
+        goals = self.graph.named(prop.names[0])
+        if start in goals and start in self.fsm.loops:
             return Trace((start, start))  # At run time `* -> x` includes `x -> x`.
         found = [
             path
@@ -152,15 +152,15 @@ class TemporalChecker:
         ]
         return Trace((start, *min(found, key=len))) if found else None
 
-    def formula(self, demand: TemporalProperty) -> PropertyVerdict:
-        formula = demand.formula
+    def formula(self, prop: TemporalProperty) -> PropertyVerdict:
+        formula = prop.formula
         assert formula is not None
-        text = f"{demand.title}: {formula}"
+        text = f"{prop.title}: {formula}"
         some_path = formula.op[0] == "E"
         if self.checker.holds(formula):
             empty = vacuous(self.checker, formula)
             if empty is not None:
-                self.doubt(demand, f"'{demand.title}' holds vacuously: '{empty}' is unreachable")
+                self.caveat(prop, f"'{prop.title}' holds vacuously: '{empty}' is unreachable")
             if not some_path:
                 return PropertyVerdict(
                     text, True, "holds on all paths" if _about_paths(formula) else "holds"
@@ -205,15 +205,15 @@ class TemporalChecker:
 
     @cached_property
     def _step_resolver(self) -> StepResolver:
-        return StepResolver(self.driver, self.life)
+        return StepResolver(self.driver, self.fsm)
 
-    def doubt(self, demand: TemporalProperty, message: str) -> None:
-        text = f"soma.toml: {message} (state machine '{self.life.name}')"
-        self.diagnostics.append(Diagnostic("W283", Severity.WARNING, text, demand.place))
+    def caveat(self, prop: TemporalProperty, message: str) -> None:
+        text = f"soma.toml: {message} (state machine '{self.fsm.name}')"
+        self.diagnostics.append(Diagnostic("W283", Severity.WARNING, text, prop.location))
 
 
-def _among(demand: TemporalProperty) -> str:
-    return f"state in {format_states(list(demand.names))}"
+def _among(prop: TemporalProperty) -> str:
+    return f"state in {format_states(list(prop.names))}"
 
 
 def _about_paths(formula: Formula) -> bool:

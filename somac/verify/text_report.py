@@ -75,7 +75,7 @@ def step_lines(report: VerifyReport) -> list[str]:
 
 def _steps(verdict: PropertyVerdict) -> Iterator[str]:
     for step in verdict.steps[:STEPS_MAX]:
-        yield f"  {step.told}"
+        yield f"  {step.description}"
     if len(verdict.steps) > STEPS_MAX:
         yield f"  … {len(verdict.steps) - STEPS_MAX} more"
 
@@ -106,12 +106,12 @@ def shard_lines(report: VerifyReport) -> list[str]:
 
 def note_lines(report: VerifyReport) -> list[str]:
     """Return stderr notes about the cells, and about machines checked only as declared."""
-    drawn = [
-        f"state machine '{found.machine}' is checked as declared: {found.drawn}"
+    declared = [
+        f"state machine '{found.machine}' is checked as declared: {found.declared}"
         for found in report.temporal
-        if found.drawn
+        if found.declared
     ]
-    return [f"note: {note}" for note in (*report.notes, *report.advice, *drawn)]
+    return [f"note: {note}" for note in (*report.notes, *report.advice, *declared)]
 
 
 def summary_lines(report: VerifyReport) -> list[str]:
@@ -120,16 +120,16 @@ def summary_lines(report: VerifyReport) -> list[str]:
     if report.user_properties:
         lines.append(f"soma.toml: {report.user_properties} user-defined properties loaded")
     statuses = [status_of(verdict) for verdict in report.verdicts]
-    failed, doubtful = statuses.count("fail"), statuses.count("warning")
+    failed, inconclusive = statuses.count("fail"), statuses.count("warning")
     if report.temporal:
-        doubts = f", {doubtful} inconclusive" if doubtful else ""
-        lines.append(f"Temporal: {statuses.count('pass')} passed, {failed} failed{doubts}")
+        caveats = f", {inconclusive} inconclusive" if inconclusive else ""
+        lines.append(f"Temporal: {statuses.count('pass')} passed, {failed} failed{caveats}")
     broken = [found.status for found in report.findings].count("fail")
     if report.findings:
-        kept = [found.status for found in report.findings].count("pass")
-        unsure = [found.status for found in report.findings if found.demand].count("warning")
-        doubts = f", {unsure} inconclusive" if unsure else ""
-        lines.append(f"Rules: {kept} passed, {broken} failed{doubts}")
+        passing = [found.status for found in report.findings].count("pass")
+        unsure = [found.status for found in report.findings if found.prop].count("warning")
+        caveats = f", {unsure} inconclusive" if unsure else ""
+        lines.append(f"Rules: {passing} passed, {broken} failed{caveats}")
     if report.cells > 1:
         lines.append(f"note: {PER_CELL}")
     failed += broken

@@ -40,23 +40,23 @@ class CandidateCall(Frozen):
         return f"({python(self.handler)}, [{lists}])"
 
 
-def candidate_call(name: str, move: TransitionCall, target: str) -> CandidateCall | None:
-    """Return the arguments to try so that a handler takes `move` to `target`.
+def candidate_call(name: str, site: TransitionCall, target: str) -> CandidateCall | None:
+    """Return the arguments to try so that a handler takes `site` to `target`.
 
     Return None if the body is not a handler or the instance cannot be inferred from its source.
     """
-    handler = move.body.handler
+    handler = site.body.handler
     if handler is None:
         return None
-    fixed = literal_string(move.instance)
-    if isinstance(move.instance, n.Int):
-        fixed = str(move.instance.value)
-    flow = _origin(move.instance, handler)
+    fixed = literal_string(site.instance)
+    if isinstance(site.instance, n.Int):
+        fixed = str(site.instance.value)
+    flow = _origin(site.instance, handler)
     if fixed is None and flow is None:
         return None
     values: list[tuple[object, ...]] = []
     for param in handler.params:
-        if isinstance(move.written, n.Name) and move.written.name == param.name:
+        if isinstance(site.written, n.Name) and site.written.name == param.name:
             values.append((target,))
         elif flow is not None and flow[0] == param.name:
             values.append(tuple(_with_entity(param, flow[1], handler)))

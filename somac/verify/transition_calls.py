@@ -17,7 +17,7 @@ from . import report_format
 from .constant_propagation import NOTHING
 from .state_guards import StatusFacts
 
-THE_ARROW = -1  # The call number of the transition whose effect is being analyzed.
+THE_TRANSITION = -1  # The call number of the transition whose effect is being analyzed.
 
 
 class TransitionCall(NamedTuple):
@@ -52,30 +52,30 @@ def transition_calls(
     program: Program,
     body: Body,
     states: Iterable[str],
-    effects_move: bool,
+    effects_transition: bool,
     constants: Mapping[str, frozenset[str]] = NOTHING,
     entered: str = "",
     found: str = "",
 ) -> list[TransitionCall]:
     """Return the `transition` calls of a body in source order.
 
-    `states` are the values that `get_status` can return. `effects_move` means that one transition
-    may cause another. `constants` holds the known parameter values (see `constant_propagation`).
-    For an effect, `entered` is the state just entered, and calls from there follow `THE_ARROW`. For
-    a state timeout, `found` is the instance's state.
+    `states` are the values that `get_status` can return. `effects_transition` means that one
+    transition may cause another. `constants` holds the known parameter values (see
+    `constant_propagation`). For an effect, `entered` is the state just entered, and calls from
+    there follow `THE_TRANSITION`. For a state timeout, `found` is the instance's state.
     """
     facts = StatusFacts.none(states)
     if found:
         facts = facts.narrowed(n.Name("_id"), [found])
     if entered:
-        facts = facts.moved(n.Name("_id"), entered, THE_ARROW)
-    walker = _TransitionCollector(program, body, facts, effects_move, constants)
+        facts = facts.moved(n.Name("_id"), entered, THE_TRANSITION)
+    walker = _TransitionCollector(program, body, facts, effects_transition, constants)
     if isinstance(body.root, n.Block):
         walker.block(body.root)
     else:
         walker.visit(body.root)
     last = walker.last | walker.facts.latest
-    return [move._replace(last=move.follows & last) for move in walker.moves]
+    return [site._replace(last=site.follows & last) for site in walker.sites]
 
 
 class _TransitionCollector:
@@ -86,16 +86,16 @@ class _TransitionCollector:
         program: Program,
         body: Body,
         facts: StatusFacts,
-        effects_move: bool,
+        effects_transition: bool,
         constants: Mapping[str, frozenset[str]],
     ) -> None:
         self.resolution = resolve(program)
         self.body = body
         self.constants = constants
         self.facts = facts
-        self.effects_move = effects_move
+        self.effects_transition = effects_transition
         self.path: list[str] = []
-        self.moves: list[TransitionCall] = []
+        self.sites: list[TransitionCall] = []
         self.calls = 0  # `transition` calls so far
         self.last: frozenset[int] = frozenset()  # calls with no follower at an early exit
         self.statement_span = body.root.span
@@ -249,15 +249,15 @@ class _TransitionCollector:
 
     def call(self, node: n.Node, name: str, args: tuple[n.Node, ...]) -> None:
         if name == "transition" and len(args) >= 2:
-            self.move(args[0], args[1], node.span)
+            self.site(args[0], args[1], node.span)
         elif self.resolution.runs_code(self.body, node, name, args):
             self.facts = self.facts.empty()
 
-    def move(self, instance: n.Node, target: n.Node, span: Span) -> None:
+    def site(self, instance: n.Node, target: n.Node, span: Span) -> None:
         names = self.targets(target)
         possible: list[str | None] = [*names] if names else [None]
         for name in possible:
-            self.moves.append(
+            self.sites.append(
                 TransitionCall(
                     self.body,
                     name,
@@ -271,7 +271,7 @@ class _TransitionCollector:
                     self.facts.made.get(instance, frozenset()),
                 )
             )
-        if len(names) != 1 or self.effects_move:
+        if len(names) != 1 or self.effects_transition:
             self.facts = self.facts.moved(instance, None, self.calls)
         elif names[0] in self.facts.states:  # Otherwise it belongs to another machine.
             self.facts = self.facts.moved(instance, names[0], self.calls)

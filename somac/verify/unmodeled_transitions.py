@@ -32,17 +32,15 @@ class Interference(Frozen):
     erased: bool = False
     """Whether the program calls `forget`."""
 
-    def of(self, demand: TemporalProperty, checker: CtlChecker) -> str:
+    def of(self, prop: TemporalProperty, checker: CtlChecker) -> str:
         """Return why a property that holds on the checker's graph is inconclusive, or ""."""
-        if demand.kind in ("never", "always") or demand.to_formula.op in WITNESSED:
+        if prop.kind in ("never", "always") or prop.to_formula.op in WITNESSED:
             return ""  # Neither a restart nor a guard makes new states reachable.
         if self.guards:
             return f"not proved: the guard of {self.guards[0]} may itself perform a transition"
-        if self.erased and not (
-            demand.kind == "after_never" and _survives_a_restart(demand, checker)
-        ):
+        if self.erased and not (prop.kind == "after_never" and _survives_a_restart(prop, checker)):
             return "not proved: `forget` may return an instance to its initial state at any time"
-        if self.forgotten and not _survives_a_restart(demand, checker):
+        if self.forgotten and not _survives_a_restart(prop, checker):
             return RESTART
         return ""
 
@@ -65,12 +63,12 @@ def interference_of(driver: MachineOwner, machine: n.Machine) -> Interference:
 
 
 def _transitioning_guards(driver: MachineOwner, machine: n.Machine) -> Iterator[str]:
-    for arrow in machine.transitions:
-        if arrow.guard is not None and driver.running.may_transition(arrow.guard):
-            yield f"{arrow.source} -> {arrow.target}"
+    for transition in machine.transitions:
+        if transition.guard is not None and driver.running.may_transition(transition.guard):
+            yield f"{transition.source} -> {transition.target}"
 
 
-def _survives_a_restart(demand: TemporalProperty, checker: CtlChecker) -> bool:
+def _survives_a_restart(prop: TemporalProperty, checker: CtlChecker) -> bool:
     """Return whether a property still holds if one restart may reset to the initial state.
 
     The graph is doubled. Every state of the first copy has an edge to the second copy's initial
@@ -80,10 +78,10 @@ def _survives_a_restart(demand: TemporalProperty, checker: CtlChecker) -> bool:
     size = len(graph)
     before = [[*targets, size + graph.initial] for targets in graph.successors]
     after = [[size + target for target in targets] for targets in graph.successors]
-    rests = [state for state in range(2 * size) if graph.ends[state % size]]
-    twice = Kripke([*graph.names] * 2, before + after, graph.initial, rests)
+    finals = [state for state in range(2 * size) if graph.ends[state % size]]
+    twice = Kripke([*graph.names] * 2, before + after, graph.initial, finals)
     fair = [
         FairnessConstraint(frozenset((a + k, b + k) for a, b in found.edges for k in (0, size)))
         for found in checker.fair
     ]
-    return CtlChecker(twice, fair).holds(demand.to_formula)
+    return CtlChecker(twice, fair).holds(prop.to_formula)

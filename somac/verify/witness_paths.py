@@ -109,11 +109,11 @@ class TraceFinder:
         graph, fair = self.graph, self.checker.fair
         found = self.checker.fair_parts(inside)
         cores = states_of(len(graph), found)
-        rests = intersect_states(inside, graph.ends)
-        stem = graph.shortest_path(start, lambda s: cores[s] or rests[s], inside)
+        finals = intersect_states(inside, graph.ends)
+        stem = graph.shortest_path(start, lambda s: cores[s] or finals[s], inside)
         if stem is None:
             raise ValueError("every fair path meets the avoided states")
-        if rests[stem[-1]]:
+        if finals[stem[-1]]:
             return Trace(tuple(stem))
         component = next(group for group in found if stem[-1] in group)
         component = [stem[-1], *(state for state in component if state != stem[-1])]

@@ -209,7 +209,7 @@ def test_suspicious_properties_are_warnings_with_a_location(
         ('[verify.job]\nnever = ["done"]', "[verify.job] refers to an unknown state machine", 3, 9),
         ('[verify.m]\nnevr = ["done"]', "unknown key `nevr` in [verify.m]", 4, 1),
         ('[verify.after.done]\nalways = ["x"]', "unknown key `always` in [verify.after.done]", 4, 1),  # noqa: E501
-        ('[verify]\nfair = ["done"]', '`fair` needs arrows like "a -> b", not "done"', 4, 10),
+        ('[verify]\nfair = ["done"]', '`fair` expects transitions such as "a -> b", got "done"', 4, 10),  # noqa: E501
     ],
 )  # fmt: skip
 def test_invalid_properties_are_errors_with_a_location(

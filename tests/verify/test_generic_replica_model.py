@@ -53,9 +53,9 @@ def test_asynchronous_replicas(setting: ModelBounds, causal: bool) -> None:
         system = MergeSystem(observer, setting, causal)
         found = searched(system)
         assert answer[0] == found.states
-        assert [course[0] for course in answer[1]] == list(found.ways)
+        assert [course[0] for course in answer[1]] == list(found.paths)
         for finding, names, way in answer[1][:10]:
-            trace = walk(system.initial(), system.steps, found.ways[finding])
+            trace = walk(system.initial(), system.steps, found.paths[finding])
             assert replay_named(names, way, system, histories) == trace
 
 
@@ -69,7 +69,7 @@ def test_replicas_that_share_a_log(setting: ModelBounds) -> None:
         )
         system = LogSystem(observer, setting)
         found = search(system.initial(), system.steps, system.breaks)
-        assert not found.ways
+        assert not found.paths
         free = explore_log_system(setting, bool(observer.watches))
         assert free is not None
         assert NamedSystem(observer).logging(free) == found.states

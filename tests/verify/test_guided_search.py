@@ -70,10 +70,10 @@ def first_finding(text, states=200):
 
 def test_a_bug_behind_ten_calls_is_found_and_minimized():
     found = first_finding(CLINIC, 20_000)
-    handlers = [step.handler for step in found.way]
+    handlers = [step.handler for step in found.trace]
     assert sorted(handlers[:4]) == ["admit", "hire", "insure", "schedule"]
     assert handlers[4:] == ["book", "see", "bill", "pay", "credit", "dispute"]
-    assert found.way[-2].args == ("v1", 1)
+    assert found.trace[-2].args == ("v1", 1)
 
 
 def test_the_search_is_reproducible():
@@ -106,7 +106,7 @@ def test_two_handlers_are_each_repeated_beyond_a_limit():
     }""",
         2_000,
     )
-    assert (found.status, len(found.way)) == ("fail", 14)
+    assert (found.status, len(found.trace)) == ("fail", 14)
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_strings_have_the_lengths_and_spellings_that_matter(condition, argument)
         rule "none" seen.len == 0
         on say(word: String) {{ if {condition} {{ seen.set("one", true) }} }}
     }}""")
-    [step] = found.way
+    [step] = found.trace
     assert (len(step.args[0]), step.args[0].isupper()) == (len(argument), argument.isupper())
 
 

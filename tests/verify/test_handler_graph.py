@@ -316,7 +316,7 @@ def compare(program: Program, monkeypatch: pytest.MonkeyPatch) -> None:
     found = runs(program, monkeypatch)
     report = judged(program, states)
     (temporal,) = [machine for machine in report.temporal if machine.machine == "m"]
-    assert not temporal.drawn
+    assert not temporal.declared
     passed = {verdict.property: verdict.passed for verdict in temporal.verdicts}
     for a, b in product(states, states):
         times = occasions(found, a)

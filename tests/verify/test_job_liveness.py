@@ -13,7 +13,7 @@ from somart.protocols.capabilities import delivers
 SHOP = """
 cell Shop {{
     memory {{ paid: Map<String, Int> [persistent] }}
-    state order {{ initial: new  {arrows} }}
+    state order {{ initial: new  {transitions} }}
     on charge(id: String) [outside] {{ http_post("http://a.example/", call_key()) }}
     {handlers}
 }}
@@ -25,8 +25,10 @@ FAILED = 'on charge_failed(id: String, error: Map) { transition(id, "refused") }
 DEMANDS = '[verify]\ndeadlock_free = true\neventually = ["paid", "refused"]\n'
 
 
-def judged(*handlers: str, arrows: str = ARROWS) -> VerifyReport:
-    loaded = load_text(SHOP.format(arrows=arrows, handlers=" ".join(handlers)), "shop.cell")
+def judged(*handlers: str, transitions: str = ARROWS) -> VerifyReport:
+    loaded = load_text(
+        SHOP.format(transitions=transitions, handlers=" ".join(handlers)), "shop.cell"
+    )
     assert loaded.program is not None, loaded.diagnostics
     return verify([loaded.program], manifest_of(DEMANDS), delivers)
 
@@ -87,7 +89,7 @@ def test_a_job_is_treated_as_a_fair_transition(handlers: tuple[str, ...]) -> Non
             "`rush` enqueues no job that changes the state",
         ),
         ((PAY, DONE), "`charge` may fail permanently, and there is no `charge_failed`"),
-        ((PAY, FAILED), "no `charge_done` leads on"),
+        ((PAY, FAILED), "there is no `charge_done` to change the state"),
         (
             (PAY, DONE, "on charge_failed(id: String, error: Map) { paid.set(id, 0) }"),
             "`charge_failed` may not change the state",
@@ -116,9 +118,11 @@ def test_a_permanently_stuck_order_is_found(handlers: tuple[str, ...], why: str)
 
 
 def test_a_transition_that_enqueues_the_job_makes_progress() -> None:
-    arrows = "new -> paying { effect { later charge(_id) } }  paying -> paid  paying -> refused"
+    transitions = (
+        "new -> paying { effect { later charge(_id) } }  paying -> paid  paying -> refused"
+    )
     pay = 'on pay(id: String) { transition(id, "paying") }'
-    assert left(judged(pay, DONE, FAILED, arrows=arrows)) == []
+    assert left(judged(pay, DONE, FAILED, transitions=transitions)) == []
 
 
 def test_job_only_handlers_run_only_after_an_enqueue() -> None:

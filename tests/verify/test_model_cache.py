@@ -39,7 +39,7 @@ def test_a_cached_result_is_identical() -> None:
     first = ModelCache(more=precomputed_models.precomputed_results)
     text = report(cell("A"), first)
     assert first.changed
-    again = ModelCache(json.loads(json.dumps(first.answers)))
+    again = ModelCache(json.loads(json.dumps(first.results)))
     assert report(cell("A"), again) == text
     assert not again.changed
     assert report(cell("A", "a -> b b -> c"), again) != text

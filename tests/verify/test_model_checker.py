@@ -143,7 +143,7 @@ def test_fairness_proves_a_retry_loop() -> None:
 def test_paths_may_end_in_declared_final_states() -> None:
     edges = [[1], [2], []]
     assert CtlChecker(Kripke("abc", edges)).holds(parse("AF c"))
-    assert not CtlChecker(Kripke("abc", edges, rests=[1])).holds(parse("AF c"))
+    assert not CtlChecker(Kripke("abc", edges, finals=[1])).holds(parse("AF c"))
 
 
 def test_a_long_chain_needs_no_recursion() -> None:

@@ -43,8 +43,8 @@ def test_a_violated_property_is_not_marked_as_passing(name: str) -> None:
     assert "pass" not in [one.status for one in found]
     assert any(f"{one.status}: {one.sentence}".startswith(wanted) for one in found), found
     for one in found:
-        if one.demand and one.way:
-            assert broken_after(path, one.demand, [step.title for step in one.way])
+        if one.prop and one.trace:
+            assert broken_after(path, one.prop, [step.title for step in one.trace])
 
 
 @pytest.mark.slow
@@ -52,8 +52,8 @@ def test_a_saved_trace_continues_with_values_the_fixed_program_lacks(tmp_path: P
     [found] = findings(CASES / "computed-boundary" / "app.cell")
     mended = tmp_path / "app.cell"
     mended.write_text((CASES / "computed-boundary" / "app.cell").read_text().replace("40", "90"))
-    assert found.way[0].args == ("a", 14)
-    assert not broken_after(mended, found.demand, [step.title for step in found.way])
+    assert found.trace[0].args == ("a", 14)
+    assert not broken_after(mended, found.prop, [step.title for step in found.trace])
 
 
 def test_a_rule_that_is_not_a_string_is_an_error(tmp_path: Path) -> None:
@@ -79,7 +79,7 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
 def test_an_uncovered_line_is_not_a_violation() -> None:
     [found] = findings(CASES / "chance" / "app.cell")
     assert found.status == "warning"
-    assert not found.refused  # until `somac.verdicts` finds no proof either
+    assert not found.fails_strict  # until `somac.verdicts` finds no proof either
 
 
 def test_reproduction_notes_when_it_needs_one_process(tmp_path: Path) -> None:

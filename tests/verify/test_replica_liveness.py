@@ -148,7 +148,7 @@ def test_a_strong_replica_behaves_like_a_single_node(
 ) -> None:
     """A formula without EX and AX has the same verdict as on the state machine itself."""
     targets = [sorted(found - {state}) for state, found in enumerate(arrows)]
-    graph = Kripke(["a", "b", "c"], targets, rests=rests)
+    graph = Kripke(["a", "b", "c"], targets, finals=rests)
     alone = CtlChecker(graph)
     found = replica_liveness_model.unbounded_model(graph, "strong")
     assert found is not None

@@ -296,14 +296,14 @@ def test_a_partition_delays_messages() -> None:
     assert [action[0] for action, _ in system.steps(cut)] == ["heals"]
     ((_, healed),) = system.steps(cut)
     assert "hears" in [action[0] for action, _ in system.steps(healed)]
-    assert system.told(("cut", 0)) == "the link is cut"
+    assert system.description(("cut", 0)) == "the link is cut"
 
 
 def test_one_of_three_replicas_can_be_partitioned() -> None:
     system = LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(3, 1))
-    assert [system.hears(2, at) for at in range(3)] == [True, True, False]
-    assert not LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(2, 1)).hears(0, 1)
-    assert system.told(("heals", 2)) == "the links of 3 are whole again"
+    assert [system.can_receive(2, at) for at in range(3)] == [True, True, False]
+    assert not LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(2, 1)).can_receive(0, 1)
+    assert system.description(("heals", 2)) == "the links of 3 are whole again"
 
 
 @pytest.mark.slow

@@ -27,7 +27,7 @@ def test_the_corpus_is_not_empty() -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_data_bug_is_reported_with_its_calls(name: str) -> None:
-    found = explored(CASES / name / "bug.cell", SearchBudget(seconds=4, aside=0)).findings
+    found = explored(CASES / name / "bug.cell", SearchBudget(seconds=4, query_share=0)).findings
     broken = [finding for finding in found if finding.status == "fail"]
     assert broken
     assert all(finding.calls or "not reached" in finding.sentence for finding in broken)
@@ -37,14 +37,14 @@ def test_a_data_bug_is_reported_with_its_calls(name: str) -> None:
 def test_a_correct_program_has_no_findings(name: str) -> None:
     exploration = explored(CASES / name / "right.cell", SearchBudget(seconds=0.25))
     assert exploration.findings
-    assert not [finding.sentence for finding in exploration.findings if finding.refused]
+    assert not [finding.sentence for finding in exploration.findings if finding.fails_strict]
 
 
 def told(tmp_path: Path, text: str, budget: SearchBudget | None = None) -> list[str]:
     path = tmp_path / "app.cell"
     path.write_text(text)
     found = explored(path, budget or SearchBudget(seconds=1)).findings
-    return [f"{finding.status} {finding.demand}: {finding.sentence}" for finding in found]
+    return [f"{finding.status} {finding.prop}: {finding.sentence}" for finding in found]
 
 
 SWITCH = """cell Switch {
@@ -137,7 +137,7 @@ def test_exploration_suppresses_output_and_requests(
 )
 def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> None:
     source = CASES / name / "bug.cell"
-    found = explored(source, SearchBudget(seconds=4, aside=0)).findings
+    found = explored(source, SearchBudget(seconds=4, query_share=0)).findings
     [(file, text)] = emitted_tests(found, str(source)).items()
     assert file.startswith("test_data_")
     (tmp_path / file).write_text(text)
@@ -175,7 +175,7 @@ def test_the_signed_in_user_is_reported(tmp_path: Path) -> None:
     }"""
     path = tmp_path / "app.cell"
     path.write_text(text)
-    [found] = explored(path, SearchBudget(seconds=2, aside=0)).findings
+    [found] = explored(path, SearchBudget(seconds=2, query_share=0)).findings
     assert found.calls == (
         f"soma run {path} write a  # as a",
         f"soma run {path} read a  # as b",

@@ -162,7 +162,7 @@ def test_the_environment_violates_a_rule(name, search, tmp_path):
     found = search(body)[0]
     assert found.status == "fail"
     assert shown in "\n".join(found.calls)
-    titles = [with_names(step.title) for step in found.way]  # as version 0.1 has written them
+    titles = [with_names(step.title) for step in found.trace]  # as version 0.1 has written them
     assert broken_after(tmp_path / "app.cell", "r", titles)
 
 
@@ -203,7 +203,7 @@ def test_each_resumes_after_concurrent_calls(head, check, status, search, tmp_pa
             each 1 id in due {{ if {check} {{ {ADD} }} }}
         }}""")
     assert found.status == status
-    titles = [step.title for step in found.way]
+    titles = [step.title for step in found.trace]
     assert titles[1:] == ["App.pay()", RESUMED] * (status == "fail")
     assert bool(broken_after(tmp_path / "app.cell", "r", titles)) == (status == "fail")
 
@@ -252,7 +252,7 @@ def test_try_does_not_hide_an_effect_that_was_not_performed(search):
 def test_only_an_overwritten_read_modify_write_is_a_lost_update(statement, is_lost, search):
     found = search(f"{EVENTUAL}  on go(id: String, amount: Int) {{ {statement} }}")
     assert [one.sentence.startswith("lost update") for one in found] == [True] * is_lost
-    assert not any(one.refused for one in found)
+    assert not any(one.fails_strict for one in found)
 
 
 SECRET = f"""{AT_MOST_ONE}
@@ -266,12 +266,12 @@ def test_suggested_calls_count_only_if_the_handlers_confirm_them(code, status, s
     calls = [ClientCall("App", "go", ("k", 5)), ClientCall("App", "go", ("k", code))]
     [found] = search(SECRET, PriorResults(candidates=[("r", calls)]), states=20)
     assert found.status == status
-    assert [step.args for step in found.way if step.handler] == [("a", 877)] * (status == "fail")
+    assert [step.args for step in found.trace if step.handler] == [("a", 877)] * (status == "fail")
 
 
 def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):
     body = f"{EVENTUAL}  {AT_MOST_ONE}  on go(id: String) {{ {ADD} }}"
-    assert not search(body, PriorResults(proved=["r"]))[0].way
+    assert not search(body, PriorResults(proved=["r"]))[0].trace
     found = search(body, PriorResults(proved_alone=["r"]))[0]
-    assert all(step.node for step in found.way)
+    assert all(step.node for step in found.trace)
     assert found.status == "fail"

@@ -110,7 +110,7 @@ def test_nested_interiors_are_checked() -> None:
     program = f'cell Shop {{ {LOG} on go(id: String) {{ delegate("Desk", "back", id) }}'
     report = report_on(f"{program} interior {{ {inner} }} }}", f"[verify.after.void]\n{VOID}")
     (temporal,) = report.temporal
-    assert (temporal.machine, temporal.drawn) == ("pay", "")
+    assert (temporal.machine, temporal.declared) == ("pay", "")
     assert status_of(temporal.verdicts[1]) == "pass"  # no caller sends `buy` to the desk
 
 

@@ -51,7 +51,7 @@ def soma(tmp_path, monkeypatch, capsys):
         if arguments != ("page",):
             return invoke([*arguments, "app.cell"]), capsys.readouterr().out
         with monkeypatch.context() as patch:
-            patch.setattr(Wanted, "form", "page")
+            patch.setattr(Wanted, "form", lambda *_: "page")
             return verify_files(["app.cell"], Wanted()), capsys.readouterr().out
 
     return run
@@ -201,7 +201,7 @@ def test_the_business_rules_of_the_examples_are_proved(name):
     path = EXAMPLES / name / "app.cell"
     manifest = load_manifest(path)[0]
     report = verdicts.with_verdicts(VerifyReport(), load(path).program, manifest, SMALL)
-    assert {found.verdict for found in report.findings if found.demand} == {"proved"}
+    assert {found.verdict for found in report.findings if found.prop} == {"proved"}
 
 
 @pytest.mark.slow

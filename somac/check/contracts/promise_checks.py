@@ -115,15 +115,15 @@ def _names(value: n.Node) -> set[str]:
 def check_checkers(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `cell checker` requirements that have no effect: unknown names and expressions."""
     for checker in context.checkers:
-        for demand in _requirements(checker):
+        for prop in _requirements(checker):
             what = f"the requirement of checker '{checker.name}'"
-            constraint = demand.constraint
+            constraint = prop.constraint
             named = _negated(constraint) or constraint
             if not isinstance(named, n.Name):
-                yield _untested(what, demand, "require")
+                yield _untested(what, prop, "require")
             elif named.name not in CHECKER_PREDICATES:
                 what = f"'{named.name}', {what},"
-                yield _unknown(named.name, what, CHECKER_PREDICATES, demand)
+                yield _unknown(named.name, what, CHECKER_PREDICATES, prop)
 
 
 def _requirements(checker: n.Cell) -> Iterator[n.Require]:
@@ -137,9 +137,9 @@ def check_custom(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Apply the rules of every `cell checker` to `cell`."""
     for checker in context.checkers:
         text = first_promise(checker)
-        for demand in _requirements(checker):
-            if not _passes(cell, demand.constraint):
-                yield _failed(cell, checker, demand, text)
+        for prop in _requirements(checker):
+            if not _passes(cell, prop.constraint):
+                yield _failed(cell, checker, prop, text)
 
 
 def _passes(cell: n.Cell, constraint: n.Node) -> bool:

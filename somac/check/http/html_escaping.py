@@ -55,8 +55,8 @@ def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagn
         yield Diagnostic("E240", Severity.ERROR, UNWRITTEN, text.span, fix=fix)
         return
     for problem in read_template(context.resolution.scopes(body).parts(text)).problems:
-        place = text.span if problem.hole is None else problem.hole.span
-        yield Diagnostic(problem.code, Severity.ERROR, problem.message, place, fix=problem.fix)
+        location = text.span if problem.hole is None else problem.hole.span
+        yield Diagnostic(problem.code, Severity.ERROR, problem.message, location, fix=problem.fix)
 
 
 def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic]:

@@ -34,7 +34,7 @@ def check_state_machines(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _check_initial_state(machine: n.Machine) -> Iterator[Diagnostic]:
     """Report an initial state with no outgoing transition, which makes every transition fail."""
-    sources = {arrow.source for arrow in machine.transitions}
+    sources = {transition.source for transition in machine.transitions}
     if sources and not sources & {machine.initial, "*"}:
         near = nearest(machine.initial, sources)
         yield error(
@@ -73,7 +73,7 @@ def _transitions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 
 
 def _leads_to(machine: n.Machine, state: str) -> bool:
-    return any(arrow.target == state for arrow in machine.transitions)
+    return any(transition.target == state for transition in machine.transitions)
 
 
 def _no_machine(body: Body, node: n.Node) -> Diagnostic:
@@ -149,33 +149,41 @@ def check_state_comparisons(context: CheckContext) -> Iterator[Diagnostic]:
         if owner is None or not any(map(_is_state, nodes)):
             continue
         known = set(chain.from_iterable(map(states, sections(owner, n.Machine))))
-        asked = _variables(nodes)
-        for text, node in chain.from_iterable(_compared_strings(node, asked) for node in nodes):
+        status_variables = _variables(nodes)
+        for text, node in chain.from_iterable(
+            _compared_strings(node, status_variables) for node in nodes
+        ):
             if text not in known:
                 yield _unknown_state(text, node, known, owner)
 
 
 def _variables(nodes: tuple[n.Node, ...]) -> frozenset[str]:
     """Return the variables that only ever hold the result of `get_status`."""
-    asked = {node.name for node in nodes if isinstance(node, n.Let) and _is_state(node.value)}
+    status_variables = {
+        node.name for node in nodes if isinstance(node, n.Let) and _is_state(node.value)
+    }
     others = {
         node.name
         for node in nodes
         if isinstance(node, n.Assign | n.For | n.Binding)
         or (isinstance(node, n.Let) and not _is_state(node.value))
     }
-    return frozenset(asked - others - {node.param for node in nodes if isinstance(node, n.Lambda)})
+    return frozenset(
+        status_variables - others - {node.param for node in nodes if isinstance(node, n.Lambda)}
+    )
 
 
 def _is_state(node: n.Node) -> bool:
     return isinstance(node, n.Call) and node.name == "get_status"
 
 
-def _compared_strings(node: n.Node, asked: frozenset[str]) -> Iterator[tuple[str, n.Node]]:
+def _compared_strings(
+    node: n.Node, status_variables: frozenset[str]
+) -> Iterator[tuple[str, n.Node]]:
     """Yield the string literals that `node` compares with a state."""
 
     def is_state(side: n.Node) -> bool:
-        return _is_state(side) or (isinstance(side, n.Name) and side.name in asked)
+        return _is_state(side) or (isinstance(side, n.Name) and side.name in status_variables)
 
     if isinstance(node, n.Binary) and node.op in ("==", "!="):
         for side, other in ((node.left, node.right), (node.right, node.left)):

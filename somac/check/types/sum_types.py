@@ -106,11 +106,11 @@ def _machine(
             f" (declared variants: {', '.join(names)})"
         )
         yield error("E183", "other", message, machine, fix)
-    for arrow in machine.transitions:
-        for role, state in (("source", arrow.source), ("target", arrow.target)):
+    for transition in machine.transitions:
+        for role, state in (("source", transition.source), ("target", transition.target)):
             if state not in names and state != "*":
                 message = f"transition {role} '{state}' is not a variant of '{type_name}'"
-                yield error("E183", "other", message, arrow, fix)
+                yield error("E183", "other", message, transition, fix)
     others = {s for m in sections(cell, n.Machine) if m is not machine for s in states(m)}
     for handler in handler_bodies(cell):
         for state, node, _ in context.resolution.target_states(handler):
@@ -125,6 +125,6 @@ def _machine(
 def states(machine: n.Machine) -> set[str]:
     """Return all states of a state machine."""
     names = {machine.initial}
-    for arrow in machine.transitions:
-        names |= {arrow.source, arrow.target}
+    for transition in machine.transitions:
+        names |= {transition.source, transition.target}
     return names - {"*"}
