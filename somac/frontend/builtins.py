@@ -97,11 +97,6 @@ class Builtin(Frozen):
     late: bool = False
     convention: str = "plain"
 
-    @property
-    def effect(self) -> str:
-        """The calling convention, or "pure" for a builtin without effects."""
-        return self.convention if self.effects else "pure"
-
 
 # Each entry is a builtin's name, its minimum number of arguments and its result type.
 _PURE: dict[str, str] = {

@@ -17,7 +17,7 @@ LAMBDA_ONLY = sorted(name for name, builtin in BUILTINS.items() if builtin.lambd
 PURE = sorted(
     name
     for name, builtin in BUILTINS.items()
-    if name not in {*LEFT_OUT, *LATE, *LAMBDA_ONLY} and builtin.effect == "pure"
+    if name not in {*LEFT_OUT, *LATE, *LAMBDA_ONLY} and not builtin.effects
 )
 CALLS = {  # with the number of arguments
     "{0}()": 0,

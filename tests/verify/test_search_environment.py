@@ -4,7 +4,7 @@ import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.replay import broken_after
-from somac.explore.trace_step import RESUMED, with_names
+from somac.explore.trace_step import RESUMED, current_title, with_names
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somac.verify.data_rules import ClientCall
@@ -275,3 +275,8 @@ def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):
     found = search(body, PriorResults(proved_alone=["r"]))[0]
     assert all(step.node for step in found.trace)
     assert found.status == "fail"
+
+
+def test_step_titles_of_earlier_releases_are_translated() -> None:
+    assert current_title("the stored call of pay(a) runs") == "the job pay(a) runs"
+    assert current_title("n2 hears of what n1 has written") == "n2 receives the writes of n1"
