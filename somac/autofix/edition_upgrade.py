@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from ..check.ambiguous_names import ambiguous_calls
 from ..check.context import CheckContext
-from ..check.interpolations import literal_interpolations
+from ..check.names.ambiguous_names import ambiguous_calls
+from ..check.names.interpolations import literal_interpolations
 from ..codegen.effect_analysis import EffectAnalysis
 from ..codegen.routines import Routine, Routines
 from ..codegen.type_inference import FLOAT, INT, INTS, SpecializedTypes, TypeInference

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..check.declared_types import misspellings
-from ..check.duplicate_declarations import signatures
-from ..check.face_contracts import KINDS_OF_AGENT
-from ..check.slot_properties import PropertyTable, property_table
+from ..check.contracts.face_contracts import KINDS_OF_AGENT
+from ..check.names.duplicate_declarations import signatures
+from ..check.storage.slot_properties import PropertyTable, property_table
+from ..check.types.declared_types import misspellings
 from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.lexer import ScanResult, Token, scan

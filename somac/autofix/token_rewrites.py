@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from ..check.context import CheckContext
-from ..check.name_errors import undefined_names
+from ..check.names.name_errors import undefined_names
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.editions import negates_all

@@ -14,7 +14,7 @@ from ..resolve.bodies import Body
 from ..resolve.effects import ProgramEffects, effects_of
 from ..resolve.name_resolution import Resolution, resolve
 from ..typecheck import ProgramTypes, infer
-from .slot_properties import PropertyTable, property_table
+from .storage.slot_properties import PropertyTable, property_table
 
 
 @dataclass(frozen=True)

@@ -9,44 +9,44 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.editions import under_edition
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
-from .ambiguous_names import check_ambiguous_names
 from .context import CheckContext
+from .contracts.enforced_rules import check_enforced_rules
+from .contracts.face_contracts import check_faces, check_interior
+from .contracts.memory_budget import check_budget
 from .contracts.model_cost import check_cost, check_models
 from .contracts.promise_checks import check_checkers, check_custom, check_promises
 from .contracts.verify_settings import check_verify_config
-from .declared_types import check_decimals, check_types
-from .duplicate_declarations import check_structure
-from .each_loops import check_steps
 from .effects.determinism import check_determinism
+from .effects.each_loops import check_steps
+from .effects.jobs import advise_later, advise_progress, check_job_timeouts, check_later
 from .effects.nontransactional_effects import check_idempotency, check_irrevocable
-from .enforced_rules import check_enforced_rules
-from .exposure import check_exposure, exposure_diagnostics
-from .face_contracts import check_faces, check_interior
-from .former_names import check_former_names
+from .effects.schedules import check_times
 from .handlers.advice import advise, check_invariants, check_requires, check_start_hooks
 from .handlers.foreign_operators import check_confusable_syntax
+from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
+from .handlers.unused_expressions import check_stray
+from .http.exposure import check_exposure, exposure_diagnostics
 from .http.html_escaping import check_markup
-from .interpolations import check_interpolations
-from .jobs import advise_later, advise_progress, check_job_timeouts, check_later
-from .memory_budget import check_budget
-from .migrations import check_migrations
-from .name_errors import check_names
-from .native_handlers import check_native
-from .routes import check_routes, check_token_issuer, check_unauthenticated_writes
-from .schedules import check_times
-from .slot_properties import check_slots
+from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
+from .names.ambiguous_names import check_ambiguous_names
+from .names.duplicate_declarations import check_structure
+from .names.interpolations import check_interpolations
+from .names.name_errors import check_names
+from .names.unknown_annotations import check_annotations, check_definitions
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
+from .storage.former_names import check_former_names
+from .storage.migrations import check_migrations
 from .storage.scale import check_agent, check_scale, check_single_shard
+from .storage.slot_properties import check_slots
 from .storage.unique_constraints import check_unique
-from .type_advice import check_type_misuse
+from .types.declared_types import check_decimals, check_types
 from .types.literal_types import check_values
 from .types.sum_types import check_sum_types
 from .types.time_units import check_time_units
+from .types.type_advice import check_type_misuse
 from .types.type_errors import check_optional_chaining, with_type_errors
-from .unknown_annotations import check_annotations, check_definitions
-from .unused_expressions import check_stray
 
 CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 

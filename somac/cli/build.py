@@ -119,7 +119,7 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
     """Return the verification summary for the certificate. Violations do not fail the build."""
     from somart.protocols.capabilities import delivers
 
-    from ..verdicts import with_verdicts
+    from ..reports.verdicts import with_verdicts
     from ..verify import verify
     from ..verify.json_report import summary
 

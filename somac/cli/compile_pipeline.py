@@ -50,17 +50,17 @@ def read_runnable(path: str) -> CompilationUnit | None:
     access annotations that would leave a handler open. Warns about duplicate handlers and
     misspelled slot properties.
     """
-    from ..check.duplicate_declarations import duplicate_handlers
-    from ..check.each_loops import step_errors
-    from ..check.enforced_rules import enforcement_errors
-    from ..check.former_names import former_name_errors
-    from ..check.jobs import later_errors
-    from ..check.migrations import migration_errors
-    from ..check.native_handlers import native_errors
-    from ..check.routes import route_errors
-    from ..check.schedules import time_errors
-    from ..check.slot_properties import misspelt_on_slots
-    from ..check.unknown_annotations import access_errors
+    from ..check.contracts.enforced_rules import enforcement_errors
+    from ..check.effects.each_loops import step_errors
+    from ..check.effects.jobs import later_errors
+    from ..check.effects.schedules import time_errors
+    from ..check.handlers.native_handlers import native_errors
+    from ..check.http.routes import route_errors
+    from ..check.names.duplicate_declarations import duplicate_handlers
+    from ..check.names.unknown_annotations import access_errors
+    from ..check.storage.former_names import former_name_errors
+    from ..check.storage.migrations import migration_errors
+    from ..check.storage.slot_properties import misspelt_on_slots
 
     unit = read(path)
     if unit is None:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from somart.model.program_spec import CellEvidence
 
-from ..check.memory_budget import declared_bytes, handler_peaks, peak_of
-from ..describe import promise_texts
+from ..check.contracts.memory_budget import declared_bytes, handler_peaks, peak_of
 from ..frontend import nodes as n
 from ..frontend.program import Program
+from ..reports.describe import promise_texts
 from ..resolve.name_resolution import Resolution, resolve
 
 

@@ -16,7 +16,7 @@ from somart.errors import SomaError
 from somart.executor.app import App
 from somart.node.options import key_file_of
 
-from ..export_rows import BackupRows, ExportRow
+from ..data.export_rows import BackupRows, ExportRow
 from .backup import copy_backup, reason_of
 from .bus_client import MISUSE, NodeEndpoint
 from .data_copy import copy_data

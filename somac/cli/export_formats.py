@@ -20,7 +20,7 @@ from somart.validation.declared_types import RECORD_MARK
 from somart.values import Value, text
 from somart.values.json_codec import to_json
 
-from ..export_rows import ExportRow
+from ..data.export_rows import ExportRow
 
 Rows = Callable[[], Iterable[ExportRow]]
 """Reads the rows anew. Those of a table follow each other, except for histories."""

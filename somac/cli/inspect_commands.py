@@ -27,7 +27,7 @@ def show_tree(path: str) -> int:
 
 def show_description(path: str) -> int:
     """Run `soma describe FILE`: print cells, handlers, slots and state machines as JSON."""
-    from ..describe import describe
+    from ..reports.describe import describe
 
     unit = read(path)
     if unit is None:
@@ -38,7 +38,7 @@ def show_description(path: str) -> int:
 
 def show_properties() -> int:
     """Run `soma props`: print the slot properties and their rules."""
-    from ..describe import props_text
+    from ..reports.describe import props_text
 
     print_stdout(props_text())
     return 0
@@ -75,7 +75,7 @@ def explain_code(code: str, as_json: bool = False) -> int:
 
 def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     """Print the query plans and shards of one line, or of the whole program if `line` is None."""
-    from ..query_plans import plans_json, plans_text
+    from ..reports.query_plans import plans_json, plans_text
 
     unit = read(path)
     if unit is None:

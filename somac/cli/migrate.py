@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from somart.backends.postgres.url import DatabaseUrl
 
-    from ..migration_check import MigrationFinding
+    from ..data.migration_check import MigrationFinding
     from .bus_client import NodeEndpoint
     from .compile_pipeline import CompilationUnit
 
@@ -38,7 +38,7 @@ def check_migration(
 
 
 def _check(old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key: Path | None) -> int:
-    from ..migration_check import compare
+    from ..data.migration_check import compare
     from .compile_pipeline import compile_in_memory, read_runnable
 
     is_source = isinstance(old, Path) and _is_source(old)
@@ -88,7 +88,7 @@ def _try_on_data(
     from somart.executor.app import App
     from somart.model.slot_properties import SlotRules
 
-    from ..data_check import DataCheck
+    from ..data.data_check import DataCheck
     from ..verify.data_rules import as_handlers, with_rules
     from .compile_pipeline import compile_in_memory
     from .data_copy import copy_data

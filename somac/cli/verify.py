@@ -179,7 +179,7 @@ class _VerifyRun:
         from ..frontend.diagnostics import Severity
         from ..frontend.load import load
         from ..manifest import load_manifest
-        from ..verdicts import with_verdicts, without_verdicts
+        from ..reports.verdicts import with_verdicts, without_verdicts
         from ..verify import verify
         from ..verify.json_report import summary
         from .certificate_cache import store_verdicts

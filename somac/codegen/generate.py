@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..check.exposure import exposure_diagnostics
+from ..check.http.exposure import exposure_diagnostics
 from ..frontend import nodes as n
 from ..frontend.decimals import has_decimals
 from ..frontend.lazy_dataclass import Frozen

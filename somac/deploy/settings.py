@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from somart.base.limits import CACHE_LEAST
 from somart.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
-from ..check.memory_budget import size_in_bytes
-from ..check.slot_properties import implied_properties, property_table
+from ..check.contracts.memory_budget import size_in_bytes
+from ..check.storage.slot_properties import implied_properties, property_table
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections

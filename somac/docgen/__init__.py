@@ -1,1 +1,1 @@
-"""HTML documentation, generated from a program (`soma doc`) or from Markdown files."""
+"""HTML documentation, generated from a program (`soma doc`)."""

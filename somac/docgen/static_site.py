@@ -8,8 +8,8 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from html import escape
 from importlib.resources import files
 from pathlib import Path
@@ -26,7 +26,6 @@ _ANCHOR = re.compile(r"&lt;a id=&quot;([\w-]+)&quot;&gt;&lt;/a&gt;")
 _PICTURE = re.compile(r"!\[[^\]]*\]\(([^):]+)\)")
 _LIVE_LINK = re.compile(r"[a-z]+:|#|[\w-]+\.html")
 _SECTION = re.compile(r'<h([23]) id="([^"]+)">(.*?)</h[23]>')
-_GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -158,51 +157,3 @@ def _contents(body: str) -> str:
     links = "".join(f'<a class=h{depth} href="#{to}">{title}</a>' for depth, to, title in parts)
     heading = "<h2>On this page</h2>"
     return f"<aside>{heading}{links}</aside>" if len(parts) > 1 else ""
-
-
-def _markdown_files(paths: Iterable[Path]) -> Iterator[Path]:
-    for path in paths:
-        yield from sorted(path.rglob("*.md")) if path.is_dir() else [path]
-
-
-def read_pages(paths: Iterable[Path]) -> list[SitePage]:
-    """Read Markdown files, and folders of them recursively.
-
-    The first README becomes the front page; a later one is named after its folder. The tables of
-    the last README give the order and groups. Pages that it omits are grouped by folder.
-    """
-    pages: list[SitePage] = []
-    contents = ""
-    for file in _markdown_files(paths):
-        text = file.read_text("utf-8")
-        heading = re.search(r"^# (.+)$", text, re.MULTILINE)
-        name = file.stem
-        if name == "README":
-            name, contents = file.resolve().parent.name if contents else "index", text
-        pages.append(SitePage(name, heading[1] if heading else name, text, folder=file.parent))
-    listed = _page_positions(contents)
-    found = {page.name: _position(page, contents, listed) for page in pages}
-    return [
-        replace(page, group=found[page.name][1])
-        for page in sorted(pages, key=lambda page: found[page.name][0])
-    ]
-
-
-def _position(page: SitePage, contents: str, listed: dict[str, tuple[int, str]]) -> tuple[int, str]:
-    """Return the rank of a page in the navigation, and its group."""
-    if page.name == "index" or page.markdown == contents:
-        return 0, ""
-    folder = page.folder.name.capitalize() if page.folder else ""
-    return listed.get(page.name, (len(listed) + 1, folder))
-
-
-def _page_positions(readme: str) -> dict[str, tuple[int, str]]:
-    """Map each page listed in the README's tables to its position and group."""
-    found: dict[str, tuple[int, str]] = {}
-    group = ""
-    for row in re.findall(r"^\| .*$", readme, re.MULTILINE):
-        if heading := _GROUP.match(row):
-            group = heading[1]
-        for name in re.findall(r"\]\((?:[\w-]+/)*([\w-]+)\.md\)", row):
-            found.setdefault(name, (len(found) + 1, group))
-    return found

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from ..check.slot_properties import ADDED, BUILT_IN
+from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend.builtins import BUILTINS
 from ..frontend.program import Program
 from ..frontend.slot_operations import OPERATIONS

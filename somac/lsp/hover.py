@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ..check.slot_properties import ADDED, BUILT_IN
+from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
 from ..frontend.comments import comment_above
 from ..frontend.program import Program, handlers_of, sections

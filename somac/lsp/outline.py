@@ -9,7 +9,7 @@ from ..frontend import nodes as n
 from ..frontend.migrations import conversions_of
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
-from ..query_plans import plans
+from ..reports.query_plans import plans
 from ..resolve.effects import describe_effects
 
 

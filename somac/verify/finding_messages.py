@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from ..check.shard_routing import ALL, ONE, SEVERAL
+from ..check.storage.shard_routing import ALL, ONE, SEVERAL
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen
 from .findings import Finding

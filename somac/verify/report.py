@@ -12,7 +12,7 @@ from .findings import INCONCLUSIVE, PROVED, VIOLATED, Finding
 from .trace_steps import TraceStep
 
 if TYPE_CHECKING:
-    from ..check.shard_routing import Routing
+    from ..check.storage.shard_routing import Routing
     from .properties import TemporalProperty
     from .replica_counterexamples import (
         ReplicaCounterexample,  # Imports the runtime, which most reports do not need.

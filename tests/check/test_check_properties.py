@@ -9,7 +9,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.check import check
-from somac.check.slot_properties import BUILT_IN, PropertyTable, format_duration, property_table
+from somac.check.storage.slot_properties import (
+    BUILT_IN,
+    PropertyTable,
+    format_duration,
+    property_table,
+)
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest

@@ -3,8 +3,8 @@
 import pytest
 from checked_programs import app_of, errors, findings
 
-from somac.describe import describe
 from somac.frontend.load import load_text
+from somac.reports.describe import describe
 from somart.errors import SomaError
 
 ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "

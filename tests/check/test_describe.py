@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
-from somac.describe import describe, props_text
 from somac.frontend.load import load_text
+from somac.reports.describe import describe, props_text
 
 TEXT = """\
 cell agent Shop {

@@ -5,7 +5,7 @@ from checked_programs import errors
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.check.slot_properties import BUILT_IN
+from somac.check.storage.slot_properties import BUILT_IN
 from somac.cli.commands import invoke
 from somac.frontend.spelling import edit_distance, misspelt
 

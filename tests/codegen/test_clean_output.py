@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.check.native_handlers import native_errors
+from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate
 from somac.codegen.package import format_module
 from somac.frontend.load import load

@@ -16,7 +16,7 @@ import jsonschema
 import pytest
 import yaml
 
-from somac.check.memory_budget import size_in_bytes
+from somac.check.contracts.memory_budget import size_in_bytes
 from somac.cli import run_command
 from somac.deploy.settings import host_name
 

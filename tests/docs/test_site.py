@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
+import runpy
 from pathlib import Path
 
 import pytest
 from browsers import NEEDED, opened_browser
 
 from somac.cli.doc import document_program
-from somac.docgen.static_site import read_pages, write_site
+from somac.docgen.static_site import write_site
 
 ROOT = Path(__file__).resolve().parents[2]
+read_pages = runpy.run_path(str(ROOT / "docs" / "build_site.py"))["read_pages"]
 PROGRAM = """// A shop with `prices`.
 cell Shop {
     memory {

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from somac.check import check
-from somac.check.shard_routing import routings
+from somac.check.storage.shard_routing import routings
 from somac.codegen import may_change
 from somac.eval_compiler import _problems as eval_problems
 from somac.explore.slicing import STATES, Slicer

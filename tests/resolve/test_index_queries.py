@@ -8,7 +8,7 @@ from somac.check import check
 from somac.frontend.load import load_text
 from somac.frontend.program import Program
 from somac.manifest import Manifest
-from somac.query_plans import plans, plans_text
+from somac.reports.query_plans import plans, plans_text
 from somac.resolve import index_queries as asked
 from somart.model import query as told
 

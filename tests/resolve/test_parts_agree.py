@@ -6,8 +6,8 @@ import pytest
 from program_runner import about_termination, advice, errors, loaded, refinement_doubts, run
 
 from somac.check import check
-from somac.describe import describe
 from somac.manifest import Manifest
+from somac.reports.describe import describe
 
 LIFE = "state life { initial: open  open -> checked  checked -> paid }"
 

@@ -5,15 +5,15 @@ from pathlib import Path
 import pytest
 import trio
 
-from somac.check.enforced_rules import enforcement_errors
+from somac.check.contracts.enforced_rules import enforcement_errors
 from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
-from somac.describe import describe
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.load import load_text
 from somac.frontend.program import sections
 from somac.manifest import Manifest
+from somac.reports.describe import describe
 from somart import App, SomaError
 from somart.executor.operator_actions import manual_transition
 

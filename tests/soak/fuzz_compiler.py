@@ -25,7 +25,7 @@ from types import FrameType
 from typing import Any
 
 from somac.check import check
-from somac.check.native_handlers import native_errors
+from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate, load_in_memory
 from somac.frontend.lexer import scan
 from somac.frontend.load import load_text

@@ -15,7 +15,7 @@ from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
 from somac.frontend.load import load, load_text
 from somac.manifest import Manifest, load_manifest
-from somac.verdicts import with_blocked_entities
+from somac.reports.verdicts import with_blocked_entities
 from somac.verify import verify
 from somac.verify.finding_messages import summarize_report
 from somart.protocols.capabilities import delivers
@@ -79,7 +79,7 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
 def test_an_uncovered_line_is_not_a_violation() -> None:
     [found] = findings(CASES / "chance" / "app.cell")
     assert found.status == "warning"
-    assert not found.fails_strict  # until `somac.verdicts` finds no proof either
+    assert not found.fails_strict  # until `somac.reports.verdicts` finds no proof either
 
 
 def test_reproduction_notes_when_it_needs_one_process(tmp_path: Path) -> None:

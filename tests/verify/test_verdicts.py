@@ -11,13 +11,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from somac import verdicts
 from somac.cli.commands import invoke
 from somac.cli.verify import Wanted, verify_files
 from somac.explore import SearchBudget, explore
 from somac.frontend.load import load
 from somac.manifest import load_manifest
 from somac.prove.results import Obstacle, Proof
+from somac.reports import verdicts
 from somac.verify.report import VerifyReport
 from somart.http.dashboard.proof_panels import proofs_line
 

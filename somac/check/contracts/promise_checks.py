@@ -11,8 +11,8 @@ from ...frontend.program import handlers_of, sections, slots_of
 from ...frontend.spelling import misspelt
 from ...resolve.access_control import access_of
 from ..context import CheckContext, advice, error, warning
-from ..duplicate_declarations import signatures
-from ..slot_properties import first_promise
+from ..names.duplicate_declarations import signatures
+from ..storage.slot_properties import first_promise
 
 
 def _every_slot(name: str) -> Callable[[n.Cell], bool]:

@@ -13,7 +13,7 @@ from ...resolve.effects import Operation
 from ...resolve.jobs import is_outside, job_calls
 from ...resolve.scale_settings import consistency_of, is_replicated
 from ..context import CheckContext, advice
-from ..slot_properties import implied_properties
+from ..storage.slot_properties import implied_properties
 
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:

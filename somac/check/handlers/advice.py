@@ -17,8 +17,8 @@ from ...resolve.index_queries import analyze_queries
 from ...resolve.name_resolution import BuiltinCall
 from ...resolve.routes import served_cell
 from ..context import CheckContext, advice, error, warning
-from ..duplicate_declarations import duplicate_handlers
-from ..name_errors import inside_try
+from ..names.duplicate_declarations import duplicate_handlers
+from ..names.name_errors import inside_try
 
 # variants that `trace()` returns
 TRACED = frozenset(["Transition", "Think", "ToolCall", "Approval"])

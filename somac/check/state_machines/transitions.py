@@ -12,7 +12,7 @@ from ...frontend.program import sections
 from ...frontend.spelling import nearest
 from ...resolve.bodies import Body
 from ..context import CheckContext, advice, error, error_or_warning
-from ..name_errors import inside_try
+from ..names.name_errors import inside_try
 from ..types.sum_types import states
 
 LISTED_MAX = 8  # maximum number of states listed in a hint

@@ -14,7 +14,7 @@ from ...frontend.program import (
 )
 from ...resolve.scale_settings import consistency_of, scale_of
 from ..context import CheckContext, advice
-from ..slot_properties import implied_properties, property_table
+from ..storage.slot_properties import implied_properties, property_table
 
 SERVED = (n.Face, n.Every, n.After, n.Scale)
 """Sections that only a served program uses."""

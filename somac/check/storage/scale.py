@@ -17,7 +17,7 @@ from ...resolve.scale_settings import (
     shards_of,
 )
 from ..context import CheckContext, advice, error, error_or_warning, warning
-from ..slot_properties import ADDED
+from .slot_properties import ADDED
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
@@ -116,7 +116,7 @@ def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
     marked = {handler.span: handler for handler in handlers if SINGLE_SHARD in handler.annotations}
     if not marked:
         return
-    from ..shard_routing import lenient_routings, routings
+    from .shard_routing import lenient_routings, routings
 
     for found in routings(context.program):
         if found.causes and found.span in marked:

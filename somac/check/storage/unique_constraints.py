@@ -11,7 +11,7 @@ from ...frontend.spelling import nearest
 from ...resolve.scale_settings import consistency_of, is_replicated
 from ...resolve.unique_fields import can_enforce_unique, fields_of, unique_fields
 from ..context import CheckContext, warning
-from ..slot_properties import implied_properties
+from .slot_properties import implied_properties
 
 _SCALARS = frozenset({"Int", "Float", "Bool", "Bytes", "Decimal"})
 

@@ -6,14 +6,14 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import sections
-from ..resolve.bodies import handler_bodies
-from ..resolve.name_resolution import Resolution
-from ..resolve.scale_settings import scale_entries
-from .context import CheckContext, error, proven, warning
-from .contracts.allocation_bounds import AllocationMeter
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import sections
+from ...resolve.bodies import handler_bodies
+from ...resolve.name_resolution import Resolution
+from ...resolve.scale_settings import scale_entries
+from ..context import CheckContext, error, proven, warning
+from .allocation_bounds import AllocationMeter
 
 RUNTIME_BYTES = 16 * 1024 * 1024
 HANDLER_BYTES = 8 * 1024 * 1024  # stack and values of one call chain

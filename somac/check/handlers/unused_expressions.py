@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.foreign_syntax import Hint, hints
-from .context import CheckContext, advice
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.foreign_syntax import Hint, hints
+from ..context import CheckContext, advice
 
 _DECREMENT = re.compile(r"--\s")
 _SWIFT_INTERPOLATION = re.compile(r"(?<!\\)\\\([\w.]+\)")

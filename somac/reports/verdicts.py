@@ -10,26 +10,26 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from .frontend import nodes as n
-from .frontend.program import Program, sections
-from .manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
-from .resolve.rule_reads import rule_reads
-from .resolve.scale_settings import consistency_of
-from .verify.data_rules import (
+from ..frontend import nodes as n
+from ..frontend.program import Program, sections
+from ..manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
+from ..resolve.rule_reads import rule_reads
+from ..resolve.scale_settings import consistency_of
+from ..verify.data_rules import (
     ClientCall,
     final_states_of,
     has_properties,
     manifest_line,
     with_rules,
 )
-from .verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
-from .verify.model_cache import ModelCache
-from .verify.report import PropertyVerdict, VerifyReport
+from ..verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
+from ..verify.model_cache import ModelCache
+from ..verify.report import PropertyVerdict, VerifyReport
 
 if TYPE_CHECKING:
-    from .explore import SearchBudget
-    from .explore.counterexample_report import TracedFinding
-    from .prove.results import Obstacle, Proof
+    from ..explore import SearchBudget
+    from ..explore.counterexample_report import TracedFinding
+    from ..prove.results import Obstacle, Proof
 
 Remark = tuple[str, str]
 
@@ -55,7 +55,7 @@ def with_verdicts(
     is_complete = failing_calls or has_properties(program, manifest)
     if not (is_complete or _has_liveness(report, manifest)):
         return report
-    from .explore import PriorResults, explore  # imports the runtime
+    from ..explore import PriorResults, explore  # imports the runtime
 
     ruled, errors = with_rules(program, manifest)
     if errors:
@@ -87,7 +87,7 @@ def with_verdicts(
 def _proofs(program: Program, manifest: Manifest, cache: ModelCache | None) -> Mapping[str, Proof]:
     if not has_properties(program, manifest):
         return {}
-    from .prove import prove
+    from ..prove import prove
 
     return prove(program, manifest, cache)
 
@@ -101,7 +101,7 @@ def _candidates(
     names -= {rule.name for _, rule in _rules(program) if rule.enforced}  # they would be rejected
     if not names:
         return []
-    from .prove import candidates
+    from ..prove import candidates
 
     return candidates(program, manifest, names)
 

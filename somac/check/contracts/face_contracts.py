@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.printer import params_text, type_text
-from ..frontend.program import handlers_of, sections
-from .context import CheckContext, error, warning
-from .duplicate_declarations import signatures
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.printer import params_text, type_text
+from ...frontend.program import handlers_of, sections
+from ..context import CheckContext, error, warning
+from ..names.duplicate_declarations import signatures
 
 KINDS_OF_AGENT = ("signal", "await", "tool")
 

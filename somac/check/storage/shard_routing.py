@@ -11,29 +11,28 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations, takewhile
 from typing import Any, NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.limits import SHARD_PLACES
-from ..frontend.program import Program, sections
-from ..frontend.slot_operations import OPERATIONS
-from ..frontend.source import Span
-from ..resolve.bodies import Body
-from ..resolve.callgraph import CallEdge, call_graph
-from ..resolve.effects import Operation, effects_of
-from ..resolve.jobs import JobCall, is_unique, job_calls
-from ..resolve.key_queries import tuple_key
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.rule_reads import Read, enforced_rules, rule_reads
-from ..resolve.scale_settings import (
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.limits import SHARD_PLACES
+from ...frontend.program import Program, sections
+from ...frontend.slot_operations import OPERATIONS
+from ...frontend.source import Span
+from ...resolve.bodies import Body
+from ...resolve.callgraph import CallEdge, call_graph
+from ...resolve.effects import Operation, effects_of
+from ...resolve.jobs import JobCall, is_unique, job_calls
+from ...resolve.key_queries import tuple_key
+from ...resolve.name_resolution import FoundSlot
+from ...resolve.rule_reads import Read, enforced_rules, rule_reads
+from ...resolve.scale_settings import (
     REFERENCE,
     is_replicated,
     reference_conflict,
     scale_of,
     shards_of,
 )
-from ..resolve.unique_fields import unique_fields
-from .slot_properties import implied_properties, property_table
-from .storage.shard_keys import (
+from ...resolve.unique_fields import unique_fields
+from .shard_keys import (
     VARYING,
     BodyTerms,
     Branches,
@@ -44,6 +43,7 @@ from .storage.shard_keys import (
     source_text,
     substituted,
 )
+from .slot_properties import implied_properties, property_table
 
 NONE, ONE, SEVERAL, ALL = "none", "one", "several", "all"
 

@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.decimals import TYPE, has_decimals, names_decimal
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, sections
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..frontend.spelling import misspelt
-from .context import CheckContext, advice, error
-from .types.literal_types import BUILT_IN, type_mismatches
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.decimals import TYPE, has_decimals, names_decimal
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, sections
+from ...frontend.slot_operations import HIDDEN_FIELDS
+from ...frontend.spelling import misspelt
+from ..context import CheckContext, advice, error
+from .literal_types import BUILT_IN, type_mismatches
 
 _ELSEWHERE = {
     **dict.fromkeys(("int", "integer", "long", "number"), "Int"),

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, sections
+from ...frontend import nodes as n
+from ...frontend.program import Program, sections
 
 ON_DISK = frozenset({"file", "sqlite"})
 IN_MEMORY = (frozenset({"ephemeral"}), frozenset({"local"}), frozenset({"ephemeral", "local"}))

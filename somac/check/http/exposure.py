@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.editions import under_edition
-from ..frontend.program import Program, handlers_of, slots_of
-from ..manifest import Manifest
-from ..resolve.event_offers import literal_parts, restricting_offers, socket_events, socket_handler
-from ..resolve.jobs import internal_handlers, job_calls
-from ..resolve.routes import START_HOOKS, is_imported, is_published, served_cell
-from .context import CheckContext, advice
-from .unknown_annotations import check_annotations
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.editions import under_edition
+from ...frontend.program import Program, handlers_of, slots_of
+from ...manifest import Manifest
+from ...resolve.event_offers import literal_parts, restricting_offers, socket_events, socket_handler
+from ...resolve.jobs import internal_handlers, job_calls
+from ...resolve.routes import START_HOOKS, is_imported, is_published, served_cell
+from ..context import CheckContext, advice
+from ..names.unknown_annotations import check_annotations
 
 
 def exposure_diagnostics(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.printer import type_text
-from ..frontend.program import Program
-from ..resolve.bodies import Body, handler_bodies
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
-from .context import CheckContext
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.printer import type_text
+from ...frontend.program import Program
+from ...resolve.bodies import Body, handler_bodies
+from ...resolve.call_syntax import calls
+from ...resolve.name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
+from ..context import CheckContext
 
 NOTE = "  → [native] handlers can only use Int, Float, Bool and numeric operations"
 

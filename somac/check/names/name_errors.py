@@ -11,20 +11,20 @@ from collections.abc import Callable, Iterator
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, NATIVE
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.foreign_syntax import Hint, library_hint, syntax_hint
-from ..frontend.program import handlers_of
-from ..frontend.slot_operations import OPERATIONS
-from ..frontend.source import Span
-from ..frontend.spelling import misspelt, nearest
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
-from .context import CheckContext
-from .names import argument_counts
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.builtins import BUILTINS, NATIVE
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.foreign_syntax import Hint, library_hint, syntax_hint
+from ...frontend.program import handlers_of
+from ...frontend.slot_operations import OPERATIONS
+from ...frontend.source import Span
+from ...frontend.spelling import misspelt, nearest
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import literal_string
+from ...resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
+from ..context import CheckContext
+from . import argument_counts
 
 
 def check_names(context: CheckContext) -> Iterator[Diagnostic]:

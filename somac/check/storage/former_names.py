@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, handlers_of, sections, slots_of
-from ..resolve.stored_names import Named, stored_name, stored_names
-from .context import CheckContext, error
-from .types.literal_types import type_mismatches
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, handlers_of, sections, slots_of
+from ...resolve.stored_names import Named, stored_name, stored_names
+from ..context import CheckContext, error
+from ..types.literal_types import type_mismatches
 
 Group = Iterable[tuple[Named, str]]
 """Declarations, each with a stored name that no other of them may have."""
@@ -77,7 +77,7 @@ def _states(machine: n.Machine) -> Iterator[Diagnostic]:
 def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
     if field.default is None:
         return
-    from ..resolve.constant_values import NotConstant, default_of  # loads the runtime's values
+    from ...resolve.constant_values import NotConstant, default_of  # loads the runtime's values
 
     try:
         default_of(field, program)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, slots_of
-from ..resolve.rule_reads import Read, enforced_rules, rule_reads
-from ..resolve.scale_settings import consistency_of, is_replicated
-from .context import CheckContext, error
-from .custom_backends import DeclaredBackends
-from .slot_properties import implied_properties, property_table
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, slots_of
+from ...resolve.rule_reads import Read, enforced_rules, rule_reads
+from ...resolve.scale_settings import consistency_of, is_replicated
+from ..context import CheckContext, error
+from ..storage.custom_backends import DeclaredBackends
+from ..storage.slot_properties import implied_properties, property_table
 
 _KIND = "unenforceable_rule"
 _REMOVE = "or remove `[enforced]`"

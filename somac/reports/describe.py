@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from .check.slot_properties import BUILT_IN, PropertyInfo
-from .check.types.sum_types import states
-from .frontend import nodes as n
-from .frontend.ast_walk import walk
-from .frontend.builtins import BUILTINS
-from .frontend.printer import calendar_text, type_text
-from .frontend.program import Program, handlers_of, sections
-from .resolve.jobs import internal_handlers
-from .resolve.scale_settings import scale_json
+from ..check.storage.slot_properties import BUILT_IN, PropertyInfo
+from ..check.types.sum_types import states
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import BUILTINS
+from ..frontend.printer import calendar_text, type_text
+from ..frontend.program import Program, handlers_of, sections
+from ..resolve.jobs import internal_handlers
+from ..resolve.scale_settings import scale_json
 
 BACKENDS = (
     ("memory", "[ephemeral], [local], [ephemeral, local]"),

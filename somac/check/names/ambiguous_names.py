@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import HandlerCall
-from .context import CheckContext, advice
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls
+from ...resolve.name_resolution import HandlerCall
+from ..context import CheckContext, advice
 
 
 def check_ambiguous_names(context: CheckContext) -> Iterator[Diagnostic]:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.editions import LATEST
-from ..frontend.migrations import conversions_of
-from ..frontend.printer import type_text
-from ..frontend.program import LIVE_KINDS, Program, sections, slots_of
-from ..manifest import Manifest
-from ..resolve.bodies import Body, handler_body
-from ..resolve.scale_settings import consistency_of, is_replicated, scale_of
-from ..resolve.stored_names import stored_names
-from .context import CheckContext, error
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.editions import LATEST
+from ...frontend.migrations import conversions_of
+from ...frontend.printer import type_text
+from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
+from ...manifest import Manifest
+from ...resolve.bodies import Body, handler_body
+from ...resolve.scale_settings import consistency_of, is_replicated, scale_of
+from ...resolve.stored_names import stored_names
+from ..context import CheckContext, error
 from .slot_properties import implied_properties
 
 _IS_LOG = "the records of a List cannot be rewritten"

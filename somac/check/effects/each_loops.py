@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.each_loops import has_each, tail_each_nodes
-from ..resolve.each_sources import EachSources
-from ..resolve.name_resolution import Resolution, resolve
-from .context import CheckContext, error, warning
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program
+from ...resolve.bodies import Body
+from ...resolve.callgraph import call_graph
+from ...resolve.each_loops import has_each, tail_each_nodes
+from ...resolve.each_sources import EachSources
+from ...resolve.name_resolution import Resolution, resolve
+from ..context import CheckContext, error, warning
 
 TRANSACTIONS = ("handler", "every", "after")
 """The kinds of body that are called externally or by a timer, and so may span transactions."""

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, python_of, sections
-from ..frontend.spelling import misspelt, nearest
-from ..resolve.access_control import (
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, python_of, sections
+from ...frontend.spelling import misspelt, nearest
+from ...resolve.access_control import (
     EVENTS,
     KINDS,
     NAMED,
@@ -22,12 +22,12 @@ from ..resolve.access_control import (
     mistaken_guards,
     names_of,
 )
-from ..resolve.jobs import OUTSIDE
-from ..resolve.routes import is_route_annotation
-from ..resolve.scale_settings import SINGLE_SHARD
-from .context import CheckContext, advice, error
+from ...resolve.jobs import OUTSIDE
+from ...resolve.routes import is_route_annotation
+from ...resolve.scale_settings import SINGLE_SHARD
+from ..context import CheckContext, advice, error
+from ..storage.slot_properties import PropertyTable, misspelt_property, wrong_value
 from .duplicate_declarations import signatures
-from .slot_properties import PropertyTable, misspelt_property, wrong_value
 
 OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, *KINDS)
 OF_PYTHON = ("python", "pure", "process", "timeout")

@@ -6,19 +6,19 @@ import re
 from collections.abc import Iterator
 from itertools import combinations
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.printer import type_text
-from ..frontend.program import Program, handlers_of, sections
-from ..frontend.spelling import nearest
-from ..manifest import Manifest
-from ..resolve.access_control import PUBLIC, SIGNED, enforced_access, uses_authentication
-from ..resolve.call_syntax import calls
-from ..resolve.jobs import internal_handlers
-from ..resolve.name_resolution import BuiltinCall
-from ..resolve.routes import EMBED, ERROR_HANDLER, START_HOOKS, STATUS, routed_handlers, status_of
-from .context import CheckContext, advice, error
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.printer import type_text
+from ...frontend.program import Program, handlers_of, sections
+from ...frontend.spelling import nearest
+from ...manifest import Manifest
+from ...resolve.access_control import PUBLIC, SIGNED, enforced_access, uses_authentication
+from ...resolve.call_syntax import calls
+from ...resolve.jobs import internal_handlers
+from ...resolve.name_resolution import BuiltinCall
+from ...resolve.routes import EMBED, ERROR_HANDLER, START_HOOKS, STATUS, routed_handlers, status_of
+from ..context import CheckContext, advice, error
 
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.foreign_syntax import library_hint
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import pipe_parts
-from ..resolve.name_resolution import BuiltinCall
-from ..typecheck import ProgramTypes
-from ..typecheck.model import JSON_STRING, MAPS, NUMBERS
-from .context import CheckContext
-from .unused_expressions import foreign_idiom
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.foreign_syntax import library_hint
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import pipe_parts
+from ...resolve.name_resolution import BuiltinCall
+from ...typecheck import ProgramTypes
+from ...typecheck.model import JSON_STRING, MAPS, NUMBERS
+from ..context import CheckContext
+from ..handlers.unused_expressions import foreign_idiom
 
 _FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
 _LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])

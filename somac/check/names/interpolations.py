@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall
-from .context import CheckContext, advice
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...resolve.call_syntax import calls
+from ...resolve.name_resolution import BuiltinCall
+from ..context import CheckContext, advice
 from .name_errors import NameChecker, UnresolvedName, inside_try
 
 TEMPLATE_FILLERS = ("render", "render_each")

@@ -27,14 +27,14 @@ from somart.values import text
 from somart.values.json_codec import to_json
 from somart.values.slot_keys import unescaped
 
+from ..verify.data_rules import uses_id
 from .migration_check import MigrationFinding, finding_of, scale_findings
-from .verify.data_rules import uses_id
 
 if TYPE_CHECKING:
     from somart.executor.app import App
     from somart.txn.cell import Cell
 
-    from .frontend import nodes as n
+    from ..frontend import nodes as n
 
 EXAMPLES = 3
 """The keys that are shown for a rule that does not hold."""

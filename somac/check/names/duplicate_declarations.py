@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, sections
-from .context import CheckContext, advice, error
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, sections
+from ..context import CheckContext, advice, error
 
 
 def signatures(cell: n.Cell, *kinds: str) -> Iterator[n.Signature]:

@@ -8,16 +8,16 @@ from typing import Any, NamedTuple
 from somart.base.limits import INDEXED_ROWS
 from somart.model.query import STATE_OF, Columns, field_columns, is_state
 
-from .check.shard_routing import Routing, routings
-from .check.slot_properties import implied_properties, property_table
-from .frontend import nodes as n
-from .frontend.lazy_dataclass import Frozen
-from .frontend.printer import expr_text
-from .frontend.program import Program, sections
-from .frontend.source import Span
-from .resolve import resolve
-from .resolve.bodies import Body
-from .resolve.index_queries import (
+from ..check.storage.shard_routing import Routing, routings
+from ..check.storage.slot_properties import implied_properties, property_table
+from ..frontend import nodes as n
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.printer import expr_text
+from ..frontend.program import Program, sections
+from ..frontend.source import Span
+from ..resolve import resolve
+from ..resolve.bodies import Body
+from ..resolve.index_queries import (
     ColumnPredicate,
     GroupCountQuery,
     IndexQuery,
@@ -27,10 +27,10 @@ from .resolve.index_queries import (
     declared_indexes,
     index_of,
 )
-from .resolve.item_queries import item_queries
-from .resolve.key_queries import PREFIX, key_queries
-from .resolve.pagination import PagedRead, paged_reads
-from .resolve.scale_settings import consistency_of, is_replicated, shards_of
+from ..resolve.item_queries import item_queries
+from ..resolve.key_queries import PREFIX, key_queries
+from ..resolve.pagination import PagedRead, paged_reads
+from ..resolve.scale_settings import consistency_of, is_replicated, shards_of
 
 _ALL = frozenset({"values", "keys", "list", "all", "entries"})
 _INDEXES = f"""\

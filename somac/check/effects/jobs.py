@@ -7,19 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.editions import under_edition
-from ..frontend.printer import params_text
-from ..frontend.program import Program, handlers_of, slots_of
-from ..frontend.spelling import nearest
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import options
-from ..resolve.each_loops import in_steps
-from ..resolve.effects import ProgramEffects, effects_of
-from ..resolve.jobs import (
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.editions import under_edition
+from ...frontend.printer import params_text
+from ...frontend.program import Program, handlers_of, slots_of
+from ...frontend.spelling import nearest
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import options
+from ...resolve.each_loops import in_steps
+from ...resolve.effects import ProgramEffects, effects_of
+from ...resolve.jobs import (
     DEFAULT_TIMEOUT_MS,
     DONE,
     FAILED,
@@ -29,11 +29,11 @@ from ..resolve.jobs import (
     job_calls,
     policy_of,
 )
-from ..resolve.name_resolution import resolve
-from ..resolve.progress_streams import stream_calls
-from .context import CheckContext, advice, error, error_or_warning, warning
-from .name_errors import arity_message
-from .slot_properties import implied_properties
+from ...resolve.name_resolution import resolve
+from ...resolve.progress_streams import stream_calls
+from ..context import CheckContext, advice, error, error_or_warning, warning
+from ..names.name_errors import arity_message
+from ..storage.slot_properties import implied_properties
 
 STORING = ("handler", "every", "after", "effect")
 """The kinds of body that run in a transaction and may write, and so may enqueue jobs."""

@@ -1,0 +1,1 @@
+"""Tools for stored data: migration checks, dry runs and export."""

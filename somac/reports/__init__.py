@@ -1,0 +1,1 @@
+"""Reports about a program: its outline, its query plans and its verdicts."""
