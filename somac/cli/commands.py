@@ -698,6 +698,10 @@ def reshard(
     drain: Annotated[
         list[str] | None, typer.Option(metavar="SHARD", help="Number or URL of a shard to drain.")
     ] = None,
+    accept_stale: Annotated[
+        list[str] | None,
+        typer.Option(metavar="SHARD", help="Use a shard although it is older than the others."),
+    ] = None,
 ) -> None:
     """Add or drain a database of a sharded service while it runs."""
     from somart.node.options import database_of
@@ -710,7 +714,7 @@ def reshard(
         raise typer.BadParameter(str(error)) from None
     if url is None:
         raise typer.BadParameter("pass each shard as --database URL, or in SOMA_DATABASE_URL")
-    _done(reshard(url, added.all if added else (), drain or ()))
+    _done(reshard(url, added.all if added else (), drain or (), accept_stale or ()))
 
 
 def _database_instead(given: list[str] | None, alternative: str, value: str | None) -> DatabaseUrl:

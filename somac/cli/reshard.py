@@ -26,7 +26,12 @@ class _Status:
         return f"resharding: {percent}%, {found.moved:,} rows moved"
 
 
-def reshard(url: DatabaseUrl, added: Sequence[DatabaseUrl], drained: Sequence[str]) -> int:
+def reshard(
+    url: DatabaseUrl,
+    added: Sequence[DatabaseUrl],
+    drained: Sequence[str],
+    accepted: Sequence[str] = (),
+) -> int:
     """Change the databases, or finish an interrupted change. Return the exit code."""
     import trio
 
@@ -40,7 +45,7 @@ def reshard(url: DatabaseUrl, added: Sequence[DatabaseUrl], drained: Sequence[st
 
         work = Resharding(url, added, print_stderr)
         with progress(_Status(work)):
-            placement = trio.run(work.run, drained)
+            placement = trio.run(work.run, drained, accepted)
     except (SomaError, ValueError) as error:
         print_error(f"resharding stopped: {error}")
         if work is not None and work.has_begun:

@@ -41,6 +41,9 @@ EVENT_BACKLOG = 256
 EVENT_BACKLOG_SECONDS = 30.0
 """A subscriber that has more than `EVENT_BACKLOG` unread events for this long is also dropped."""
 
+EVENT_CATCH_UP_SECONDS = 3.0
+"""How long a new subscriber waits for its node to read the events that other nodes committed."""
+
 EVENT_HISTORY = 1_000
 """Recent events retained for clients that reconnect."""
 
@@ -277,6 +280,16 @@ PURGE_STEP_SECONDS = 0.05
 STOP_PURGE_BYTES = 64 * 1024 * 1024
 STOP_PURGE_SECONDS = 1.5
 """The largest database that an orderly stop rewrites, and how long the stop waits for a quorum."""
+
+LOOP_FAILURES = 3
+LOOP_FAILING_SECONDS = 3.0
+"""A background loop is reported after this many consecutive failures, over at least this long."""
+
+LOOP_QUIET_SECONDS = 15.0
+"""A loop's failures expire after this: an unready node gets no request that could succeed."""
+
+JOB_COMMIT_ATTEMPTS = 30
+"""How often a job's rejected commit is retried before it counts as a failed attempt."""
 
 SWEEP_SECONDS = 30.0
 """Interval between sweeps of expired entries. Reads never return expired entries in any case."""
@@ -685,6 +698,9 @@ POSTGRES_ROWS_PER_SECOND = 2_000
 POSTGRES_RETRY_SECONDS = 0.2
 """The pause between attempts to reach a server that is unavailable."""
 
+POSTGRES_COMMIT_ATTEMPTS = 16
+"""How often a batch is sent with the same members. More attempts would only block the queue."""
+
 POSTGRES_GATHER_SECONDS = 0.05
 """The longest wait of a batch for handlers that are about to commit too."""
 
@@ -754,6 +770,12 @@ SHARD_ABORT_MS = 30 * 86_400_000
 SHARD_MOVE_KEYS = 2_000
 SHARD_MOVE_ROWS = 200
 """The keys that resharding looks at in one step, and the rows that it moves in one transaction."""
+
+SHARD_POSITION_UPDATES = 4
+"""How often per refresh period a writing node advances the positions that reveal a stale shard."""
+
+SHARD_JOIN_SECONDS = 15
+"""How long resharding waits for all nodes to reach a database. It outlasts a dead node's lease."""
 
 SHARD_MOVE_SECONDS = 60
 SHARD_MOVE_CACHE_BYTES = 1024 * 1024

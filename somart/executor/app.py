@@ -19,6 +19,7 @@ from weakref import WeakKeyDictionary
 
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
+from ..base.loop_health import LoopHealth
 from ..context.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..errors import SomaError, no_handler
 from ..model.program_spec import HandlerInfo
@@ -87,6 +88,7 @@ class App:
         self.spec = spec
         self.engine: Store = StandaloneEngine() if engine is None else engine
         self.events = EventHub()
+        self.loops = LoopHealth()
         self.call_metrics = CallMetrics(self.engine.clock, spec.source_map)
         self.operator_actions = OperatorActions(self)
         self.sessions = SessionRegistry(spec, self.engine)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ from ..context import trace_context
 from ..context.call_context import call_scope
 from ..errors import UNAVAILABLE, SomaError, as_soma_error, without_database
 from ..executor import reentrant_calls
+from ..executor.admin.error_stats import failing_work
 from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
 from ..model.error_location import locate
@@ -276,7 +278,7 @@ class Site:
                 lambda value: self.invoke(name, [value], cell), request, error, default, shown
             )
         except Exception as failure:
-            self.log.line(f"error handler '{name}' failed: {printable(str(failure))}")
+            self.log.line(f"error: error handler '{name}' failed: {printable(str(failure))}")
             return default
 
     def _finish(self, request: Request, response: Response) -> Response:
@@ -704,11 +706,7 @@ class Site:
             headers = () if self.dashboard.commands is None else ((NO_BUS_HEADER, "http"),)
             return Response(200, b'{"status": "ok"}', headers=headers)
         if route.name == "ready":
-            reason = self._unready_reason()
-            if reason is None:
-                return Response(200, b'{"status": "ready"}')
-            is_shown = self.disclosure.shows_errors(request, local)
-            return not_ready(without_database(reason) if is_shown else "")
+            return self._readiness(self.disclosure.shows_errors(request, local))
         is_cluster = route.name == "cluster"
         shows = self.disclosure.shows_dashboard if is_cluster else self.disclosure.shows_metrics
         if not (shows(request, local) or self._options.page_everywhere):
@@ -726,9 +724,18 @@ class Site:
         found = await metrics(self.app, self.ready and not self._unready_reason(), status)
         return found if self._routes is None else [*found, self._routes.metrics()]
 
+    def _readiness(self, shows_details: bool) -> Response:
+        """Respond to the probe. A bug in a timer or job is reported, but must not stop traffic."""
+        if (reason := self._unready_reason()) is not None:
+            return not_ready(without_database(reason) if shows_details else "")
+        body: dict[str, object] = {"status": "ready"}
+        if failing := failing_work(self.app):
+            body |= {"degraded": True, **({"failing": failing} if shows_details else {})}
+        return Response(200, json.dumps(body).encode())
+
     def _unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""
-        reason = "" if self._node is None else self._node.unready()
+        reason = ("" if self._node is None else self._node.unready()) or self.app.loops.unready()
         return reason if reason or not self.ready else None
 
     def allow_origin(self, request: Request, response: Response) -> None:

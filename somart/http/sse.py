@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from ..txn.event_hub import Event, Subscription
+from ..txn.event_hub import GAP, Event, Replay, Subscription
 from ..values.json_codec import json_or_text
 from .application import Site
 from .message import Response
@@ -17,6 +17,7 @@ from .socket_streams import Disconnected, Duplex
 _CONNECTED = b'event: connected\ndata: {"status":"connected"}\n\n'
 LAST_ID = b"last-event-id"
 """The header with the last event that a reconnecting client saw (HTML Standard, 9.2.4)."""
+_GAP = b"event: gap\ndata: {}\n\n"
 _KEEPALIVE = b": keepalive\n\n"
 _TOO_SLOW = b": dropped, the client reads too slowly\n\n"
 
@@ -29,7 +30,11 @@ def frame(event: Event, event_id: str) -> bytes:
     name = " ".join(event.name.splitlines())
     lines = json_or_text(event.payload).replace("\r\n", "\n").replace("\r", "\n").split("\n")
     data = "".join([f"data: {line}\n" for line in lines])
-    return f"id: {event_id}\nevent: {name}\n{data}\n".encode("utf-8", "replace")
+    return f"{_id_line(event_id)}event: {name}\n{data}\n".encode("utf-8", "replace")
+
+
+def _id_line(event_id: str) -> str:
+    return f"id: {event_id}\n" if event_id else ""
 
 
 def chunk(data: bytes) -> bytes:
@@ -79,12 +84,14 @@ class EventStream:
 
     async def _send_events(self, head: bytes) -> None:
         events, names = self._site.app.events, self._names or None
+        await events.catch_up()
         with events.subscribe(names, resumes=True) as subscription:
-            missed = events.since(self._seen, names) if self._seen else []
-            began = missed[0].number - 1 if missed else None
-            begun_at = events.last_id if began is None else events.id_of(began)
+            history = events.history
+            missed, has_gap = history.since(self._seen, names) if self._seen else Replay([], False)
+            # The client's id advances only once it has the notice and all that it has missed.
+            position = b"" if missed else _id_line(history.last_id or "0").encode()
             async with self._connected(head):
-                await self._send(f"id: {begun_at}\n".encode() + _CONNECTED)
+                await self._send(_CONNECTED + position + _GAP if has_gap else position + _CONNECTED)
                 for event in missed:
                     await self._send_event(event)
                 await self._pump(subscription)
@@ -112,7 +119,7 @@ class EventStream:
                 if subscription.dropped:
                     await self._send(_TOO_SLOW)
                 return
-            number = None if event is None else event.number
+            number = None if event is None or event is GAP else event.number
             if self._lasts is not None and not await self._lasts(number):
                 return
             if event is None:
@@ -121,8 +128,10 @@ class EventStream:
                 await self._send_event(event)
 
     async def _send_event(self, event: Event) -> None:
-        if self._admits is None or await self._admits(event):
-            await self._send(frame(event, self._site.app.events.id_of(event.number)))
+        if event is GAP:
+            await self._send(_GAP)
+        elif self._admits is None or await self._admits(event):
+            await self._send(frame(event, event.id))
 
     async def _watch(self, scope: trio.CancelScope) -> None:
         """Cancel `scope` when the client disconnects. Anything it sends is discarded."""

@@ -94,7 +94,7 @@ class SocketAccess:
         except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
             place = site.error_location(failure)
-            site.log.line(f"websocket: error: {printable(str(failure))}")
+            site.log.line(f"error: websocket: {printable(str(failure))}")
             if place is not None:
                 site.log.place(place)
             shown = site.disclosure.error_fields(failure, self._request, self._local)
@@ -124,6 +124,7 @@ class SocketSession:
         try:
             accepted = False
             with trio.move_on_after(self._limits.handshake_seconds):
+                await self._site.app.events.catch_up()
                 accepted = await self._accept()
             if accepted:
                 await self._run_session()

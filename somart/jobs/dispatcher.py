@@ -170,10 +170,13 @@ class JobDispatcher:
                 await self._read(table, feed.update)
 
     async def _read(self, table: TableHandle, update: Callable[[], Awaitable[None]]) -> None:
+        loop = f"reading the job queue {table.name}"
         try:
             await update()
             self._failing.pop(table, None)
+            self._app.loops.succeeded(loop)
         except SomaError as error:
+            self._app.loops.failed(loop, error)
             if self._failing.get(table) != str(error):
                 self._log(f"[later] {table.name} cannot be read: {error}")
             self._failing[table] = str(error)

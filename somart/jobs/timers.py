@@ -236,6 +236,7 @@ async def run_timers(
 
     async def tick(timer: Timer) -> None:
         nonlocal changed
+        loop = f"the scheduler of {timer.cell.soma_path} ({timer.info.title})"
         if gate is not None:
             await gate.wait_for_turn(timer.cell)
         try:
@@ -243,7 +244,9 @@ async def run_timers(
             then = await apply_decision(app, timer, verdict, log)
             if verdict.run and gate is not None:
                 await hinted(app.engine, partial(gate.finished, timer))
+            app.loops.succeeded(loop)
         except SomaError as error:  # the store cannot be read
+            app.loops.failed(loop, error)
             _log_error(app, timer, log, error)
             then = limits.TIMER_RETRY_MS
         schedule.finished(timer, trio.current_time(), then)

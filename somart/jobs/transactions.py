@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 TRANSIENT = frozenset({CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN, STORAGE})
 """Error kinds that come from the store, not from the program. The work is to be tried again."""
 
+_JOB_LOOP = "the job dispatcher"
+
 
 async def resolved(value: Value) -> Value:
     """Return the result of a generated method, which may be a coroutine."""
@@ -60,17 +62,34 @@ async def transact(app: App, owner: Cell, body: Body, calls: Body | None = None)
 async def commit(app: App, owner: Cell, body: Body, calls: Body | None = None) -> Value:
     """Run a transaction like `transact`, and retry it after transient errors.
 
-    They are no failure of a job, and must not repeat its call to an external service.
+    An outage is not a failure of a job, and must not repeat its call to an external service. It is
+    therefore waited for, and reported. If a working store keeps rejecting what the program's code
+    writes, the error is raised, and the job's retry policy applies.
     """
     import trio
 
+    rejections = 0
     while True:
         try:
-            return await transact(app, owner, body, calls)
+            result = await transact(app, owner, body, calls)
         except SomaError as error:
             if error.kind not in TRANSIENT:
                 raise
+            if calls is None and error.kind != CONFLICT:
+                app.loops.failed(_JOB_LOOP, error)
+            elif calls is not None and _is_rejection(app, error):
+                rejections += 1
+                if rejections > limits.JOB_COMMIT_ATTEMPTS:
+                    raise
+        else:
+            app.loops.succeeded(_JOB_LOOP)
+            return result
         await trio.sleep(limits.CALL_RETRY_SECONDS)
+
+
+def _is_rejection(app: App, error: SomaError) -> bool:
+    """Return whether the store works. On a local disk, a storage error means that it is full."""
+    return error.kind == CONFLICT or (error.kind == STORAGE and app.engine.has_remote_tables)
 
 
 def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:

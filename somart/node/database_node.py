@@ -119,6 +119,8 @@ class DatabaseNode:
         """Let handlers run during the block. Only a member is listed, and may become the leader."""
         self._app, leadership = app, self._leadership
         app.node = leadership.me.name
+        self.store.node.loops = leadership.loops = app.loops
+        app.loops.is_partial_outage = self.store.has_failed_shard
         await self.store.local.load()
         if is_member:
             await leadership.beat(self._report())
@@ -138,12 +140,15 @@ class DatabaseNode:
         self._app.news.tell(line.rpartition("cluster: ")[2])
 
     def _report(self) -> str:
-        report = report_of(self._app, self._build, self.store.local.health_problem() or None)
+        unready = self.store.local.health_problem() or self._app.loops.unready()
+        report = report_of(self._app, self._build, unready or None)
         if any(table.rules.encrypted for table in self.store.tables.values()):
             # An error may quote a value that must not reach the database unencrypted.
             hidden = [one._replace(message="see the node's log") for one in report.troubles]
             report = report._replace(troubles=hidden)
-        return encode_report(report._replace(sharded=self._is_sharded))
+        return encode_report(
+            report._replace(sharded=self._is_sharded, reaches=self.store.reached_shards())
+        )
 
     async def _run_command(self, wanted: Command) -> Done | Status:
         if wanted.name in JOB_COMMANDS:

@@ -24,6 +24,7 @@ from ..executor.admin.error_stats import TROUBLES
 from ..http.application import JOIN_SECONDS, NodeStatusSource, Site
 from ..http.auth.credentials import Credentials, credentials_of
 from ..http.idempotency import IdempotencyStore
+from ..http.log_format import split_level
 from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..protocols.wire.clocks import SystemClock
 from ..protocols.wire.cluster_options import BUS_OFFSET
@@ -110,6 +111,7 @@ class EmbeddedBackend:
     def _on_cluster_event(self, line: str) -> None:
         """Log a cluster message, and record membership changes as node events."""
         self._log.line(line)
+        line = split_level(line)[1]
         if self._app is not None and line.startswith(_CLUSTER):
             self._app.news.tell(line.removeprefix(_CLUSTER))
 

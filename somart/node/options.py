@@ -233,8 +233,15 @@ def database_of(given: str | Sequence[str] | None) -> DatabaseUrl | None:
     """Return the given databases, or else those in the environment. Raises ValueError."""
     if given is not None:  # an empty string is an error: it is usually an unset shell variable
         return DatabaseUrl.of(given)
+    if VARIABLE not in os.environ:
+        return None
+    if not os.environ[VARIABLE].strip():  # usually a missing secret
+        raise ValueError(
+            f"{VARIABLE} is set but empty: set it to the database's URL, or unset it to store "
+            "data on the local disk"
+        )
     try:
-        return DatabaseUrl.of(os.environ[VARIABLE]) if os.environ.get(VARIABLE) else None
+        return DatabaseUrl.of(os.environ[VARIABLE])
     except ValueError as error:
         raise ValueError(f"{VARIABLE}: {error}") from None
 

@@ -6,13 +6,14 @@ Events reach subscribers only after the transaction that emitted them is durable
 from __future__ import annotations
 
 import math
+import re
 import secrets
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..base import limits
 
@@ -25,12 +26,14 @@ class Event:
     """An emitted signal or, if `published`, an event that `publish` sent under a computed name.
 
     `number` is its sequence number, from 1, among the events delivered to this node's subscribers.
+    `id` lets a client resume after it.
     """
 
     name: str
     args: tuple[Any, ...]
     published: bool = False
     number: int = 0
+    id: str = ""
 
     @property
     def payload(self) -> Any:
@@ -38,12 +41,79 @@ class Event:
         return self.args[0] if len(self.args) == 1 else list(self.args)
 
 
+GAP = Event("gap", ())
+"""Stands for lost events in a subscription that `resumes`. Compare it by identity."""
+
+_POSITION = re.compile(r"([0-9a-f]{8})-([0-9]{1,30})")
+
+
+class Replay(NamedTuple):
+    """The `events` that a client has missed. `has_gap` means that there may have been others."""
+
+    events: list[Event]
+    has_gap: bool
+
+
+class EventHistory:
+    """Recent events, for clients that reconnect.
+
+    Each event has a position in a source, which is this process or a database. An id lists the
+    positions reached in all sources, so it is valid on every node that follows the same ones.
+    """
+
+    def __init__(self) -> None:
+        self._positions: dict[str, int] = {}
+        self._floors: dict[str, int] = {}
+        """By source, the position after which all events are retained."""
+        self._events: deque[tuple[str, int, Event]] = deque()
+
+    @property
+    def last_id(self) -> str:
+        return "_".join([f"{source}-{at}" for source, at in self._positions.items()])
+
+    def advance(self, source: str, position: int) -> None:
+        """Record that a source has been read up to a position. The first one is its start."""
+        self._floors.setdefault(source, position)
+        self._positions[source] = position
+
+    def remove(self, source: str) -> None:
+        """Forget a source and its events."""
+        self._floors.pop(source, None)
+        self._positions.pop(source, None)
+        self._events = deque(one for one in self._events if one[0] != source)
+
+    def append(self, source: str, position: int, event: Event, number: int) -> Event:
+        """Retain an event, and return it with its number and id."""
+        self.advance(source, position)
+        event = replace(event, number=number, id=self.last_id)
+        self._events.append((source, position, event))
+        if len(self._events) > limits.EVENT_HISTORY:
+            oldest, self._floors[oldest], _ = self._events.popleft()
+        return event
+
+    def since(self, last_id: str, names: Iterable[str] | None) -> Replay:
+        """Return the retained events after an id, which comes from a client."""
+        parts = map(_POSITION.fullmatch, last_id.split("_"))
+        seen = {part[1]: int(part[2]) for part in parts if part}
+        is_complete = seen.keys() == self._positions.keys() and all(
+            self._floors[source] <= at <= self._positions[source] for source, at in seen.items()
+        )
+        chosen = None if names is None else frozenset(names)
+        events = [
+            event
+            for source, at, event in self._events
+            if at > seen.get(source, at) and (chosen is None or event.name in chosen)
+        ]
+        return Replay(events, not (seen and is_complete))
+
+
 class Subscription:
     """An async iterator of events. It ends when closed, or when `dropped` for being slow."""
 
-    def __init__(self, names: frozenset[str] | None, queue: int) -> None:
+    def __init__(self, names: frozenset[str] | None, queue: int, resumes: bool = False) -> None:
         import trio
 
+        self.resumes = resumes
         self.names = names
         self.dropped = False
         self.on_close: Callable[[], None] = lambda: None
@@ -62,7 +132,7 @@ class Subscription:
         import trio
 
         if self.names is not None:
-            events = [event for event in events if event.name in self.names]
+            events = [event for event in events if event.name in self.names or event is GAP]
         if events and self._is_too_slow():
             self.dropped = True
             return False
@@ -119,10 +189,12 @@ class EventHub:
         self.urgent = 0
         """The number of `urgently` blocks. A store that polls other nodes then does so faster."""
         self.on_urgent: Callable[[], None] = lambda: None
-        self._life = secrets.token_hex(4)
+        self._process = secrets.token_hex(4)
         self._count = 0
-        self._recent: deque[Event] | None = None
-        """Recent events for reconnecting clients, kept once a resumable subscription is made."""
+        self._has_resumable_clients = False
+        self._catch_up: Callable[[], Awaitable[None]] | None = None
+        self.history = EventHistory()
+        self.history.advance(self._process, 0)
 
     @property
     def last_number(self) -> int:
@@ -130,30 +202,18 @@ class EventHub:
         return self._count
 
     @property
-    def last_id(self) -> str:
-        """The id of the newest event. Ids are only meaningful within this process."""
-        return self.id_of(self._count)
-
-    @property
     def has_subscribers(self) -> bool:
-        """Whether `show` has any use for events."""
-        return bool(self._subscribers) or self._recent is not None
+        return bool(self._subscribers)
 
-    def id_of(self, number: int) -> str:
-        """Return the id with which a client can resume after event `number`."""
-        return f"{self._life}-{number}"
+    def use_shared_log(self, catch_up: Callable[[], Awaitable[None]]) -> None:
+        """Let a store pass all events to `show_logged`, including those of this node."""
+        self._catch_up = catch_up
+        self.history.remove(self._process)
 
-    def since(self, last_id: str, names: Iterable[str] | None) -> list[Event]:
-        """Return the retained events after `last_id`, or none if another process issued it."""
-        life, _, number = last_id.rpartition("-")
-        if life != self._life or not number.isdecimal() or len(number) > 20:
-            return []
-        chosen = None if names is None else frozenset(names)
-        return [
-            event
-            for event in self._recent or ()
-            if event.number > int(number) and (chosen is None or event.name in chosen)
-        ]
+    async def catch_up(self) -> None:
+        """Wait for the events committed so far, so that a new subscriber starts after them."""
+        if self._catch_up is not None:
+            await self._catch_up()
 
     @contextmanager
     def subscribe(
@@ -164,9 +224,8 @@ class EventHub:
         Set `resumes` if the client may reconnect and request the events that it missed.
         """
         chosen = None if names is None else frozenset(names)
-        if resumes and self._recent is None:
-            self._recent = deque(maxlen=limits.EVENT_HISTORY)
-        subscription = Subscription(chosen, self._queue)
+        self._has_resumable_clients |= resumes
+        subscription = Subscription(chosen, self._queue, resumes)
         self._subscribers[subscription] = None
         try:
             yield subscription
@@ -199,18 +258,37 @@ class EventHub:
             for event in events:
                 for listener in listeners:
                     listener.offer(event)
-        self.show(events)
+        if self._catch_up is None:
+            self.show(events)
 
     def show(self, events: Iterable[Event]) -> None:
         """Deliver events to subscribers but not to listeners, as for events from other nodes."""
-        if not self.has_subscribers:
-            return
-        numbered = [replace(e, number=n) for n, e in enumerate(events, self._count + 1)]
+        if self._has_resumable_clients and self._catch_up is None:
+            self.show_logged(self._process, enumerate(events, self._count + 1))
+        elif self._subscribers:
+            numbered = [replace(e, number=n) for n, e in enumerate(events, self._count + 1)]
+            self._count += len(numbered)
+            self._offer(numbered, self._subscribers)
+
+    def show_logged(
+        self, source: str, events: Iterable[tuple[int, Event]], is_new: bool = True
+    ) -> None:
+        """Retain events with their positions in a source, and deliver them if they are new."""
+        numbered = [
+            self.history.append(source, position, event, number)
+            for number, (position, event) in enumerate(events, self._count + 1)
+        ]
         self._count += len(numbered)
-        if self._recent is not None:
-            self._recent.extend(numbered)
-        for subscription in list(self._subscribers):
-            if not subscription.offer(numbered):
+        if is_new:
+            self._offer(numbered, self._subscribers)
+
+    def report_gap(self) -> None:
+        """Tell the subscribers that can resume that events may have been lost."""
+        self._offer([GAP], [one for one in self._subscribers if one.resumes])
+
+    def _offer(self, events: Sequence[Event], subscriptions: Iterable[Subscription]) -> None:
+        for subscription in list(subscriptions):
+            if not subscription.offer(events):
                 self.dropped += subscription.dropped
                 self._remove(subscription)
 

@@ -578,7 +578,7 @@ def test_a_reconnecting_client_gets_missed_events() -> None:
             await other.ask("GET", "/put/pen/3")
             for last, numbers in ((seen, (2, 3)), (begun, (1, 2, 3)), (b"id: other-1", ())):
                 client = await listen(f"Last-Event-ID: {last[4:].decode()}")
-                await chunk(client)
+                assert (b"event: gap" in await chunk(client)) == (not numbers)
                 for number in numbers:
                     assert f'["pen", {number}]'.encode() in await chunk(client)
                 await other.ask("GET", "/put/ink/1")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 from migration_programs import NEW, OLD, errors_of, loaded, spec_of, strong
+from module_printer import print_module
 
 from somac.formatter import format_text
 from somac.frontend.load import load_text
 from somac.frontend.parser import parse
-from somac.frontend.pretty.declarations import module_text
 from somac.frontend.source import Source
 from somac.lsp.outline import outline
 from somac.migration_check import compare
@@ -84,7 +84,7 @@ def test_the_formatter_and_the_printer_keep_a_migration():
         "}\n"
     )
     module = parse(Source("a.cell", text)).module
-    assert parse(Source("b.cell", module_text(module))).module == module
+    assert parse(Source("b.cell", print_module(module))).module == module
 
 
 def test_the_new_words_remain_names():

@@ -12,6 +12,8 @@ import trio
 import trio.testing
 from engine_hosts import of_three, on_postgres, run
 from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of, strong
+from remote_database import RemoteDatabase
+from remote_store import Network, RemoteStore
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import wall_clock
@@ -19,8 +21,6 @@ from somart.base import limits
 from somart.executor.admin.node_overview import state_of
 from somart.jobs.migration_runner import CellRunner, run_migrations, run_pending
 from somart.jobs.transactions import commit
-from somart.sim.remote_database import RemoteDatabase
-from somart.sim.remote_store import Network, RemoteStore
 from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT

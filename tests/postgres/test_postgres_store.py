@@ -443,7 +443,7 @@ def test_ids_have_no_gaps_on_one_node_and_are_unique_on_several(database_url, mo
             assert len(set(ids)) == len(ids)
             await until(lambda: a.store.first.feed._server)
             reserved = sql(database_url, "select last from soma.counters")[0][0]
-            a.store.first.feed._check_server("another server")
+            await a.store.first.feed._on_restart(print)
             assert await a("draw", True) == reserved + 1
 
     run(test)

@@ -1,13 +1,13 @@
 """`[was old]` and the defaults of fields: both versions of a program use the same rows."""
 
 import pytest
+from module_printer import print_module
 from schema_programs import changed, compiled, started
 
 from somac.check import check
 from somac.formatter import format_text
 from somac.frontend.load import load_text
 from somac.frontend.parser import parse
-from somac.frontend.printer import module_text
 from somac.frontend.source import Source
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
@@ -174,5 +174,5 @@ def test_the_old_version_can_write_back_a_row_with_a_newer_field(tmp_path):
 @pytest.mark.parametrize("text", [NEW, DEFAULTS])
 def test_the_formatter_and_the_printer_keep_the_declarations(text):
     tree = parse(Source("a.cell", text)).module
-    assert parse(Source("a.cell", module_text(tree))).module == tree
+    assert parse(Source("a.cell", print_module(tree))).module == tree
     assert parse(Source("a.cell", format_text(text).text)).module == tree

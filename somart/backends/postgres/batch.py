@@ -21,7 +21,7 @@ from ...txn.entity_state_machine import SINCE
 from ...txn.job_outbox import OUTBOX
 from .arrays import Array, bigints, bools, byteas, ints, texts
 from .cache import RowId, version_of
-from .connection import Statement
+from .connection import GUARD, Statement
 from .index_layout import array_literal
 from .member import ForeignConflict, Member
 from .ranges import RangeRead
@@ -29,7 +29,7 @@ from .table import PostgresTable, Write
 
 _CALL = (
     "select soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, "
-    "$17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26)"
+    f"$17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26) where {GUARD}"
 )
 
 _WATCHED = (OUTBOX, SINCE, operator_actions_table(""))

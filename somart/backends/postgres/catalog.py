@@ -15,8 +15,18 @@ from . import leadership
 from .batch import table_lock
 from .connection import Blocking
 from .index_layout import GENERATION, IndexLayout
-from .meta import read_meta
-from .schema import FORMAT, FUNCTIONS, MAX_INDEXES, TABLES
+from .meta import read_meta, write_meta
+from .schema import (
+    ADVANCE_SEQUENCES,
+    ADVANCE_TABLE_IDS,
+    FORMAT,
+    FUNCTIONS,
+    MAX_INDEXES,
+    PRIMARY_KEYS,
+    REVISION,
+    REVISION_2,
+    TABLES,
+)
 from .table import PostgresTable
 from .url import FIRST
 
@@ -39,7 +49,7 @@ _SCHEMA_LOCK = 0x534E << 48
 
 
 def install_schema(connection: Blocking, program: str) -> None:
-    """Create the schema if it is missing. Raises SomaError if the program cannot use it."""
+    """Create or upgrade the schema. Raises SomaError if the program cannot use it."""
     version = connection.info.server_version // 10_000
     if version < OLDEST_SERVER:
         raise SomaError(f"Soma needs PostgreSQL {OLDEST_SERVER} or later, and this is {version}")
@@ -47,10 +57,58 @@ def install_schema(connection: Blocking, program: str) -> None:
         connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
         exists = "select from pg_tables where schemaname = 'soma' and tablename = 'meta'"
         if connection.execute(exists).fetchone() is None:
+            # `if not exists` would need the privilege to create a schema even if it exists.
+            if not connection.execute("select from pg_namespace where nspname = 'soma'").rowcount:
+                connection.execute("create schema soma")
             connection.execute((TABLES + FUNCTIONS + leadership.TABLES).encode())
             insert = "insert into soma.meta values ('format', %s), ('program', %s)"
             connection.execute(insert, (str(FORMAT), program))
-    meta = read_meta(connection)
+        _check_meta(read_meta(connection), program)
+        upgrade_schema(connection)
+
+
+def upgrade_schema(connection: Blocking) -> None:
+    """Bring an installed schema to this revision, and repair what a logical copy lacks."""
+    if is_read_only(connection):
+        return
+    with connection.transaction():
+        connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
+        meta = read_meta(connection)
+        if int(meta.get("revision", 1)) < REVISION:
+            connection.execute(REVISION_2)
+            write_meta(connection, "revision", str(REVISION))
+        ((instance,),) = connection.execute("select soma.instance()")
+        if meta.get("sequences") != instance:
+            connection.execute(ADVANCE_SEQUENCES)
+            write_meta(connection, "sequences", instance)
+        connection.execute(PRIMARY_KEYS)
+
+
+def is_read_only(connection: Blocking) -> bool:
+    return connection.execute("show transaction_read_only").fetchone() == ("on",)
+
+
+def register_process(connection: Blocking, committer: int, pinned: bool) -> str:
+    """Add a process's committer after its tables. Return the guard for its connection pools."""
+    if not is_read_only(connection):
+        insert = "insert into soma.committers values (%s, 0, 0, now(), %s) on conflict do nothing"
+        connection.execute(insert, (committer, pinned))
+    elif "revision" in read_meta(connection):
+        committer = 0
+    else:
+        raise SomaError(
+            "the database is read-only and its schema needs an upgrade: make it writable"
+        )
+    ((instance,),) = connection.execute("select soma.instance()")
+    return f"soma.require_instance('{instance}', {committer})"
+
+
+def _check_meta(meta: Mapping[str, str], program: str) -> None:
+    if "format" not in meta:
+        raise SomaError(
+            "the database has Soma's tables but not their rows: wait until the restore or the "
+            "replication has copied them"
+        )
     if meta["format"] != str(FORMAT):
         raise SomaError(
             f"the database has format {meta['format']}, and this version of Soma reads {FORMAT}"
@@ -109,9 +167,11 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
     update_layouts(tables, connection.execute(LAYOUTS))
     if missing := sorted(name for name, table in tables.items() if not table.id):
         with connection.transaction():
+            connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
+            connection.execute(ADVANCE_TABLE_IDS)
             connection.execute(
                 "insert into soma.tables (name, log) select * from unnest(%s::text[], %s::bool[]) "
-                "on conflict do nothing",
+                "on conflict (name) do nothing",
                 (missing, [tables[name].log for name in missing]),
             )
         update_layouts(tables, connection.execute(LAYOUTS))
@@ -124,15 +184,12 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
 
 
 def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[Any]]) -> None:
-    """Take over the result of `LAYOUTS`."""
+    """Take over the result of `LAYOUTS`. It can be older than the last one, after a failover."""
     for name, table_id, number, indexes, complete, size in rows:
         if (table := tables.get(name)) is not None:
             table.estimate = size
-            if (table.id, table.layout.number, table.layout.complete) < (
-                table_id,
-                number,
-                complete,
-            ):
+            known = table.id, table.layout.number, table.layout.complete
+            if known != (table_id, number, complete):
                 table.id, table.layout = table_id, IndexLayout(table_id, number, indexes, complete)
 
 

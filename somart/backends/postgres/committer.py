@@ -6,7 +6,7 @@ Transactions that finish while a batch is under way form the next one.
 from __future__ import annotations
 
 import secrets
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Sequence
 
 import trio
@@ -15,16 +15,18 @@ from ...base import limits
 from ...errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ...storage.interface import Conflict
 from .batch import Batch, Outdated, notify_changes, take_batch, turn_lock
-from .connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
+from .connection import BEGIN, COMMIT, REPLACED, Connection, DatabaseError, Pool, Statement
 from .fetcher import Fetcher
 from .member import Member
 from .node_state import NodeState
 from .queue_order import at_front, split_queue
 from .turns import Turn
+from .url import FIRST
 
 _LOCK = "select soma.lock($1, $2)"
 FENCE = "select soma.fence($1, $2)"
 OUT_OF_MEMORY, LOCK_TIMEOUT = "53200", "55P03"
+_BAD_INPUT = ("22", "54")
 
 _END_STALLED = Statement("""
 select pg_terminate_backend(pid) from pg_stat_activity
@@ -62,6 +64,13 @@ class Committer:
     ) -> None:
         self.id = secrets.randbits(63)
         self.blocked: dict[int, bool] = {}
+        self.applied = 0
+        """The number of the last batch that the database has acknowledged."""
+        self.writes = 0
+        """Counts the commits that have written rows, including parts of cross-shard ones."""
+        self.on_events: Callable[[], None] = lambda: None
+        self._node = node
+        self._loop = "the commit loop" if name == FIRST else f"the commit loop of shard {name}"
         self._name = name
         self._pool = pool
         self._fetcher = fetcher
@@ -207,18 +216,23 @@ class Committer:
         self._sending = members
         key_locks = limits.POSTGRES_KEY_LOCKS
         deadline = trio.current_time() + limits.POSTGRES_SECONDS
+        attempts: Counter[int] = Counter()  # by size: a batch that loses a member makes progress
         while (batch := self._batch_of(members)).members:
             members = batch.members
+            attempts[len(members)] += 1
+            if attempts[len(members)] > limits.POSTGRES_COMMIT_ATTEMPTS:
+                self._reject(members, too_many_attempts(self._pool))
+                break
             try:
                 outdated = await self._send(batch, turn, key_locks)
-            except _InDoubt:
+            except _InDoubt:  # sending it again is safe only once the fence has ruled it out
                 if await self._settle(batch, applied=False, deadline=deadline):
                     break
                 continue
-            except SomaError as error:
+            except SomaError as error:  # the server has rolled it back
                 state = error.state if isinstance(error, DatabaseError) else ""
                 if state == OUT_OF_MEMORY and key_locks:
-                    key_locks = 0
+                    key_locks = 0  # table locks cover everything that key locks would
                     continue
                 if state == LOCK_TIMEOUT and await self._may_get_locks(deadline):
                     continue
@@ -227,6 +241,7 @@ class Committer:
             if not outdated:
                 await self._settle(batch, applied=True, deadline=deadline)
                 break
+            # Nothing was written, and the remaining members are validated again.
             members = await self._without_outdated(batch, outdated)
         self._sending = ()
         self._advance()
@@ -260,8 +275,9 @@ class Committer:
 
     async def _send(self, batch: Batch, turn: Connection | None, key_locks: int) -> list[int]:
         """Return the result of `soma.commit`. Raises SomaError if nothing was written."""
-        self._number += 1
+        self._number += 1  # each attempt has its own, so a fenced one cannot arrive late
         number = self._number if batch.has_effects else 0
+        # The intent is durable first, so after a crash the fence decides the local writes too.
         await self._local.prepare(self._name, batch.members, self.id, number)
         has_turn = turn is not None and turn.in_transaction
         call = batch.call(self.id, number, batch.locks(has_turn, key_locks))
@@ -305,9 +321,15 @@ class Committer:
             for member in members:
                 await self._commit([member])
             return
-        self._fail(members, error)
-        if isinstance(error, DatabaseError) and not error.state:  # the server cannot be reached
+        self._reject(members, error)
+        if isinstance(error, DatabaseError) and error.state in ("", REPLACED):  # unreachable
             self._fail_queue(error)
+
+    def _reject(self, members: Sequence[Member], error: SomaError) -> None:
+        # A client must not be able to make the node unready by sending data that is too large.
+        if not (isinstance(error, DatabaseError) and error.state.startswith(_BAD_INPUT)):
+            self._node.loops.failed(self._loop, error.message)
+        self._fail(members, error)
 
     async def _settle(self, batch: Batch, applied: bool, deadline: float) -> bool:
         """Finish a batch that was `applied`, or may have been. False means: send it again.
@@ -324,6 +346,7 @@ class Committer:
                     await self._local.finish(self._name, batch.members)
                 break
             except SomaError as error:
+                self._node.loops.failed(self._loop, error.message)
                 self._fail_queue(error)
                 if trio.current_time() >= give_up:
                     for member in batch.members:
@@ -333,10 +356,11 @@ class Committer:
                     await self._end_stalled_sessions()
             await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
         if applied:
+            self.applied = self._number if batch.has_effects else self.applied
             self._succeed(batch)
         elif batch.members[0].outcome.done or trio.current_time() >= deadline:
             await self._end_stalled_sessions()  # it may have been waiting for one
-            self._fail(batch.members, DatabaseError(self._pool.url, "the connection was lost"))
+            self._reject(batch.members, DatabaseError(self._pool.url, "the connection was lost"))
         else:
             return False
         return True
@@ -344,6 +368,7 @@ class Committer:
     # --- outcomes ---------------------------------------------------------------------------------
 
     def _succeed(self, batch: Batch) -> None:
+        # The cache gets the rows before they stop being pending, so no run sees older ones.
         tick = self._cache.tick()
         for table, writes in batch.writes.items():
             for key, write in writes.items():
@@ -352,6 +377,11 @@ class Committer:
         for member in batch.members:
             self._finish(member, None)
         notify_changes(batch)
+        if batch.writes:
+            self.writes += 1
+            self._node.loops.succeeded(self._loop)
+        if any(member.events for member in batch.members):
+            self.on_events()
 
     def _finish(self, member: Member, failure: Exception | None) -> None:
         for write in member.writes:
@@ -369,6 +399,15 @@ class Committer:
         self._fail(queued, SomaError(error.message, UNAVAILABLE))
         while self._turns:
             self._turns.popleft().end()
+
+
+def too_many_attempts(pool: Pool) -> DatabaseError:
+    """Return the error for a batch that the database keeps returning unapplied."""
+    reason = (
+        f"a commit was not applied in {limits.POSTGRES_COMMIT_ATTEMPTS} attempts; if soma.tables "
+        "was changed manually, restart the node"
+    )
+    return DatabaseError(pool.url, reason, rejected=True)
 
 
 async def _call(connection: Connection, call: Statement, seconds: float) -> list[int]:

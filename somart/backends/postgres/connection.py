@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 import psycopg
@@ -40,9 +41,22 @@ _DATA_ERRORS = ("22", "23", "54", "XX")
 """The SQLSTATE classes that a retry of the same statement would meet again."""
 _HINTS = {
     "25006": "point the URL at the primary, and make the database writable",
-    "42501": "the role needs CREATE on the database, and must own the schema soma",
+    "42501": "the role needs CREATE on the database, or must own the schemas soma and soma_views",
     "53300": "raise max_connections, or put PgBouncer in front of the database",
 }
+
+REPLACED = "SM001"
+"""The SQLSTATE of `soma.require_instance`."""
+_NO_SCHEMA = ("3F000", "42883", "42P01")
+"""The SQLSTATEs of a missing schema, function and table."""
+_RESTART = (
+    "it was restored or replaced after this node started; restart the node to use it, or point "
+    "the URL back at the original"
+)
+
+GUARD = "/* guard */ true"
+"""A condition that stands for the pool's guard. It saves a frequent query the extra statement."""
+_UTILITIES = ("begin", "set ", "commit", "rollback", "prepare ")
 
 
 class DatabaseError(SomaError):
@@ -74,11 +88,21 @@ BEGIN_SNAPSHOT = Statement("begin isolation level repeatable read read only")
 COMMIT = Statement("commit")
 
 
+def _url_problem(url: DatabaseUrl) -> str:
+    known = {"ssl", *(option.keyword.decode() for option in pq.Conninfo.get_defaults())}
+    # After an unescaped ? or &, the rest of a password would look like a parameter.
+    for parameter in takewhile(lambda one: "password=" not in one, url.parameters):
+        name = parameter.partition("=")[0]
+        if name not in known and name.isidentifier() and "@" not in "".join(url.parameters):
+            return f"libpq has no parameter '{name}'; remove it"
+    return f"it must look like {EXAMPLE}"
+
+
 def _open(url: DatabaseUrl) -> Blocking:
     try:
         given = conninfo_to_dict(url.secret)
     except psycopg.Error:  # its message quotes the URL
-        raise SomaError(f"the database URL is not valid: it must look like {EXAMPLE}") from None
+        raise SomaError(f"the database URL is not valid: {_url_problem(url)}") from None
     defaults: dict[str, Any] = {k: v for k, v in _DEFAULTS.items() if k not in given}
     try:
         return psycopg.connect(url.secret, autocommit=True, prepare_threshold=None, **defaults)
@@ -108,7 +132,8 @@ def connect(url: DatabaseUrl) -> Iterator[Blocking]:
 class Connection:
     """A connection for one task at a time. It closes itself after any failure or cancellation."""
 
-    def __init__(self, url: DatabaseUrl, opened: Blocking) -> None:
+    def __init__(self, url: DatabaseUrl, opened: Blocking, guard: str) -> None:
+        self._guard = guard
         self._url = url
         self._opened = opened
         self._pg = opened.pgconn
@@ -135,10 +160,13 @@ class Connection:
         self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
     ) -> list[Rows]:
         """Run statements in one round trip, and return their rows. Raises DatabaseError."""
+        guarded, added = self._guarded(statements)
         try:
             with trio.fail_after(seconds):
-                await self._send(statements)
-                return [self._rows(result) for result in await self._receive()]
+                await self._send(guarded)
+                return [
+                    self._rows(one) for n, one in enumerate(await self._receive()) if n != added
+                ]
         except BaseException as error:
             self.close()
             if isinstance(error, trio.TooSlowError):
@@ -146,6 +174,22 @@ class Connection:
             if isinstance(error, psycopg.Error | OSError):
                 raise DatabaseError(self._url, "the connection was lost") from None
             raise
+
+    def _guarded(self, statements: Sequence[Statement]) -> tuple[list[Statement], int | None]:
+        """Return the statements with the guard, and its position if it is one of its own.
+
+        Checking once per connection would not do: a pooler can switch servers, and a schema can be
+        restored in place. The guard goes with the first query, so it takes no snapshot early.
+        """
+        guarded = list(statements)
+        for number, (sql, params) in enumerate(statements if self._guard else ()):
+            if GUARD in sql:
+                guarded[number] = Statement(sql.replace(GUARD, self._guard), params)
+                break
+            if not sql.startswith(_UTILITIES):
+                guarded.insert(number, Statement(f"select {self._guard}"))
+                return guarded, number
+        return guarded, None
 
     async def _send(self, statements: Sequence[Statement]) -> None:
         pg = self._pg
@@ -190,6 +234,9 @@ class Connection:
         state = field(pq.DiagnosticField.SQLSTATE)
         # A pooler reports the loss of its own connection as an error of class 08.
         rejected = field(pq.DiagnosticField.SEVERITY_NONLOCALIZED) == "ERROR" and state[:2] != "08"
+        if self._guard and state in (REPLACED, *_NO_SCHEMA):
+            reason = _RESTART if state == REPLACED else f"{_RESTART} ({reason})"
+            state = REPLACED
         return DatabaseError(self._url, reason, state, rejected)
 
     def _rows(self, result: PGresult) -> Rows:
@@ -200,10 +247,14 @@ class Connection:
 
 
 class Pool:
-    """Up to `size` connections, which are opened when they are needed."""
+    """Up to `size` connections, which are opened when they are needed.
+
+    `guard` is an SQL condition that raises an error in any database but the expected one.
+    """
 
     def __init__(self, url: DatabaseUrl, size: int) -> None:
         self.url = url
+        self.guard = ""
         self._free = trio.Semaphore(size)
         self._idle: list[Connection] = []
 
@@ -235,7 +286,7 @@ class Pool:
 
     async def _connect(self) -> Connection:
         opened = await trio.to_thread.run_sync(_open, self.url)  # name resolution blocks
-        return Connection(self.url, opened)
+        return Connection(self.url, opened, self.guard)
 
     async def run(
         self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS

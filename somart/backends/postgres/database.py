@@ -13,12 +13,20 @@ import trio
 from ...base import limits
 from ...errors import SomaError
 from .admission import Admission
-from .catalog import LAYOUTS, has_key, load_cipher, register_tables, update_layouts
+from .catalog import (
+    LAYOUTS,
+    has_key,
+    load_cipher,
+    register_process,
+    register_tables,
+    update_layouts,
+)
 from .committer import Committer
-from .connection import Blocking, Pool, Statement, connect
-from .feed import DatabaseClock, Feed
+from .connection import GUARD, Blocking, Pool, Statement, connect
+from .feed import Feed
 from .fetcher import Fetcher
 from .maintenance import Maintenance
+from .node_state import DatabaseClock, NodeState
 from .snapshots import Snapshots
 from .url import FIRST
 from .views import publish_program
@@ -27,7 +35,6 @@ if TYPE_CHECKING:
     from ...txn.event_hub import EventHub
     from ...txn.program import ProgramSpec
     from .cache import RowId
-    from .node_state import NodeState
     from .table import PostgresTable
     from .url import DatabaseUrl
 
@@ -45,12 +52,14 @@ class Database:
         self.guards: list[RowId] = []
         self.pool = Pool(url, limits.POSTGRES_CONNECTIONS)
         self.snapshot_pool = Pool(url, limits.POSTGRES_SNAPSHOTS)
+        self.pools = [self.pool, self.snapshot_pool]
+        self._reloading = trio.Lock()
         self.fetcher = Fetcher(self.pool.run, node.cache)
         self.committer = Committer(name, self.pool, self.fetcher, node, self.reload)
         self.snapshots = Snapshots([self.snapshot_pool])
         self.node = node
         self._clock = node.clock if name == FIRST else DatabaseClock()
-        self.feed = Feed(self.pool, self.tables, self._clock, self.committer.id, name == FIRST)
+        self.feed = Feed(self.pool, self.tables, self._clock, self.committer, node.events)
         self.admission = Admission(self)
 
     def open(self, connection: Blocking) -> None:
@@ -60,11 +69,10 @@ class Database:
         start = "select soma.now(), pg_current_snapshot()::text"
         ((now, self.feed.position),) = connection.execute(start)
         self._clock.observe(sent, now)
-        if self.node.local_writes.has_intents:  # the next process may come much later
-            pin = (
-                "insert into soma.committers values (%s, 0, 0, now(), true) on conflict do nothing"
-            )
-            connection.execute(pin, (self.committer.id,))
+        # With intents, the next process needs the committer, and may come much later.
+        guard = register_process(connection, self.committer.id, self.node.local_writes.has_intents)
+        for pool in self.pools:
+            pool.url, pool.guard = self.url, guard
 
     def open_for(
         self,
@@ -97,12 +105,14 @@ class Database:
         self.snapshots.nursery = nursery
         self.fetcher.start(nursery)
         nursery.start_soon(self.committer.run)
-        nursery.start_soon(self.feed.run, events, tell)
+        nursery.start_soon(self.feed.run, events, tell, self.name == FIRST)
         nursery.start_soon(self._refresh)
 
     async def reload(self) -> None:
         """Read the tables' sizes and indexes again. Raises SomaError."""
-        update_layouts(self.tables, (await self.pool.run(Statement(LAYOUTS)))[0])
+        async with self._reloading:  # so that no result replaces a later one
+            (rows,) = await self.pool.run(Statement(f"{LAYOUTS} where {GUARD}"))
+            update_layouts(self.tables, rows)
 
     async def _refresh(self) -> None:
         while True:
@@ -112,8 +122,8 @@ class Database:
 
     async def maintain(self) -> None:
         """Delete expired rows and build indexes, until cancelled."""
-        await Maintenance(self.pool, self.tables, self.node.clock).run()
+        await Maintenance(self.pool, self.tables, self.node.clock, self.committer.id).run()
 
     def close(self) -> None:
-        self.pool.close()
-        self.snapshot_pool.close()
+        for pool in self.pools:
+            pool.close()

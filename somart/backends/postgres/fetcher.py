@@ -13,7 +13,7 @@ from ...storage.rows import TableEntry
 from .arrays import byteas, ints, texts
 from .batch import Outdated, Reads
 from .cache import Cache, RowId, observe, version_of
-from .connection import DatabaseError, Rows, Statement
+from .connection import GUARD, DatabaseError, Rows, Statement
 from .member import Member, Outcome
 from .ranges import RangeRead
 
@@ -21,8 +21,8 @@ T = TypeVar("T")
 Run = Callable[..., Awaitable[list[Rows]]]
 """`Pool.run` or `Connection.run`."""
 
-_READ = "select * from soma.read($1, $2, $3)"
-_VALIDATE = "select soma.outdated($1, $2, $3, $4, $5)"
+_READ = f"select * from soma.read($1, $2, $3) where {GUARD}"
+_VALIDATE = f"select soma.outdated($1, $2, $3, $4, $5) where {GUARD}"
 
 
 class Batcher(Generic[T]):

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from struct import Struct
 
 from ...model.query import Columns, field_columns
-from ...storage.index_keys import Place, column_index_key, index_key
+from ...storage.index_keys import SORTS, Place, column_index_key, index_key
 from ...storage.rows import Key, TableEntry, is_reserved_key
 
 VALUE, WRITTEN = "#value", "#written"
@@ -24,6 +24,9 @@ indexes are only appended.
 
 END = b"\xff"
 """Sorts after every encoded place."""
+
+_ENTRY_BYTES = 2_680
+"""What a B-tree entry of 2,704 bytes leaves for an index key and the row's key."""
 
 _DOUBLE, _NUMBER = Struct(">d"), Struct(">BQH")
 _SIGN, _ALL_BITS = 1 << 63, (1 << 64) - 1
@@ -79,7 +82,11 @@ class IndexLayout:
             places[column] = encode_place(place)
             flags.append(sort)
         prefix = self.prefix
-        return bytes(flags), [prefix + b"".join([places[c] for c in one]) for one in self._keyed]
+        keys = [prefix + b"".join([places[c] for c in one]) for one in self._keyed]
+        room = _ENTRY_BYTES - len(str(key).encode("utf-8", "surrogatepass"))
+        if max(map(len, keys)) > room:  # this shape makes queries scan, so none misses the row
+            return prefix + bytes([sum(SORTS)] * len(self.columns)), [one[:room] for one in keys]
+        return bytes(flags), keys
 
 
 def array_literal(places: Sequence[bytes]) -> str | None:

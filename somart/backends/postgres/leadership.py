@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import trio
 
 from ...base import limits
+from ...base.loop_health import LoopHealth
 from ...errors import SomaError
 
 if TYPE_CHECKING:
@@ -84,6 +85,8 @@ begin
 end $$;
 """
 
+_LOOP = "the heartbeat that timers depend on"
+
 _HEARTBEAT = """
 select * from soma.heartbeat($1::bigint, $2::text, $3::text, $4::bigint, $5::text, $6::bigint)
 """
@@ -121,6 +124,7 @@ class Leadership:
     def __init__(self, pool: Pool, name: str, address: str, log: Callable[[str], None]) -> None:
         self._pool = pool
         self._log = log
+        self.loops = LoopHealth()
         self.me = LiveNode(secrets.randbits(62) + 1, name, address, 0)
         self.nodes = [self.me]
         self.lease: Lease | None = None
@@ -145,8 +149,10 @@ class Leadership:
             await trio.sleep(limits.HEARTBEAT_MS / 1000)
             try:
                 await self.beat(report())
+                self.loops.succeeded(_LOOP)
                 self._failure = ""
             except SomaError as error:
+                self.loops.failed(_LOOP, error)
                 if not self._failure:
                     self._log(f"warning: cluster: cannot send a heartbeat: {error}")
                 self._failure = str(error)

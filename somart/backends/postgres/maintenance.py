@@ -12,7 +12,7 @@ from ...errors import SomaError
 from .batch import table_lock
 from .connection import BEGIN, COMMIT, Pool, Rows, Statement
 from .index_layout import array_literal
-from .schema import VISIBLE
+from .schema import PRIMARY_KEYS, VISIBLE
 from .table import PostgresTable
 
 _PAGE = 1_000
@@ -49,7 +49,9 @@ with advanced as (
 _CLEAN_UP = f"""
 with feed as (
     delete from soma.feed where at < now() - interval '{limits.POSTGRES_FEED_SECONDS} s'
-) delete from soma.committers where used < now() - interval '30 days' and not pinned
+), own as (
+    update soma.committers set used = now() where id = $1 and used < now() - interval '1 day'
+) delete from soma.committers where used < now() - interval '30 days' and not pinned and id <> $1
 """
 
 
@@ -57,8 +59,13 @@ class Maintenance:
     """Maintains `tables`. Nodes that do the same step at the same time only waste one of them."""
 
     def __init__(
-        self, pool: Pool, tables: Mapping[str, PostgresTable], clock: Callable[[], int]
+        self,
+        pool: Pool,
+        tables: Mapping[str, PostgresTable],
+        clock: Callable[[], int],
+        committer: int,
     ) -> None:
+        self._committer = committer
         self._pool = pool
         self._tables = tables
         self._clock = clock
@@ -89,7 +96,8 @@ class Maintenance:
             if table.rules.ttl is not None and await self._pool.execute(any_row, *params):
                 has_more |= (await self._locked(table, _DELETE_EXPIRED, *params))[0][0] == _PAGE
         if not has_more:
-            await self._pool.execute(_CLEAN_UP)
+            await self._pool.execute(PRIMARY_KEYS)
+            await self._pool.execute(_CLEAN_UP, self._committer)
         return has_more
 
     async def _build_indexes(self) -> bool:

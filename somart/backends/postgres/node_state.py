@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
 from random import Random, SystemRandom
 
+from ...base.loop_health import LoopHealth
 from ...errors import SomaError
 from ...storage.interface import DURABLE
 from ..intents import Writes
@@ -14,9 +16,24 @@ from ..sqlite.engine import StandaloneEngine
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
 from .cache import Cache
-from .feed import DatabaseClock
+from .event_order import EventOrder
 from .local_writes import LocalWrites
 from .member import Outcome
+
+
+class DatabaseClock:
+    """The server's time, carried forward by this machine's monotonic clock between polls."""
+
+    def __init__(self) -> None:
+        self._offset = time.time() - time.monotonic()
+
+    def __call__(self) -> int:
+        return int((time.monotonic() + self._offset) * 1000)
+
+    def observe(self, sent: float, server_ms: int) -> None:
+        """Correct the clock as little as a response to a request `sent` at that time requires."""
+        earliest, latest = (server_ms - 1) / 1000 - time.monotonic(), (server_ms + 1) / 1000 - sent
+        self._offset = min(max(self._offset, earliest), latest)
 
 
 class NodeState:
@@ -27,6 +44,8 @@ class NodeState:
 
     def __init__(self, data: Path | None, cache: int) -> None:
         self.clock = DatabaseClock()
+        self.events = EventOrder()
+        self.loops = LoopHealth()
         local_cache = 0 if data is None else cache // 2
         self.local = StandaloneEngine(data, clock=self.clock, cache=local_cache or cache)
         self.local_writes = LocalWrites(self.local)

@@ -7,6 +7,8 @@ of different versions share them, so a changed signature or meaning needs a new 
 from __future__ import annotations
 
 FORMAT = 1
+REVISION = 2
+"""Counts the additions within a format. Nodes of an earlier revision ignore them."""
 
 MAX_INDEXES = 16
 """The indexes of one table. Each position in `places` has its own B-tree, shared by all tables."""
@@ -15,8 +17,6 @@ VISIBLE = r"(key < '\x5f5f' or key >= '\x5f60')"
 """The SQL condition for a key that is not reserved, that is, does not begin with `__`."""
 
 TABLES = """
-create schema if not exists soma;
-
 -- `format`, `program`, and `proof`: the base64 of the ciphertext that verifies the encryption key.
 create table soma.meta (name text primary key, value text not null);
 
@@ -217,7 +217,9 @@ declare
     one record;
     base bigint;
 begin
+    -- The locks cover all reads and writes until the commit, so what is validated stays true.
     perform soma.lock(locks, exclusive);
+    -- Index keys that were computed for another layout would leave an index incomplete.
     if exists (
         select from unnest(layout_tables, layouts) w(t, l)
         where w.l is distinct from (select layout from soma.tables where id = w.t)
@@ -229,6 +231,7 @@ begin
         return outdated;
     end if;
 
+    -- soma.fence locks the same row, so it either sees this batch or prevents it.
     insert into soma.committers as c (id, fenced, applied) values (committer, number, number)
         on conflict (id) do update set fenced = number, applied = number, used = now()
         where c.fenced < number;
@@ -284,6 +287,7 @@ begin
         perform soma.count(grown || shrunk,
             array_fill(1, array[cardinality(grown)]) || array_fill(-1, array[cardinality(shrunk)]));
     end if;
+    -- The id is drawn under the locks, so conflicting commits have ids in their commit order.
     if feed_changes is not null or feed_events is not null then
         insert into soma.feed (origin, changes, events)
             values (committer, feed_changes, feed_events);
@@ -301,3 +305,56 @@ begin atomic
         returning c.applied = number;
 end;
 """
+
+REVISION_2 = """
+insert into soma.meta values ('instance', gen_random_uuid()) on conflict do nothing;
+
+-- Identifies this copy of the data. A standby has the same result. A dump or a logical replica has
+-- another, because another transaction has written the row there.
+create or replace function soma.instance() returns text language plpgsql stable as $$
+begin
+    return (select md5(concat(value, xmin, '/', tableoid)) from soma.meta where name = 'instance');
+end $$;
+
+-- A process adds its committer after its tables. A physical backup that lacks the committer may
+-- therefore lack the tables, or give their ids to others.
+create or replace function soma.require_instance(expected text, committer bigint) returns boolean
+language plpgsql stable as $$
+begin
+    if soma.instance() is distinct from expected
+        or committer <> 0 and not exists (select from soma.committers where id = committer)
+    then
+        raise sqlstate 'SM001' using message = 'the database was restored or replaced';
+    end if;
+    return true;
+end $$;
+"""
+
+PRIMARY_KEYS = """
+do $$ begin
+    set local lock_timeout = '200ms';
+    if not exists (select from pg_index where indrelid = 'soma.lease'::regclass and indisprimary)
+    then
+        alter table soma.lease add primary key (term);
+        alter table soma.feed add primary key (xid, id);
+        drop index if exists soma.feed_xid_idx;
+    end if;
+exception when lock_not_available or invalid_table_definition or insufficient_privilege then
+    null;
+end $$
+"""
+"""A published table needs a primary key. A dump or a prepared transaction can hold the locks for
+long, so a node starts without the keys if it must, and its maintenance tries again.
+"""
+
+ADVANCE_TABLE_IDS = """
+select setval('soma.tables_id_seq', max(id)) from soma.tables
+    having max(id) > coalesce(pg_sequence_last_value('soma.tables_id_seq'), 0);
+"""
+ADVANCE_SEQUENCES = f"""{ADVANCE_TABLE_IDS}
+select setval('soma.feed_id_seq', max(id)) from soma.feed
+    having max(id) > coalesce(pg_sequence_last_value('soma.feed_id_seq'), 0);
+select setval('soma.ranks', max(rank)) from soma.rows where rank is not null
+    having max(rank) >= coalesce(pg_sequence_last_value('soma.ranks') + 16777216, 1);
+"""
+"""Logical replication copies rows, but not the positions of sequences."""

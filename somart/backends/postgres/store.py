@@ -31,7 +31,7 @@ from .committer import Committer
 from .connection import Pool, connect
 from .database import Database
 from .entities import PostgresEntities
-from .feed import encode_event
+from .event_order import encode_event
 from .ids import IdBlocks
 from .member import Member, Outcome
 from .node_state import NodeState
@@ -147,6 +147,27 @@ class DatabaseStore(ABC):
         """See `Store.record_key`."""
         return next(self._records) if table.remote else self.local.record_key(table)
 
+    def reached_shards(self) -> list[str]:
+        """Return the identities of the shards, present or joining, that this node can use."""
+        return []
+
+    def has_failed_shard(self) -> bool:
+        return False
+
+    def _share_events(self, hub: EventHub, committer: Callable[[], Committer]) -> None:
+        """Send all events through the feed, so that every node delivers them in one order."""
+        hub.attach(EventCarrier(hub, committer), carries=True)
+        hub.use_shared_log(self._catch_up)
+
+    async def _catch_up(self) -> None:
+        current = trio.Event()
+        cancel = self.node.events.when_current(current.set)
+        try:
+            with trio.move_on_after(limits.EVENT_CATCH_UP_SECONDS):
+                await current.wait()
+        finally:
+            cancel()
+
 
 class PostgresStore(DatabaseStore):
     """One node's view of a single database."""
@@ -190,7 +211,7 @@ class PostgresStore(DatabaseStore):
     @asynccontextmanager
     async def running(self, events: EventHub) -> AsyncIterator[None]:
         """Run the tasks that talk to the database, and exchange `events` with the other nodes."""
-        events.attach(EventCarrier(lambda: self.first.committer), carries=True)
+        self._share_events(events, lambda: self.first.committer)
         async with trio.open_nursery() as nursery:
             self.first.start(nursery, events, lambda line: self.tell(line))
             yield
@@ -221,11 +242,17 @@ class PostgresStore(DatabaseStore):
 class EventCarrier:
     """Passes on the events of transactions that have written nothing to the database."""
 
-    def __init__(self, committer: Callable[[], Committer]) -> None:
+    def __init__(self, hub: EventHub, committer: Callable[[], Committer]) -> None:
+        self._hub = hub
         self._committer = committer
 
     def offer(self, event: Event) -> bool:
-        self._committer().add(Member({}, (), Outcome(), events=[encode_event(event)]))
+        def show_if_lost() -> None:  # this node's clients do not depend on the database for it
+            if outcome.failure is not None:
+                self._hub.show([event])
+
+        (outcome := Outcome()).when_done(show_if_lost)
+        self._committer().add(Member({}, (), outcome, events=[encode_event(event)]))
         return True
 
     def close(self) -> None:

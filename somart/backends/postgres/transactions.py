@@ -13,7 +13,7 @@ from ...values.numbers import I64_MAX
 from ..intents import Writes
 from ..sqlite.engine import LocalCommit
 from .cache import version_of
-from .feed import encode_event
+from .event_order import encode_event
 from .fetcher import Fetch
 from .member import Member, Outcome, RangeBusy
 from .reader import PostgresReader
@@ -57,6 +57,7 @@ class Transactions:
             writes += writes_of(reader, table, pending.data.items(), version)
         if not (writes or reader.uses or local_writes):
             return self.confirm(reader)
+        # Nothing yields from here until the member holds its local rows, so this stays true.
         local_ticket = node.check_local(reader.local, local_writes)
         if not (writes or reader.uses or reader.reads or reader.ranges):
             return node.local.commit(LocalCommit(reader.local, local_writes))
@@ -84,11 +85,12 @@ class Transactions:
         elif reader.fetcher is not database.fetcher:
             is_consistent = True  # a snapshot
         else:
+            # A single fetch is one snapshot, taken after the call began.
             is_consistent = [type(one) for one in reader.sources] == [Fetch]
         if is_consistent:
             return local_ticket
         member = member_of(reader, local_ticket)
-        if reader.PENDING in reader.sources:
+        if reader.PENDING in reader.sources:  # it must fail if the writes that it has read do
             return self._enqueue(reader, member)
         if member.rows_read > limits.POSTGRES_SNAPSHOT_ROWS:
             database.admission.note_large(plan)

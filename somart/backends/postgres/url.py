@@ -14,6 +14,7 @@ FIRST = "1"
 
 _SEPARATOR = re.compile(r"[\s,]+(?=postgres(?:ql)?://)")
 _SCHEMES = ("postgresql://", "postgres://")
+_ADDRESS_PARAMETERS = ("host=", "hostaddr=", "port=", "dbname=", "service=")
 _ADDRESS = re.compile(r"(?:(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
 
 
@@ -41,16 +42,19 @@ class DatabaseUrl:
 
     def at(self, address: str) -> DatabaseUrl:
         """Return the URL of another `address`, with the same credentials and parameters."""
-        scheme, _, rest = self.secret.partition("://")
-        credentials = self._location.removesuffix(self.address)
-        return DatabaseUrl(f"{scheme}://{credentials}{address}{rest[len(self._location) :]}")
+        scheme, credentials = self.secret.partition("://")[0], self._location.removesuffix(
+            self._path
+        )
+        path, _, located = address.partition("?")
+        others = [one for one in self.parameters if not one.startswith(_ADDRESS_PARAMETERS)]
+        return DatabaseUrl(f"{scheme}://{credentials}{_with_query(path, [located, *others])}")
 
     def __post_init__(self) -> None:
         if not self.secret.startswith(_SCHEMES):
             raise ValueError(f"the database URL must look like {EXAMPLE}")
         # libpq would take a part of such a password for the host, and quote it in its errors.
         credentials, _, _ = self._location.rpartition("@")
-        if re.search("[@/]", credentials) or not _ADDRESS.fullmatch(self.address):
+        if re.search("[@/]", credentials) or not _ADDRESS.fullmatch(self._path):
             raise ValueError(
                 f"the database URL must look like {EXAMPLE}; in a password, write @ as %40, "
                 "/ as %2F and ? as %3F"
@@ -62,9 +66,25 @@ class DatabaseUrl:
         return re.split(r"\?(?=\w+=|$)", self.secret.partition("://")[2], maxsplit=1)[0]
 
     @property
-    def address(self) -> str:
-        """The hosts, their ports and the name of the database."""
+    def _path(self) -> str:
         return self._location.rpartition("@")[2]
+
+    @property
+    def parameters(self) -> list[str]:
+        """The parameters, each as `name=value`. They may include a password."""
+        query = self.secret.partition("://")[2][len(self._location) + 1 :]
+        return query.split("&") if query else []
+
+    @property
+    def address(self) -> str:
+        """The hosts, their ports and the name of the database. This is not its identity."""
+        located = [one for one in self.parameters if one.startswith(_ADDRESS_PARAMETERS)]
+        return _with_query(self._path, located)
 
     def __repr__(self) -> str:
         return f"postgresql://{self.address}"
+
+
+def _with_query(path: str, parameters: Sequence[str]) -> str:
+    query = "&".join(filter(None, parameters))
+    return f"{path}?{query}" if query else path

@@ -28,11 +28,36 @@ SCHEMA = "soma_views"
 _NAME_BYTES = 63
 
 FUNCTIONS = rf"""
+-- Converts UTF-8 to the database's encoding, with ? for each character that this lacks.
+create or replace function {SCHEMA}._converted(stored bytea) returns text
+language plpgsql stable as $$
+declare
+    half int := length(stored) / 2;
+begin
+    return convert_from(stored, 'UTF8');
+exception when untranslatable_character then
+    while half < length(stored) and get_byte(stored, half) & 192 = 128 loop
+        half := half + 1;
+    end loop;
+    if half = length(stored) then
+        half := half - 1;
+        while get_byte(stored, half) & 192 = 128 loop
+            half := half - 1;
+        end loop;
+    end if;
+    if half = 0 then
+        return '?';
+    end if;
+    return {SCHEMA}._converted(substr(stored, 1, half))
+        || {SCHEMA}._converted(substr(stored, half + 1));
+end $$;
+
 -- A string, with U+FFFD for NUL.
 create or replace function {SCHEMA}._text(stored bytea) returns text language sql stable
-return convert_from(case when position('\x00'::bytea in stored) = 0 then stored else decode(
+return case when getdatabaseencoding() = 'UTF8' and position('\x00'::bytea in stored) = 0
+then convert_from(stored, 'UTF8') else {SCHEMA}._converted(decode(
     replace(replace(encode(stored, 'escape'), '\\', '\134'), '\000', '\357\277\275'), 'escape'
-) end, 'UTF8');
+)) end;
 
 -- Null for 0, and at most the last time that PostgreSQL can represent.
 create or replace function {SCHEMA}._time(milliseconds bigint) returns timestamptz

@@ -23,6 +23,7 @@ from .identity import (
     match_urls,
     new_identity,
     read_placement,
+    require_distinct,
     require_prepared_transactions,
     write_identity,
 )
@@ -93,8 +94,7 @@ def restore_databases(
             "the backup does not say which slots are sharded: restore it into one database, start "
             "a program with `shard` on that, and add the others with `soma reshard`"
         )
-    if len({one.address for one in url.all}) < len(url.all):
-        raise SomaError("a database is given twice")
+    require_distinct(url.all)
     placement = first_placement(new_identity(), url.all, header["distribution"])
     with ExitStack() as stack:  # the first database commits last
         connections = [stack.enter_context(restoring(one, header)) for one in url.all]

@@ -12,14 +12,22 @@ import trio
 from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
 from ...storage.rows import TableEntry
+from ..postgres.catalog import upgrade_schema
 from ..postgres.connection import Blocking, Pool, connect
 from ..postgres.member import Member, Outcome
 from ..postgres.snapshots import Snapshots
 from ..postgres.table import Write
 from ..postgres.url import FIRST, DatabaseUrl
-from .identity import check_identity, match_urls, read_placement, require_prepared_transactions
+from .identity import (
+    check_identity,
+    locate,
+    match_urls,
+    read_placement,
+    require_prepared_transactions,
+)
 from .layout import Names, Placement, in_order
 from .participants import DatabasePart, DatabaseSite, Shard, paused_commits, run_parts
+from .positions import Positions
 from .two_phase import recover
 
 if TYPE_CHECKING:
@@ -41,7 +49,13 @@ class Databases:
         self.placement: Placement
         self.first = Shard(url, node, FIRST)
         self.shards = {FIRST: self.first}
+        self.urls = list(url.all)
+        self.positions = Positions(self._reachable_members, tell)
         self._url = url
+        self._joinable: list[str] = []
+        """The identities of the joining databases that this process has just reached."""
+        self._missing: set[str] = set()
+        """The databases that recovery needs and that are not yet in `_former`."""
         self._set_up = set_up
         self._tell = tell
         self._snapshots: dict[Names, Snapshots] = {}
@@ -61,6 +75,17 @@ class Databases:
     def available(self, names: Iterable[str]) -> list[str]:
         return [name for name in names if name in self.shards and not self.shards[name].problem]
 
+    def reached(self) -> list[str]:
+        """Return the identities of the members and joining databases that this process can use."""
+        members = self.available(self.placement.members)
+        return sorted({*(self.placement.identities[name] for name in members), *self._joinable})
+
+    def _reachable_members(self) -> list[Shard]:
+        """Return the members whose positions can be compared. A single database has none."""
+        members = self.placement.members
+        shards = [self.shards[name] for name in members] if members[1:] else []
+        return [shard for shard in shards if not (shard.trouble or shard.feed.problem)]
+
     # --- opening ----------------------------------------------------------------------------------
 
     def open(self) -> None:
@@ -70,7 +95,7 @@ class Databases:
         if placement is None:
             raise SomaError(f"no program with `shard` has run on the database {self._url}")
         self.placement = placement
-        for name, url in match_urls(self._url.all, placement, self._tell).items():
+        for name, url in match_urls(self.urls, placement, self._tell).items():
             shard = self.shards.setdefault(name, Shard(url, self.node, name))
             try:
                 self._open(shard, placement)
@@ -86,6 +111,7 @@ class Databases:
             check_identity(connection, shard.url, placement, shard.name)
             if len(placement.members) > 1:
                 require_prepared_transactions(connection, shard.url)
+            upgrade_schema(connection)
             self._set_up(shard, connection)
 
     def _note_trouble(self, shard: Shard, error: SomaError) -> None:
@@ -96,23 +122,29 @@ class Databases:
     async def attach(self, name: str, placement: Placement) -> None:
         """Open and start a member that is new or was unavailable. A failure becomes its trouble."""
         if name not in self.shards:
-            self.shards[name] = Shard(self._url_of(name, placement), self.node, name)
+            self.shards[name] = Shard(self._url.at(placement.addresses[name]), self.node, name)
         if (shard := self.shards[name]).trouble:
             try:
+                shard.url = await self._locate(name, placement)
                 await trio.to_thread.run_sync(self._open, shard, placement)
             except SomaError as error:
                 self._note_trouble(shard, error)
                 return
+            await self.positions.check(shard)
             shard.trouble = ""
             self._tell(f"shard {name} is {shard.url}")
             await self.nursery.start(self._run_shard, shard)
             for table in shard.tables.values():
                 table.notify(None)
 
-    def _url_of(self, name: str, placement: Placement) -> DatabaseUrl:
-        """Return the URL of a database that was added after this process had started."""
+    async def _locate(self, name: str, placement: Placement) -> DatabaseUrl:
+        """Find a database among the unused URLs, or at its last address with known credentials."""
         address = placement.addresses[name]
-        return next((url for url in self._url.all if url.address == address), self._url.at(address))
+        used = {s.url.secret for s in self.shards.values() if not s.trouble and s.name != name}
+        unused = [url for url in self.urls if url.secret not in used]
+        unused.sort(key=lambda url: url.address != address)
+        candidates = list(dict.fromkeys([*unused, self._url.at(address)]))
+        return await trio.to_thread.run_sync(locate, candidates, placement, name)
 
     # --- background work --------------------------------------------------------------------------
 
@@ -127,6 +159,8 @@ class Databases:
         self._nursery, self._events = nursery, events
         for name in self.available(self.shards):
             await nursery.start(self._run_shard, self.shards[name])
+        await self.positions.check()
+        nursery.start_soon(self._follow_positions)
         nursery.start_soon(self._follow_placement)
         nursery.start_soon(self._recover_forever)
 
@@ -153,6 +187,23 @@ class Databases:
                 if self.shards[name].trouble:
                     async with self._changing:
                         await self.attach(name, self.placement)
+            await self._probe_joining()
+
+    async def _probe_joining(self) -> None:
+        """Try the databases that `soma reshard` is waiting to add."""
+        placement, reached = self.placement, []
+        for name in placement.joining if self.node.clock() < placement.join_deadline else ():
+            with suppress(SomaError):  # the command names the nodes that fail
+                await self._locate(name, placement)
+                reached.append(placement.joining[name])
+        self._joinable = reached
+
+    async def _follow_positions(self) -> None:
+        while True:
+            for _ in range(limits.SHARD_POSITION_UPDATES):
+                await trio.sleep(limits.POSTGRES_REFRESH_SECONDS / limits.SHARD_POSITION_UPDATES)
+                await self.positions.advance()
+            await self.positions.check()
 
     async def refresh(self, names: Iterable[str]) -> None:
         """Adopt the placement of any of some databases if it is newer."""
@@ -186,22 +237,35 @@ class Databases:
         if any(one.decider not in known for stuck in found.values() for one in stuck):
             await self.refresh(found)  # a database is being added, and its address is stored
             found = await recover(self.placement.members, self._site)
+        if await self._connect_missing():
+            found = await recover(self.placement.members, self._site)
         for name, stuck in found.items():
             if name in self.shards:
                 with suppress(SomaError):
                     self.shards[name].committer.blocked = await self._site(name).locks_of(stuck)
 
+    async def _connect_missing(self) -> bool:
+        """Locate the non-members that recovery has asked for. Return whether any was found."""
+        before = len(self._former)
+        while self._missing:
+            name = self._missing.pop()
+            with suppress(SomaError):  # its transactions stay in doubt until the next round
+                self._former[name] = Pool(await self._locate(name, self.placement), 1)
+        return len(self._former) > before
+
     def _site(self, name: str) -> DatabaseSite:
         if name in self.placement.members or name not in self.placement.addresses:
             return DatabaseSite(name, self.get(name).pool)
         if name not in self._former:
-            self._former[name] = Pool(self._url_of(name, self.placement), 1)
+            self._missing.add(name)
+            raise SomaError(f"shard {name} has not been located", UNAVAILABLE)
         return DatabaseSite(name, self._former[name])
 
     async def drain(self) -> None:
         """Wait until the commits that have been submitted are decided."""
         for shard in list(self.shards.values()):
             await shard.committer.drain()
+        await self.positions.advance()
 
     def close(self) -> None:
         for shard in self.shards.values():

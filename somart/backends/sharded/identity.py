@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
 
 from ...errors import UNAVAILABLE, SomaError
 from ...storage.value_codec import encode
@@ -39,6 +40,46 @@ def identity_of(connection: Blocking) -> str:
     if not installed:
         return ""
     return read_meta(connection).get(IDENTITY) or ("?" if _is_used(connection) else "")
+
+
+def identity_at(url: DatabaseUrl) -> str:
+    """Connect to a database and return its identity, like `identity_of`. Raises SomaError."""
+    with connect(url) as connection:
+        return identity_of(connection)
+
+
+def locate(urls: Sequence[DatabaseUrl], placement: Placement, name: str) -> DatabaseUrl:
+    """Return the first of some URLs that leads to the database `name`. Raises SomaError."""
+    failures = []
+    for url in urls:
+        try:
+            with connect(url) as connection:
+                if _is_database(connection, placement, name):
+                    return url
+            failures.append(f"the database {url} is not shard {name}: {_expected(placement)}")
+        except SomaError as error:
+            failures.append(error.message)
+    raise SomaError(failures[0], UNAVAILABLE)
+
+
+def _is_database(connection: Blocking, placement: Placement, name: str) -> bool:
+    identity, expected = identity_of(connection), placement.all_identities.get(name)
+    if expected is None and _set_of(identity) == _set_of(placement.identities[FIRST]):
+        # Version 0.2 stores the identity of a joining database only in that database.
+        expected = read_placement_row(connection)["identities"].get(name)
+    return identity == expected
+
+
+def require_distinct(urls: Sequence[DatabaseUrl]) -> None:
+    """Raise SomaError if two URLs lead to one database, which need not have an identity yet."""
+    lock = secrets.randbits(62)
+    with ExitStack() as stack:
+        for url in urls:
+            connection = stack.enter_context(connect(url))
+            stack.enter_context(connection.transaction())
+            ((is_free,),) = connection.execute("select pg_try_advisory_xact_lock(%s)", (lock,))
+            if not is_free:
+                raise SomaError(f"the database {url} is given twice")
 
 
 def _is_used(connection: Blocking) -> bool:
@@ -81,17 +122,18 @@ def claim(url: DatabaseUrl, program: str, placement: Placement, name: str) -> No
     """Prepare an unused database to become the member `name`. Raises SomaError."""
     with connect(url) as connection:
         require_prepared_transactions(connection, url)
-        _require_free(connection, url, placement)
+        _require_free(connection, url, placement, name)
         install_schema(connection, program)
         with connection.transaction():
             connection.execute("lock table soma.meta")
-            _require_free(connection, url, placement)
+            _require_free(connection, url, placement, name)
             write_identity(connection, placement, name)
 
 
-def _require_free(connection: Blocking, url: DatabaseUrl, placement: Placement) -> None:
+def _require_free(connection: Blocking, url: DatabaseUrl, placement: Placement, name: str) -> None:
     """An earlier attempt may have claimed the database, without making it a member."""
-    if _identity_within(connection, url, placement) in placement.identities.values():
+    taken = {identity for other, identity in placement.identities.items() if other != name}
+    if _identity_within(connection, url, placement) in taken:
         raise SomaError(f"the database {url} is given twice, or has been drained and is not empty")
 
 
@@ -203,4 +245,5 @@ def _name_of(
         if error.kind != UNAVAILABLE:
             raise
         known = [name for name, address in placement.addresses.items() if address == url.address]
-        return known[-1] if known else expected
+        is_drained = known and set(known).isdisjoint(placement.members)
+        return None if is_drained else expected

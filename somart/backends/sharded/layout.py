@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from typing import Any
 
@@ -107,7 +107,8 @@ class Placement:
     """The `current` layout, and the `target` to which rows are moving, if any.
 
     `number` grows with each change. `identities` and `addresses` describe every database that has
-    ever been a member, by name. A database that is about to join has only an address.
+    ever been a member, by name. The identity of a database that is about to join is in `joining`,
+    and nodes try to reach it until the time `join_deadline`. An address is only a place to look.
     """
 
     number: int
@@ -115,16 +116,20 @@ class Placement:
     addresses: Mapping[str, str]
     current: Layout
     target: Layout | None = None
+    joining: Mapping[str, str] = field(default_factory=dict)
+    join_deadline: int = 0
 
     @classmethod
     def of(cls, value: Mapping[str, Any]) -> Placement:
         """Decode a stored value."""
-        layouts = [
-            Layout(tuple(one["databases"]), one["tables"])
+        current, target = (
+            one and Layout(tuple(one["databases"]), one["tables"])
             for one in (value["current"], value["target"])
-            if one is not None
-        ]
-        return cls(value["number"], value["identities"], value["addresses"], *layouts)
+        )
+        joining = value.get("joining", {}), value.get("join_deadline", 0)
+        return cls(
+            value["number"], value["identities"], value["addresses"], current, target, *joining
+        )
 
     def value(self) -> dict[str, Any]:
         """Return the stored value."""
@@ -133,7 +138,13 @@ class Placement:
             for one in (self.current, self.target)
         )
         names = {"identities": dict(self.identities), "addresses": dict(self.addresses)}
-        return {"number": self.number, **names, "current": current, "target": target}
+        joining = {"joining": dict(self.joining), "join_deadline": self.join_deadline}
+        return {"number": self.number, **names, **joining, "current": current, "target": target}
+
+    @property
+    def all_identities(self) -> dict[str, str]:
+        """The identities of former, present and joining members, by name."""
+        return {**self.joining, **self.identities}
 
     @property
     def final(self) -> Layout:

@@ -23,8 +23,8 @@ from ...storage.interface import Conflict
 from ...storage.rows import TableEntry
 from ..postgres.batch import Batch, lock_arguments, table_lock
 from ..postgres.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
-from ..postgres.committer import LOCK_TIMEOUT, OUT_OF_MEMORY
-from ..postgres.connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Statement
+from ..postgres.committer import LOCK_TIMEOUT, OUT_OF_MEMORY, too_many_attempts
+from ..postgres.connection import BEGIN, COMMIT, GUARD, Connection, DatabaseError, Pool, Statement
 from ..postgres.database import Database
 from ..postgres.member import Member, Outcome
 from ..postgres.table import PostgresTable, Write
@@ -43,8 +43,8 @@ _LOCK = """select count(case when e then pg_advisory_xact_lock(l)
 _FORGET_COMMITTER = "delete from soma.committers where id = $1"
 
 _GID = re.compile(r"soma:(\w+):(\d+):(\d+):\d+")
-_PREPARED = """select gid, extract(epoch from clock_timestamp() - prepared)::float8
-from pg_prepared_xacts where database = current_database()"""
+_PREPARED = f"""select gid, extract(epoch from clock_timestamp() - prepared)::float8
+from pg_prepared_xacts where database = current_database() and {GUARD}"""
 _LOCKS_OF = """
 select l.classid::bigint << 32 | l.objid::bigint, bool_or(l.mode = 'ExclusiveLock')
 from pg_prepared_xacts p
@@ -60,7 +60,7 @@ values ({_TABLE}, $1, 1, 'string', '', 0, soma.now() + {limits.SHARD_ABORT_MS})
 on conflict (table_id, key) do update set written = 0 returning r.value <> ''
 """
 _COMMITS = f"""select key, value from soma.rows where table_id = {_TABLE} and value <> ''
-order by key limit {limits.POSTGRES_FEED_ROWS}"""
+and {GUARD} order by key limit {limits.POSTGRES_FEED_ROWS}"""
 _FORGET = f"""delete from soma.rows where ctid = any(array(
     select ctid from soma.rows where table_id = {_TABLE} and key = any($1::bytea[])
         and value <> '' for update skip locked))"""
@@ -68,11 +68,16 @@ _DECISION_RULES = SlotRules(persistent=True, ttl=limits.SHARD_ABORT_MS, transien
 
 
 class Shard(Database):
-    """A database among several. `trouble` is why it has not been opened yet."""
+    """A database among several. `trouble` is why it has not been opened yet.
+
+    `stale` is set while it is older than the others (`positions.py`).
+    """
 
     def __init__(self, url: DatabaseUrl, node: NodeState, name: str) -> None:
         super().__init__(url, node, name)
         self.part_pool = Pool(url, limits.SHARD_CONNECTIONS)
+        self.pools.append(self.part_pool)
+        self.stale = ""
         self.trouble = f"the database {url} has not been opened"
         self.drained = trio.Event()
         self.tables[PLACEMENT] = PostgresTable(PLACEMENT, SlotRules(persistent=True), False)
@@ -84,11 +89,7 @@ class Shard(Database):
     @property
     def problem(self) -> str:
         """Why it cannot be used, or ""."""
-        return self.trouble or self.feed.problem
-
-    def close(self) -> None:
-        super().close()
-        self.part_pool.close()
+        return self.trouble or self.feed.problem or self.stale
 
 
 def _gid(transaction: TransactionId, database: str) -> str:
@@ -142,9 +143,13 @@ class DatabasePart:
         if waiting.cancelled_caught:
             raise Conflict
         try:
-            while (outdated := await self._apply(batch)) == [0]:
+            for _ in range(limits.POSTGRES_COMMIT_ATTEMPTS):
+                if (outdated := await self._apply(batch)) != [0]:
+                    break
                 await self.finish(commit=False)
                 await self.shard.reload()
+            else:
+                raise too_many_attempts(self.shard.pool)
         except DatabaseError as error:
             raise Conflict if error.state == LOCK_TIMEOUT else error from None
         if outdated:
@@ -185,7 +190,7 @@ class DatabasePart:
         if not member.outcome.done:
             if transaction is not None:
                 table, key = self.shard.tables[DECISIONS], _key(transaction.token)
-                member.reads[table, key] = 0
+                member.reads[table, key] = 0  # conflicts with an abort that recovery has stored
                 member.writes.append(
                     Write(table, key, TableEntry(" ".join(others), 0, 0, 1), False)
                 )
@@ -261,7 +266,7 @@ class DatabaseSite:
         await self._pool.run(_ending(_gid(transaction, self._name), commit))
 
     async def commits(self) -> dict[str, list[str]]:
-        rows = await self._pool.execute(_COMMITS)
+        (rows,) = await self._pool.run(Statement(_COMMITS))
         return {key.decode().removeprefix(_key("")): value.decode().split() for key, value in rows}
 
     async def forget(self, tokens: Collection[str]) -> None:

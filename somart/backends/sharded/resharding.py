@@ -8,10 +8,10 @@ enough, and a pass can be repeated.
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import count
 from typing import NamedTuple
 
 import trio
@@ -32,7 +32,7 @@ from ..postgres.table import PostgresTable, Write
 from ..postgres.url import FIRST, DatabaseUrl
 from ..sqlite.encryption import SEALED
 from .databases import Databases
-from .identity import claim, new_identity, require_prepared_transactions
+from .identity import claim, identity_at, new_identity, require_prepared_transactions
 from .layout import Layout, Names, Placement, in_order
 from .participants import Shard
 from .table_kinds import MOVABLE
@@ -76,8 +76,6 @@ class Resharding:
     def __init__(
         self, url: DatabaseUrl, added: Sequence[DatabaseUrl], tell: Callable[[str], None]
     ) -> None:
-        given = {one.address for one in url.all}
-        further = (*url.further, *(one for one in added if one.address not in given))
         self.progress = Progress()
         self.has_begun = False
         self._added = added
@@ -85,7 +83,7 @@ class Resharding:
         self._indexes: dict[str, list[list[str]]] = {}
         self._meta: dict[str, str] = {}
         node = NodeState(None, limits.SHARD_MOVE_CACHE_BYTES)
-        self.databases = Databases(replace(url, further=further), node, self._set_up, _quiet)
+        self.databases = Databases(url, node, self._set_up, _quiet)
 
     def _set_up(self, shard: Shard, connection: Blocking) -> None:
         if shard.name == FIRST:
@@ -97,15 +95,15 @@ class Resharding:
             table.declared = [tuple(columns) for columns in self._indexes[name]]
         shard.open(connection)
 
-    async def run(self, drained: Sequence[str] = ()) -> Placement:
-        """Finish an interrupted change, then add databases and drain those with these names."""
+    async def run(self, drained: Sequence[str] = (), accepted: Sequence[str] = ()) -> Placement:
+        """Accept stale shards, finish an interrupted change, then add and drain databases."""
         databases, failure = self.databases, None
-        await trio.to_thread.run_sync(databases.open)
+        await trio.to_thread.run_sync(self._open)
         try:
             async with trio.open_nursery() as nursery:
                 await databases.start(nursery, EventHub())
                 try:
-                    await self._reshard(drained)
+                    await self._reshard(drained, accepted)
                 except SomaError as error:  # not as a group of exceptions
                     failure = error
                 nursery.cancel_scope.cancel()
@@ -115,18 +113,36 @@ class Resharding:
             raise failure
         return databases.placement
 
-    async def _reshard(self, drained: Sequence[str]) -> None:
+    def _open(self) -> None:
+        """Open the shards. An interrupted run may have made members of the added databases."""
+        urls, given = self.databases.urls, set()
+        for url in urls if self._added else ():
+            with suppress(SomaError):  # reported below if it is a member
+                given.add(identity_at(url))
+        for url in self._added:  # fails now for a misspelled URL, which later looks like an outage
+            if not (identity := identity_at(url)) or identity not in given:
+                urls.append(url)
+                given.add(identity)
+        self.databases.open()
+
+    async def _reshard(self, drained: Sequence[str], accepted: Sequence[str]) -> None:
         databases = self.databases
+        for one in accepted:
+            shard = databases.shards.get(await self._name_of(one, "--accept-stale"))
+            if shard is not None and shard.stale:
+                await databases.positions.accept(shard)
+                self._tell(f"shard {shard.name} is in use again, without the commits that it lost")
         for name in databases.placement.members:
             databases.get(name)
-        leaving = [self._name_of(one) for one in drained]
-        for url in self._added:  # later, a misspelled URL would be retried like an outage
-            await trio.to_thread.run_sync(_require_reachable, url)
+        leaving = [await self._name_of(one, "--drain") for one in drained]
+        if FIRST in leaving:
+            raise SomaError("the first database cannot be drained: it has the unsharded memory")
         await self._retried(self._settle)
         await self._finish_move()
         await self._retried(partial(self._begin_move, leaving))
         await self._finish_move()
         await databases.recover()
+        await databases.drain()
 
     async def _settle(self) -> None:
         """Wait until an earlier attempt's change of the placement is decided everywhere."""
@@ -151,20 +167,20 @@ class Resharding:
 
     # --- the target -------------------------------------------------------------------------------
 
-    def _name_of(self, given: str) -> str:
-        """Return the name of the database that has this name or URL."""
+    async def _name_of(self, given: str, option: str) -> str:
+        """Return the name of the database that has this name, or to which this URL leads."""
         placement = self.databases.placement
-        address = DatabaseUrl(given).address if "://" in given else None
-        urls = {name: shard.url.address for name, shard in self.databases.shards.items()}
-        names = [
-            n for n, one in {**placement.addresses, **urls}.items() if given == n or one == address
-        ]
-        if not names:
-            members = ", ".join(placement.members)
-            raise SomaError(f"--drain takes the URL or the number of a shard: one of {members}")
-        if names[-1] == FIRST:
-            raise SomaError("the first database cannot be drained: it has the unsharded memory")
-        return names[-1]
+        identity = await self._identity_at(DatabaseUrl(given)) if "://" in given else None
+        for name, known in placement.identities.items():
+            if given == name or identity == known:
+                return name
+        members = ", ".join(placement.members)
+        raise SomaError(f"{option} takes the URL or the number of a shard: one of {members}")
+
+    async def _identity_at(self, url: DatabaseUrl) -> str:
+        """Identify a database. A URL without credentials stands for the only one printed so."""
+        alike = [one for one in self.databases.urls if str(one) == url.secret]
+        return await trio.to_thread.run_sync(identity_at, alike[0] if len(alike) == 1 else url)
 
     def _kinds(self, layout: Layout) -> dict[str, str]:
         """Return the changes of kind that the last started program waits for."""
@@ -176,46 +192,66 @@ class Resharding:
         databases, old = self.databases, self.databases.placement
         if old.target is not None:
             return
-        known = {databases.shards[name].url.address for name in old.members}
-        fresh = {url.address: url for url in self._added if url.address not in known}
-        added = _named(old, fresh.values())
-        names = tuple(name for name in in_order(old.members, (*added,)) if name not in leaving)
+        joined, added = await trio.to_thread.run_sync(self._claim_added, old)
+        names = tuple(name for name in in_order(old.members, added) if name not in leaving)
         target = Layout(names, old.current.tables).with_tables(self._kinds(old.current))
         if target == old.current:
             return
-        await self._require_sharded_nodes()
-        identities = {name: new_identity(old.identities[FIRST]) for name in added}
-        addresses = {**old.addresses, **{name: url.address for name, url in added.items()}}
-        announced = replace(old, number=old.number + bool(added), addresses=addresses)
-        joined = replace(announced, identities={**old.identities, **identities})
-        for name, url in added.items():
-            await trio.to_thread.run_sync(self._claim, url, joined, name)
-        if added:  # a new database decides the next change, so recovery must be able to find it
+        announced = old
+        if added:  # nodes must find a new database, also because it decides the next change
+            announced = replace(
+                joined,
+                identities=old.identities,
+                joining={**old.joining, **{name: joined.identities[name] for name in added}},
+                join_deadline=databases.node.clock() + 2000 * limits.SHARD_JOIN_SECONDS,
+            )
             await databases.change(old, announced)
+        await self._wait_for_nodes(joined, names)
         for name in added:
             await databases.attach(name, joined)
-        await databases.change(announced, replace(joined, number=joined.number + 1, target=target))
+        joining = {name: one for name, one in old.joining.items() if name not in added}
+        moving = replace(joined, number=announced.number + 1, target=target, joining=joining)
+        await databases.change(announced, moving)
 
-    async def _require_sharded_nodes(self) -> None:
-        """A node whose program has no `shard` does not read the placement, and would miss rows."""
-        for name, report in await self.databases.first.pool.execute(_LIVE_NODES):
-            if not json.loads(report).get("sharded"):
-                raise SomaError(
-                    f"node '{name}' runs a program without `shard`: upgrade or stop it first"
-                )
-
-    def _claim(self, url: DatabaseUrl, placement: Placement, name: str) -> None:
-        first = self.databases.first.url
-        with connect(first) as connection:
-            require_prepared_transactions(connection, first)
-        claim(url, self._meta["program"], placement, name)
-        try:
-            _require_reachable(first.at(url.address))
-        except SomaError:
-            self._tell(
-                f"warning: the credentials of the first database do not work for {url}, so each "
-                "node needs that URL to use it"
+    def _claim_added(self, old: Placement) -> tuple[Placement, Names]:
+        """Give identities to the new databases. Return the next placement, and their names."""
+        joined, first, added = replace(old, number=old.number + 1), self.databases.first.url, []
+        # One that an earlier attempt has announced keeps its name, unless later ones have joined.
+        last = max(map(int, old.identities))
+        announced = {identity: name for name, identity in old.joining.items() if int(name) > last}
+        for url in self._added:
+            identity = identity_at(url)
+            if identity in (joined.identities[name] for name in (*old.members, *added)):
+                continue
+            if (name := announced.get(identity)) is None:
+                name = str(max(map(int, joined.addresses)) + 1)
+                identity = new_identity(old.identities[FIRST])
+            joined = replace(
+                joined,
+                identities={**joined.identities, name: identity},
+                addresses={**joined.addresses, name: url.address},
             )
+            with connect(first) as connection:
+                require_prepared_transactions(connection, first)
+            claim(url, self._meta["program"], joined, name)
+            added.append(name)
+        return joined, tuple(added)
+
+    async def _wait_for_nodes(self, placement: Placement, names: Names) -> None:
+        """Wait until every live node reports that it reaches the databases `names`."""
+        deadline = trio.current_time() + limits.SHARD_JOIN_SECONDS
+        while cut_off := [
+            f"node '{node}' cannot reach shard {name} (postgresql://{placement.addresses[name]})"
+            for node, report in await self.databases.first.pool.execute(_LIVE_NODES)
+            for name in names
+            if placement.identities[name] not in _reached_by(node, report)
+        ]:
+            if trio.current_time() > deadline:
+                raise SomaError(
+                    f"{'; '.join(cut_off)}: restart each such node with that database's URL after "
+                    "its other ones, and run this command again"
+                )
+            await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
 
     # --- moving rows ------------------------------------------------------------------------------
 
@@ -270,6 +306,8 @@ class Resharding:
                 size += length
             if len(keys) == limits.SHARD_MOVE_ROWS or size > limits.POSTGRES_BATCH_BYTES:
                 break
+        if keys:  # a node may have started, or lost a database, since the move began
+            await self._wait_for_nodes(placement, placement.final.databases)
         self.progress.moved += await self._move_rows(placement, table, source, keys)
         self.progress.scanned += scanned
         return start if page else None
@@ -294,11 +332,17 @@ class Resharding:
         return 0 if placement.final.kind(table) == REFERENCE else len(rows)
 
 
-def _named(placement: Placement, urls: Iterable[DatabaseUrl]) -> dict[str, DatabaseUrl]:
-    """Return new databases by name. One that an earlier attempt has announced keeps its name."""
-    announced = {at: n for n, at in placement.addresses.items() if n not in placement.identities}
-    numbers = count(max(map(int, placement.addresses)) + 1)
-    return {announced.get(url.address) or str(next(numbers)): url for url in urls}
+def _reached_by(node: str, report: str) -> list[str]:
+    """Return the identities in a node's report. Raises SomaError if it cannot follow a move."""
+    found = json.loads(report or '{"sharded": true, "reaches": []}')
+    if not found.get("sharded"):  # it does not read the placement, and would miss rows
+        raise SomaError(f"node '{node}' runs a program without `shard`: upgrade or stop it first")
+    if "reaches" not in found:
+        raise SomaError(
+            f"node '{node}' runs Soma 0.2, which does not report the databases that it reaches: "
+            "upgrade or stop it first"
+        )
+    return list(found["reaches"])
 
 
 def _sources(placement: Placement, table: str) -> Names:
@@ -312,11 +356,6 @@ def _sources(placement: Placement, table: str) -> Names:
     return (
         current.databases if is_growing else in_order((*{*current.databases} - {*final.databases},))
     )
-
-
-def _require_reachable(url: DatabaseUrl) -> None:
-    with connect(url):
-        pass
 
 
 def _member() -> Member:

@@ -19,7 +19,7 @@ from ...txn.program import ProgramSpec
 from ..placement import IN_FIRST, REFERENCE, SHARDED, distribution_of
 from ..postgres.committer import Committer
 from ..postgres.connection import Blocking, Pool
-from ..postgres.store import DatabaseStore, EventCarrier
+from ..postgres.store import DatabaseStore
 from ..postgres.table import PostgresTable
 from ..postgres.url import DatabaseUrl
 from .admission import ShardedAdmission
@@ -93,7 +93,7 @@ class ShardedStore(DatabaseStore):
     @asynccontextmanager
     async def running(self, events: EventHub) -> AsyncIterator[None]:
         """Run the tasks that talk to the databases, and exchange `events` with the other nodes."""
-        events.attach(EventCarrier(self._any_committer), carries=True)
+        self._share_events(events, self._any_committer)
         async with trio.open_nursery() as nursery:
             await self.databases.start(nursery, events)
             names = set(self._stored).difference(_dropped_tables(self._spec))
@@ -122,7 +122,14 @@ class ShardedStore(DatabaseStore):
     def health_problem(self) -> str:
         """Return why the node cannot serve any request, or "". One database is enough for some."""
         is_cut_off = not self.databases.available(self.databases.placement.members)
-        return self.first.feed.problem if is_cut_off else self.local.health_problem()
+        return self.databases.first.problem if is_cut_off else self.local.health_problem()
+
+    def reached_shards(self) -> list[str]:
+        return self.databases.reached()
+
+    def has_failed_shard(self) -> bool:
+        members = self.databases.placement.members
+        return len(self.databases.available(members)) < len(members)
 
     def status(self) -> dict[str, object]:
         """Return the shards, with their shares of the segments and their sharded rows."""

@@ -68,15 +68,17 @@ async def commit(transaction: TransactionId, parts: Sequence[Part]) -> None:
     """Commit parts that are in the order of their databases. Raises Conflict or SomaError."""
     *others, last = parts
     try:
-        for part in others:
+        for part in others:  # all transactions lock databases in this order, so none deadlocks
             await part.lock()
             await part.prepare(transaction)
     except (Conflict, SomaError):
         await _finish(others, commit=False)
         raise
     try:
+        # The commit point: the last part and the decision are one local transaction.
         await last.decide(transaction, [part.name for part in others])
     except (Conflict, SomaError) as failure:
+        # If the decision may be stored, only recovery, which reads it, may end the other parts.
         if not (isinstance(failure, SomaError) and failure.kind == UNKNOWN):
             await _finish(others, commit=False)
         raise

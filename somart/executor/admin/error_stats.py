@@ -44,7 +44,7 @@ class NodeReport(NamedTuple):
     `unready` is why the node is not serving, or None. `well` maps the timers of cells with `scale`
     (`Cell.title`) to their last run on this node, if it succeeded. `queues` are the job queues that
     it has seen, as (owning cell, `Cell.handler`). A `sharded` node follows the placement of rows on
-    PostgreSQL, so `soma reshard` may move them.
+    PostgreSQL, so `soma reshard` may move them to the databases whose identities it `reaches`.
     """
 
     build: str
@@ -53,6 +53,7 @@ class NodeReport(NamedTuple):
     well: dict[str, int]
     queues: Sequence[tuple[str, str]] = ()
     sharded: bool = False
+    reaches: Sequence[str] = ()
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
@@ -94,6 +95,20 @@ def is_timer(app: App, name: HandlerName) -> bool:
     """Return whether `name` refers to a timer rather than a handler."""
     cell = app.cells.get(name.cell)
     return cell is not None and any(info.title == name.handler for info in cell.soma_timers)
+
+
+def failing_work(app: App) -> list[str]:
+    """Return the names of the loops, timers and jobs that keep failing on this node."""
+    jobs = {what for _, what in app.operator_actions.queues()}
+    handlers = {
+        f"{'timer' if one.timer else 'job'} {one.cell}.{one.handler}"
+        for one in _error_stats(app)
+        if one.pressing
+        and one.number >= limits.LOOP_FAILURES
+        and app.call_metrics.handlers[HandlerName(one.cell, one.handler)].ill
+        and (one.timer or f"{one.cell}.{one.handler}" in jobs)
+    }
+    return [*(one.loop for one in app.loops.failing()), *sorted(handlers)]
 
 
 def _error_stats(app: App) -> Iterator[ErrorStat]:

@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ...base import limits
+from ...base.loop_health import LoopFailure
 from ...errors import SomaError
 from ...storage.entities import HistoryRecord, StateSummary
 from ...storage.interface import Reader, TableHandle
@@ -65,6 +66,7 @@ def state_of(
     migrations = [*app.migrations.status.values()] if app.migrations else []
     attention = [
         *_lagging_nodes(members, heard, now),
+        *map(_failing_loop, app.loops.failing()),
         *_overdue(lifecycles),
         *failing,
         *_errors(failing, reports, len(members) > 1),
@@ -128,6 +130,11 @@ def _readable(found: Iterable[T]) -> list[T]:
     return read
 
 
+def _failing_loop(failure: LoopFailure) -> Json:
+    message = f"{failure.loop} keeps failing: {failure.error}"
+    return {"kind": "loop", "level": BAD, "since": None, "count": failure.count, "message": message}
+
+
 def _failed_migration(status: Json) -> Json:
     return {"kind": "migration", "level": BAD, "since": None, "count": 1, "message": status["text"]}
 
@@ -147,7 +154,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
         text = f"{names} cannot be reached; the other {whole - len(away)} of {whole} serve."
         return {"level": WARN, "word": "Degraded", "text": text}
     if down := [shard["name"] for shard in cluster.get("shards", ()) if shard["problem"]]:
-        text = f"Shard {' and '.join(down)} cannot be reached; calls that use only others work."
+        text = f"Shard {' and '.join(down)} is unavailable; calls that use only others work."
         return {"level": WARN, "word": "Degraded", "text": text}
     worst = sum(item["level"] == BAD for item in attention)
     if worst:

@@ -124,7 +124,7 @@ function problem(one) {
     const how = one.level === "bad" ? " cannot be reached" : one.unready ? ` is not ready: ${one.unready}` : " is lagging";
     return [tag(one.level, "node"), h("span", null, h("b", null, one.node), how + waiting), dim(since)];
   }
-  if (one.kind === "migration") return [tag(one.level, "failed"), h("span", null, one.message), dim(since)];
+  if (one.kind === "migration" || one.kind === "loop") return [tag(one.level, "failed"), h("span", null, one.message), dim(since)];
   if (one.kind === "paused") {
     const name = one.of === "timer" ? ["The timer ", code(`${one.cell}.${title(one.what)}`)] : ["The queue ", code(one.what)];
     return [tag(one.level, "paused"), h("span", null, name, ` was paused by ${one.by} `,

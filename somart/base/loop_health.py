@@ -1,0 +1,54 @@
+"""Tracks the background loops of a node that keep failing, for readiness and the dashboard."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from . import limits
+
+
+@dataclass(slots=True)
+class LoopFailure:
+    """The consecutive failures of one loop. `error` is the latest, and is only for operators."""
+
+    loop: str
+    first: float
+    last: float = 0.0
+    count: int = 0
+    error: str = ""
+
+
+class LoopHealth:
+    """The failures of a node's own machinery. Errors of the program do not belong here."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._failures: dict[str, LoopFailure] = {}
+        self.is_partial_outage: Callable[[], bool] = lambda: False
+        """Whether a shard is down. That makes loops fail on all nodes, which still must serve."""
+
+    def failed(self, loop: str, error: object) -> None:
+        now, failure = self._clock(), self._failures.get(loop)
+        if failure is None or now - failure.last > limits.LOOP_QUIET_SECONDS:
+            failure = self._failures[loop] = LoopFailure(loop, now)
+        failure.last, failure.count, failure.error = now, failure.count + 1, str(error)
+
+    def succeeded(self, loop: str) -> None:
+        self._failures.pop(loop, None)
+
+    def failing(self) -> list[LoopFailure]:
+        """Return the loops that have failed repeatedly, for some time, and recently."""
+        return [
+            one
+            for one in self._failures.values()
+            if one.count >= limits.LOOP_FAILURES
+            and one.last - one.first >= limits.LOOP_FAILING_SECONDS
+            and self._clock() - one.last <= limits.LOOP_QUIET_SECONDS
+        ]
+
+    def unready(self) -> str:
+        """Return why the node should receive no requests, without any error text, or ""."""
+        failing = [] if self.is_partial_outage() else self.failing()
+        return "; ".join(f"{one.loop} keeps failing" for one in failing)
