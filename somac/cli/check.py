@@ -78,6 +78,7 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
         details = [
             d for d in findings if d not in short or (d.span and d.severity is not Severity.NOTE)
         ]
+        details.sort(key=lambda d: d.severity is Severity.ERROR)
         parts = [["", _rendered(details) + _explain_hint(details)], [text_report(short), ""]]
     failed = any(d.severity is Severity.ERROR for d in findings)
     return CheckOutput(parts, int(failed)), _read(loaded.program)

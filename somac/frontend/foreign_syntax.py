@@ -6,7 +6,6 @@ A hint explains an error that the parser or a check has already found. The table
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -115,6 +114,7 @@ def explain_syntax_errors(errors: Sequence[Diagnostic]) -> list[Diagnostic]:
     """Add hints to a file's syntax errors, and report each kind of foreign construct once."""
     by_hint: dict[str, list[Diagnostic]] = {}
     explained_lines: set[int] = set()
+    cascade: set[int] = set()
     others = []
     for error in errors:
         found = _cause(error)
@@ -123,11 +123,11 @@ def explain_syntax_errors(errors: Sequence[Diagnostic]) -> list[Diagnostic]:
         elif found.span.line not in explained_lines:
             explained_lines |= {found.span.line, _line(error)}
             by_hint.setdefault(found.hint.name, []).append(_explained(error, found))
+            if found.hint.cascades:
+                cascade.update(_lines_to_next_declaration(found.span))
     if not by_hint:
         return others
-    cascades = (_line(e) for name, same in by_hint.items() if hints()[name].cascades for e in same)
-    last_line = min(cascades, default=math.inf)
-    others = [e for e in others if _line(e) < last_line and _line(e) not in explained_lines]
+    others = [e for e in others if _line(e) not in explained_lines and _line(e) not in cascade]
     return sorted([*map(_merged, by_hint.values()), *others], key=_line)
 
 
@@ -145,6 +145,13 @@ def _cause(error: Diagnostic) -> HintMatch | None:
         return None
     found = syntax_hint(Span(span.source, previous, previous), "")
     return None if found is None or found.hint.at_error else found
+
+
+def _lines_to_next_declaration(span: Span) -> range:
+    text = code_only(span.source.text)
+    following = re.compile(r"\n *(?:on|cell) ").search(text, span.end)
+    last_line, _ = span.source.position(following.start() if following else len(text))
+    return range(span.line, last_line + 1)
 
 
 def _explained(error: Diagnostic, found: HintMatch) -> Diagnostic:

@@ -169,7 +169,7 @@ async def _look_up(editor: Editor) -> None:
     lenses = await client.text_document_code_lens_async(lsp.CodeLensParams(document))
     titles = [lens.command.title for lens in lenses]
     assert "transitions to paid · enqueues charge" in titles
-    assert "reads the rows with item == item by an index of item" in titles
+    assert "reads the rows with item == item using an index on item" in titles
 
 
 async def _complete(editor: Editor) -> None:
@@ -209,7 +209,7 @@ async def _change(editor: Editor) -> None:
     assert text == editor.text.replace("charge", "collect")
     assert text.count("collect") == 4
     taken = lsp.RenameParams(editor.document, editor.place("later cha|rge"), "buy")
-    with pytest.raises(Exception, match="has a handler 'buy' already"):
+    with pytest.raises(Exception, match="already has a handler 'buy'"):
         await editor.client.text_document_rename_async(taken)
 
     options = lsp.FormattingOptions(tab_size=2, insert_spaces=True)
