@@ -53,8 +53,10 @@ def _decode(key: Key, found: dict[str, Any] | None) -> TableEntry | None:
     if found is None:
         return None
     if "moves" in found:
-        moves = [(key, s, at, CallContext(*cause), node) for s, at, *cause, node in found["moves"]]
-        return TransitionEntry(found["value"], found["written"], moves)
+        transitions = [
+            (key, s, at, CallContext(*cause), node) for s, at, *cause, node in found["moves"]
+        ]
+        return TransitionEntry(found["value"], found["written"], transitions)
     if "added" not in found:
         return TableEntry(found["value"], found["written"], found["expires"])
     version, *value = found.get("base", [None])

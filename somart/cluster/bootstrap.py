@@ -377,8 +377,8 @@ class ClusterNode:
             return self._describe_rejection()
         if not core.fetching.complete or not core.causality.caught_up():
             return "catching up"
-        if trouble := self.engine.local.health_problem():
-            return trouble
+        if problem := self.engine.local.health_problem():
+            return problem
         waits_for = core.beginning.waits_for() if self._etcd is None else ""
         if waits_for:
             return waits_for
@@ -387,23 +387,23 @@ class ClusterNode:
         if service is not None and not service.raft.leader:
             return f"no leader is known: {self._no_leader_reason(core, service)}"
         agreement = None if self.driver is None else self.driver.agreement
-        refusal = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal)
-        if refusal:
-            return f"strong memory is not writable: {refusal}"
+        rejection = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal)
+        if rejection:
+            return f"strong memory is not writable: {rejection}"
         return "" if self._etcd is None else self._etcd.unready()
 
     def _describe_rejection(self) -> str:
         """Describe which peer rejected or distrusted this node, why, and how to fix it."""
-        refusal = self._rejection_reason
-        if is_duplicate_id(refusal):
+        rejection = self._rejection_reason
+        if is_duplicate_id(rejection):
             return (
-                f"{refusal}: stop that process, or start this one with an empty data directory "
+                f"{rejection}: stop that process, or start this one with an empty data directory "
                 "and another id"
             )
-        if is_cluster_mismatch(refusal):
-            return f"{refusal}: to join that cluster, start with an empty data directory"
-        if refusal or self._bus is None or self._bus.peers:
-            return refusal
+        if is_cluster_mismatch(rejection):
+            return f"{rejection}: to join that cluster, start with an empty data directory"
+        if rejection or self._bus is None or self._bus.peers:
+            return rejection
         return self._bus.distrust
 
     def _members_without_data(self) -> list[str]:
@@ -429,11 +429,11 @@ class ClusterNode:
         others = [id for id in core.membership.ring.ids if id != core.me]
         if not others or any(core.membership.is_linked(id) for id in others):
             return ""
-        refused = f"; {found}" if (found := self._describe_rejection()) else ""
-        if refused and not is_cluster_mismatch(refused):
-            return refused  # the peers are reachable, and the rejection gives the cause
+        rejected = f"; {found}" if (found := self._describe_rejection()) else ""
+        if rejected and not is_cluster_mismatch(rejected):
+            return rejected  # the peers are reachable, and the rejection gives the cause
         return (
-            f"{refused}; if all addresses have changed, restart this node with --join and a new "
+            f"{rejected}; if all addresses have changed, restart this node with --join and a new "
             "address"
         )
 
@@ -453,14 +453,14 @@ class ClusterNode:
 
         The timeout of `seconds` runs only while the node is a member.
         """
-        with trio.CancelScope() as patience:
+        with trio.CancelScope() as timeout:
             while True:
                 if (self._has_dialled_all() and not self._unable_to_serve()) or given_up():
                     return
                 if self.outside():
-                    patience.deadline = math.inf
-                elif patience.deadline == math.inf:
-                    patience.deadline = trio.current_time() + seconds
+                    timeout.deadline = math.inf
+                elif timeout.deadline == math.inf:
+                    timeout.deadline = trio.current_time() + seconds
                 await trio.sleep(READY_POLL_SECONDS)
 
     def token(self) -> str:
@@ -470,16 +470,16 @@ class ClusterNode:
     async def seen(self, token: str) -> None:
         """Wait until this node has seen everything that `token` covers. Raises SomaError."""
         assert self.core is not None
-        answered = trio.Event()
+        responded = trio.Event()
         failure: SomaError | None = None
 
         def answer(error: SomaError | None) -> None:
             nonlocal failure
             failure = error
-            answered.set()
+            responded.set()
 
         self.core.wait_for_token(token, answer)
-        await answered.wait()
+        await responded.wait()
         if failure is not None:
             raise failure
 

@@ -46,7 +46,7 @@ class Decommission:
         self._driver = driver
         self._pump = pump
         self._log = log
-        self._asked = False
+        self._requested = False
         self._for_good = False
         self._over = trio.Event()
         self._problem = ""
@@ -58,13 +58,13 @@ class Decommission:
 
         Return "" once the node has left, or the reason why it is still a member.
         """
-        if self._asked:
+        if self._requested:
             await self._over.wait()
             return self._problem
-        self._asked = True
+        self._requested = True
         problem = decommission_blocker(self._driver.core) or await self._resign_vote()
         if problem:
-            self._asked = False
+            self._requested = False
             return problem
         self._for_good = True
         stop()

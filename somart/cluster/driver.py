@@ -12,7 +12,7 @@ from collections.abc import Collection
 from typing import get_args
 
 from ..backends.cluster_engine import ClusterEngine
-from ..backends.sqlite.disk_health import REBUILD, WAY_OUT, storage_error
+from ..backends.sqlite.disk_health import REBUILD, REMEDY, storage_error
 from ..base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
 from ..errors import SomaError
 from ..protocols.raft.core import HardState, Raft, RaftConfig
@@ -132,7 +132,7 @@ class NodeDriver:
                 loaded = load(engine.log, state)
             except DamagedLog as error:
                 where = f"the Raft log in '{engine.local.database.path}'"
-                raise storage_error(f"{where} is damaged ({error}): {WAY_OUT}") from error
+                raise storage_error(f"{where} is damaged ({error}): {REMEDY}") from error
         if loaded.fresh and founds:
             # Treat existing data as a snapshot, so that it is replicated to the followers.
             loaded.log, loaded.applied = RaftLog(1, 0, Configuration((engine.shared.origin,))), 1
@@ -337,7 +337,7 @@ class NodeDriver:
             return True
         database = engine.local.database
         if database is not None and database.condition.damaged:
-            engine.halt(f"{database.condition.damage}; {WAY_OUT}")
+            engine.halt(f"{database.condition.damage}; {REMEDY}")
         elif service is not None and service.raft.divergence:
             engine.halt(
                 f"its Raft log has diverged from the cluster's ({service.raft.divergence}), so "
@@ -356,10 +356,10 @@ class NodeDriver:
 
     def _count_recent_voters(self, voters: Collection[str]) -> int:
         """Count the voters that are alive and still in the epoch in which they became voters."""
-        own, hears = self._identity, self.core.membership.members.hears
+        own, is_reachable = self._identity, self.core.membership.members.hears
         known = {} if self.voting is None else self.voting.identities
         peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
-        return sum(map(hears, peers))
+        return sum(map(is_reachable, peers))
 
     def _notify_leader_change(self, raft: Raft) -> None:
         self._led = raft.leader

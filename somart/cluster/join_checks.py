@@ -61,9 +61,9 @@ def _validate_data(spec: ProgramSpec, options: MemberOptions, log: Callable[[str
     if brought.member:
         return
     if order == "discard":
-        kept = quarantine_database(folder)
-        if kept is not None:
-            log(f"cluster: this node's data was archived in '{kept}'")
+        archive = quarantine_database(folder)
+        if archive is not None:
+            log(f"cluster: this node's data was archived in '{archive}'")
         return
     if brought.total and order == "ask":
         raise BootError(f"this node has existing data, {brought}: {_CHOICES}")

@@ -35,7 +35,7 @@ class ClusterEventLogger:
         self._me = me
         self._view = view
         self._log = log
-        self._said = ""
+        self._last_logged = ""
         self._begun = False
 
     def begin(self) -> None:
@@ -65,10 +65,10 @@ class ClusterEventLogger:
             return
         members, leader = view
         leads = "yes" if leader == self._me else "no"
-        said = f"cluster: node '{self._me}' ({members} nodes, leader: {leads})"
-        if said != self._said:
-            self._said = said
-            self._log(said)
+        message = f"cluster: node '{self._me}' ({members} nodes, leader: {leads})"
+        if message != self._last_logged:
+            self._last_logged = message
+            self._log(message)
 
 
 class ReadinessLogger:
@@ -76,7 +76,7 @@ class ReadinessLogger:
 
     def __init__(self) -> None:
         self._since: int | None = None
-        self._said, self._said_at = "", 0
+        self._last_logged, self._logged_at = "", 0
 
     def look(self, reason: str, now: int) -> str:
         """Return the line to log, or "".
@@ -84,14 +84,14 @@ class ReadinessLogger:
         `reason` is empty while the node is ready, and `now` is `clock.monotonic()`.
         """
         if not reason:
-            was, self._said, self._since = self._said, "", None
+            was, self._last_logged, self._since = self._last_logged, "", None
             return "cluster: this node is ready again" if was else ""
         if self._since is None:
             self._since = now
-        silent = now - self._said_at if self._said else AGAIN_MS
-        if reason == self._said or now - self._since < LASTING_MS or silent < AGAIN_MS:
+        silent = now - self._logged_at if self._last_logged else AGAIN_MS
+        if reason == self._last_logged or now - self._since < LASTING_MS or silent < AGAIN_MS:
             return ""
-        self._said, self._said_at = reason, now
+        self._last_logged, self._logged_at = reason, now
         return f"warning: cluster: this node is not ready: {reason}"
 
 
@@ -103,18 +103,18 @@ class ClockSkewLogger:
     """
 
     def __init__(self) -> None:
-        self._say_at = 0
+        self._log_at = 0
 
-    def look(self, refused_for_ms: int, now: int) -> str:
+    def look(self, rejected_for_ms: int, now: int) -> str:
         """Return the line to log, at most once an hour, or "".
 
-        `refused_for_ms` is how much longer the other nodes will reject the writes.
+        `rejected_for_ms` is how much longer the other nodes will reject the writes.
         """
-        if not refused_for_ms or now < self._say_at:
+        if not rejected_for_ms or now < self._log_at:
             return ""
-        self._say_at = now + HOUR_MS
+        self._log_at = now + HOUR_MS
         return (
             "warning: cluster: this node's clock was far ahead, so other nodes will reject its "
-            f"writes for {refused_for_ms // 1000} s. If those writes can be discarded, restart it "
+            f"writes for {rejected_for_ms // 1000} s. If those writes can be discarded, restart it "
             "with an empty data directory and --join"
         )

@@ -105,7 +105,7 @@ async def _empty_window(member: ClusterNode, service: ConsensusService) -> None:
     The window is replicated state, so only a proposal may shrink it: one that fills it alone.
     """
     log, state = member.engine.log, service.state
-    if all(state.tables.has(*place) for place in state.keys if _is_the_programs(place[0])):
+    if all(state.tables.has(*row_id) for row_id in state.keys if _is_the_programs(row_id[0])):
         return
     if not log.supports_range_reads():
         raise SomaError("a member runs an older version of Soma: finish the upgrade first")

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
     from .bootstrap import ClusterNode
 
-KEEPER_SECONDS = 3.0
+ALLOCATOR_SECONDS = 3.0
 """How long to wait for the id allocator to grant a block."""
 
 ID_GAP = 1 << 20
@@ -149,7 +149,7 @@ async def _highest_id(ids: IdAllocator, name: str) -> int:
         return highest
     before = ids.blocks_end(name)
     ids.fetch_block(name)
-    with trio.move_on_after(KEEPER_SECONDS):
+    with trio.move_on_after(ALLOCATOR_SECONDS):
         while ids.blocks_end(name) == before:  # noqa: ASYNC110 — the ids know no event loop
             await trio.sleep(_POLL_SECONDS)
         return ids.blocks_end(name)

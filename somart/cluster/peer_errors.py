@@ -31,12 +31,12 @@ async def fetch_peer_errors(
         channel = await dial(address, Hello("admin", "page"), protection, config, judge)
     except LinkError:
         return None
-    answers: list[str] = []
+    responses: list[str] = []
 
     async def receive(batch: Sequence[tuple[Message, int]]) -> None:
-        answers.extend(message.json for message, _ in batch if isinstance(message, Status))
+        responses.extend(message.json for message, _ in batch if isinstance(message, Status))
         channel.finish()
 
     channel.send(Command(TROUBLES))
     await channel.run(receive)
-    return answers[0] if answers else None
+    return responses[0] if responses else None

@@ -74,8 +74,8 @@ async def write_recovery_backup(pieces: Iterator[bytes], data: Path) -> None:
     """Atomically write the backup that seeds the new cluster. Raises OSError or SomaError."""
     fresh = data / f".{FILE}.new"
     async with await trio.open_file(fresh, "wb", opener=private_opener) as out:
-        for piece in pieces:  # yields, so that probes are still acknowledged
-            await out.write(piece)
+        for chunk in pieces:  # yields, so that probes are still acknowledged
+            await out.write(chunk)
         await out.flush()
         sync_file(out.fileno())
     fresh.replace(data / FILE)
@@ -90,9 +90,9 @@ def restore_recovery_backup(data: Path, log: Callable[[str], None]) -> None:
     file = data / FILE
     if not file.exists():
         return
-    kept = quarantine_database(data)
-    if kept is not None:
-        log(f"cluster: the old cluster's data was archived in '{kept}'")
+    archive = quarantine_database(data)
+    if archive is not None:
+        log(f"cluster: the old cluster's data was archived in '{archive}'")
     found = restore(file, data, anew=True)
     file.unlink()
     log(f"cluster: starting a new cluster with {found.rows} rows from revision {found.revision}")

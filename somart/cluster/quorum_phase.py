@@ -35,11 +35,11 @@ class QuorumState:
     def __init__(
         self,
         service: ConsensusService,
-        hears: Callable[[Collection[str]], int],
+        count_reachable: Callable[[Collection[str]], int],
         others: Callable[[], tuple[int, int]],
     ) -> None:
         self._service = service
-        self._hears = hears
+        self._reachable_among = count_reachable
         self._others = others
         self.behind = True
         self.members, self.reachable = 1, 1
@@ -86,7 +86,7 @@ class QuorumState:
         voters = {*configuration.voters, *configuration.outgoing}
         if not voters:
             return self._others()
-        return len(voters), self._hears(voters)
+        return len(voters), self._reachable_among(voters)
 
     def _can_request_catch_up(self) -> bool:
         known = bool(self._service.raft.leader)

@@ -28,7 +28,7 @@ CLOSE = 100
 class VoterManager:
     """Tracks the Raft identity of each member, and promotes and demotes voters.
 
-    `tell` receives the messages to send and the lines to log.
+    `emit` receives the messages to send and the lines to log.
     """
 
     def __init__(
@@ -36,13 +36,13 @@ class VoterManager:
         core: ClusterCore,
         service: ConsensusService,
         replicas: int,
-        tell: Callable[[Output], None],
+        emit: Callable[[Output], None],
     ) -> None:
         self._core = core
         self._service = service
         self._replicas = replicas
-        self._tell = tell
-        self._stays = True
+        self._emit = emit
+        self._remains_member = True
         self._leavers: dict[str, None] = {}
         self.identities: dict[str, str] = {}
         """Per member, its Raft identity: the origin `{id}~{epoch}` of its data directory."""
@@ -57,8 +57,10 @@ class VoterManager:
 
         See `Here` for `last` and `known`.
         """
-        here = Here(self._service.node, self._stays, last, known, spans=True, scoped_keys=True)
-        self._tell(Send(peer, here))
+        here = Here(
+            self._service.node, self._remains_member, last, known, spans=True, scoped_keys=True
+        )
+        self._emit(Send(peer, here))
 
     def heard(self, peer: str, message: Here) -> None:
         """Record a peer's Raft identity and intent to vote. Claims about others are ignored."""
@@ -86,8 +88,8 @@ class VoterManager:
 
     def resign(self, stays: bool = False) -> None:
         """Announce that this node wants to give up its vote, or withdraw that with `stays`."""
-        if stays != self._stays:
-            self._stays = stays
+        if stays != self._remains_member:
+            self._remains_member = stays
             self._set_flag(self._leavers, self._core.me, not stays)
             for peer in self._core.context.linked:
                 self.greet(peer)
@@ -156,12 +158,15 @@ class VoterManager:
         wanted = self._desired_configuration()
         if wanted is None or not self._has_quorum_for(wanted):
             return
-        is_news = {*wanted.voters} != {*raft.configuration.voters}
+        has_changed = {*wanted.voters} != {*raft.configuration.voters}
         if raft.node not in wanted.voters:
             self.transfer_leadership(now)  # the next leader removes this voter
-        elif raft.change_configuration(wanted.voters, wanted.learners, now) is not None and is_news:
+        elif (
+            raft.change_configuration(wanted.voters, wanted.learners, now) is not None
+            and has_changed
+        ):
             voters = ", ".join(sorted(map(member_of, wanted.voters)))
-            self._tell(LogLine(f"cluster: changing voters to {voters}"))
+            self._emit(LogLine(f"cluster: changing voters to {voters}"))
 
     def _desired_configuration(self) -> DesiredConfiguration | None:
         raft, members = self._service.raft, self._core.membership.members

@@ -12,7 +12,7 @@ from .driver import NodeDriver
 from .membership.member_table import JOINING
 from .replication.version_vector import member_of
 
-VOTE_PATIENCE_MS = 10_000
+VOTE_TIMEOUT_MS = 10_000
 """How long to wait for promotion to voter. A leader fills a vacancy within a second, unless it runs
 a version of the program that declares fewer replicas.
 """
@@ -73,7 +73,7 @@ class RedundancyGate:
             self._vacant_since = now
         return (
             "joining: waiting to become a voter"
-            if now < self._vacant_since + VOTE_PATIENCE_MS
+            if now < self._vacant_since + VOTE_TIMEOUT_MS
             else ""
         )
 
@@ -104,10 +104,10 @@ class RedundancyGate:
         if comparison is None:
             return
         # Only a new node gives other members new segments, which they must have fetched.
-        comparison.needs_serving = moves = self._newcomer and context.sharded
+        comparison.needs_serving = moves_data = self._newcomer and context.sharded
 
         def end(ok: bool) -> None:
-            if ok and (comparison.ring == ring or not moves):
+            if ok and (comparison.ring == ring or not moves_data):
                 self._confirmed[peer] = ring
             else:
                 self._retry_at[peer] = context.clock.monotonic() + context.config.dial_first_ms

@@ -47,14 +47,14 @@ class StandaloneStatus:
 
     causal = False
 
-    def __init__(self, node: str, addresses: NodeAddresses, trouble: Callable[[], str]) -> None:
+    def __init__(self, node: str, addresses: NodeAddresses, problem: Callable[[], str]) -> None:
         self._node = node
         self._addresses = addresses
-        self._trouble = trouble
+        self._problem = problem
 
     def unready(self) -> str:
         """Return why the node should get no requests, such as damaged data, or ""."""
-        return self._trouble()
+        return self._problem()
 
     def outside(self) -> str:
         """Return "", since there is no cluster to join."""
@@ -82,7 +82,7 @@ class StandaloneStatus:
             "leader": self._node,
             "term": None,
             "phase": SINGLE,
-            "ready": not self._trouble(),
+            "ready": not self._problem(),
             "members": [member],
             "outbox": 0,
             "last_sync": None,

@@ -258,8 +258,10 @@ class App:
     def _declare_counters(self, cell: Cell) -> None:
         if any(kind.soma_slots or kind.soma_machines for kind in self.spec.all_cells):
             own = {cell.soma_path: self.is_persistent(cell)}
-            for path, kept in (own | dict.fromkeys(cell.soma_counters, self.persistent)).items():
-                self.counters[path] = self.engine.table(f"{path}.#next_id", SlotRules(kept))
+            for path, persistent in (
+                own | dict.fromkeys(cell.soma_counters, self.persistent)
+            ).items():
+                self.counters[path] = self.engine.table(f"{path}.#next_id", SlotRules(persistent))
 
     def is_persistent(self, cell: Cell) -> bool:
         """Return whether a cell stores anything. One without slots follows its program."""

@@ -118,13 +118,13 @@ async def _run(app: App, request: EvalRequest) -> dict[str, Any]:
 
 def _shown(request: EvalRequest, value: Value, variables: Value) -> dict[str, Any]:
     shown = to_json(value) if request.json else None if value is None else text(value)
-    kept = None if request.variables is None else encode(storable(variables))
-    if len(shown or "") + len(kept[1] if kept else "") > limits.EVAL_RESULT_CHARS:
+    encoded = None if request.variables is None else encode(storable(variables))
+    if len(shown or "") + len(encoded[1] if encoded else "") > limits.EVAL_RESULT_CHARS:
         raise SomaError(
             f"the result has more than {limits.EVAL_RESULT_CHARS} characters: "
             "narrow it with `take`, or use `soma export`"
         )
-    return {"result": shown, "variables": kept}
+    return {"result": shown, "variables": encoded}
 
 
 async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:

@@ -29,7 +29,7 @@ TIMER, QUEUE = "timer", "calls"
 NODE = "node"
 """Marks a node that runs no jobs, so that the others take over those of convergent cells."""
 
-_KEPT = 20
+_RETAINED = 20
 """The number of history lines kept for each timer and queue."""
 
 
@@ -105,9 +105,9 @@ class OperatorActions:
         transaction, table = CURRENT.get(), self.tables[cell]
         entry = transaction.get(table, f"{kind} {what}")
         node, now = self._app.node, self._app.engine.clock()
-        kept = [] if entry is None else _newest(entry.value.splitlines(keepends=True))
+        retained = [] if entry is None else _newest(entry.value.splitlines(keepends=True))
         line = f"{now}\t{state}\t{BY_HAND}\t{printable(by)}\t{node}\n"
-        transaction.write(table, f"{kind} {what}", TableEntry("".join([*kept, line])))
+        transaction.write(table, f"{kind} {what}", TableEntry("".join([*retained, line])))
 
     async def pause(self, cell: Cell, kind: str, what: str, by: str, on: bool) -> None:
         """Pause a timer or queue, or resume it if `on` is true. Raises SomaError."""
@@ -128,10 +128,10 @@ def _pause_state(lines: Sequence[str]) -> str:
 
 def _newest(lines: list[str]) -> list[str]:
     """Return the lines to keep when adding one. An active pause is never trimmed away."""
-    kept = lines[1 - _KEPT :]
-    if _pause_state(lines) == PAUSED and not _pause_state(kept):
-        kept[0] = next(line for line in reversed(lines) if _pause_state([line]))
-    return kept
+    retained = lines[1 - _RETAINED :]
+    if _pause_state(lines) == PAUSED and not _pause_state(retained):
+        retained[0] = next(line for line in reversed(lines) if _pause_state([line]))
+    return retained
 
 
 class OperatedHost(Host, Protocol):

@@ -299,8 +299,8 @@ class SlicedRun:
             finally:
                 del error  # it would keep this frame, and the frame the error
             try:
-                answer = None if request is _SWITCH_THREAD else await _suspend(request)
-                resume = partial(body.send, answer)
+                response = None if request is _SWITCH_THREAD else await _suspend(request)
+                resume = partial(body.send, response)
             except BaseException as thrown:
                 resume = partial(body.throw, thrown)
 

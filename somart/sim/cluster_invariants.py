@@ -74,12 +74,12 @@ class WriteLedger:
                         )
 
     def _add(self, operation: ClientOperation, written: RecordedWrite) -> None:
-        place = (written.table, written.key)
+        row_id = (written.table, written.key)
         state = KeyState(written.version, written.value)
-        _join(self.possible, place, state)
+        _join(self.possible, row_id, state)
         if operation.status == OK:
-            _join(self.promised, place, state)
-            self.by.setdefault(place, []).append(operation)
+            _join(self.promised, row_id, state)
+            self.by.setdefault(row_id, []).append(operation)
 
     def culprits(self, place: Place, held: Version | None) -> str:
         """Return the names of the calls whose writes to `place` are not covered by `held`."""
@@ -119,17 +119,17 @@ def lost_writes(
     (decision 012).
     """
     wrong = []
-    for place, promised in ledger.promised.items():
-        for process in owners(processes, place):
-            held = held_state(process, place)
-            if held is None and ledger.possible[place].value is ABSENT:
+    for row_id, promised in ledger.promised.items():
+        for process in owners(processes, row_id):
+            held = held_state(process, row_id)
+            if held is None and ledger.possible[row_id].value is ABSENT:
                 continue  # deleted, perhaps by an unacknowledged call, and the tombstone is gone
             if outlived and promised.value is ABSENT:
                 continue
             if held is None or not covers(held.version, promised.version):
-                calls = ledger.culprits(place, None if held is None else held.version)
+                calls = ledger.culprits(row_id, None if held is None else held.version)
                 wrong.append(
-                    f"lost write: {process.id} lacks {place[0]}[{place[1]}] as written by {calls}"
+                    f"lost write: {process.id} lacks {row_id[0]}[{row_id[1]}] as written by {calls}"
                 )
     return truncate_messages(wrong)
 
@@ -137,12 +137,12 @@ def lost_writes(
 def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> list[str]:
     """Report keys with a version that no commit wrote, or with the wrong value for it."""
     wrong = list(ledger.backwards)
-    for place, possible in ledger.possible.items():
-        for process in owners(processes, place):
-            held = held_state(process, place)
+    for row_id, possible in ledger.possible.items():
+        for process in owners(processes, row_id):
+            held = held_state(process, row_id)
             if held is None:
                 continue
-            shown = f"{process.id} has {place[0]}[{place[1]}]"
+            shown = f"{process.id} has {row_id[0]}[{row_id[1]}]"
             if not covers(possible.version, held.version):
                 wrong.append(f"unknown write: {shown} at {held.version}, which no call wrote")
             elif held.version == possible.version and held.value != possible.value:

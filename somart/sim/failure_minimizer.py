@@ -20,25 +20,25 @@ def ddmin(items: Sequence[int], fails: Callable[[Sequence[int]], bool]) -> list[
     The result may not be minimal if `fails` gives up and returns False, as it may do when its
     budget runs out.
     """
-    kept, parts = list(items), 2
-    if kept and fails([]):
+    retained, parts = list(items), 2
+    if retained and fails([]):
         return []
-    while len(kept) >= 2:
-        size = -(-len(kept) // parts)
-        chunks = [kept[start : start + size] for start in range(0, len(kept), size)]
+    while len(retained) >= 2:
+        size = -(-len(retained) // parts)
+        chunks = [retained[start : start + size] for start in range(0, len(retained), size)]
         for number, chunk in enumerate(chunks):
             rest = [item for other in chunks[:number] + chunks[number + 1 :] for item in other]
             if fails(chunk):
-                kept, parts = chunk, 2
+                retained, parts = chunk, 2
                 break
             if len(chunks) > 2 and fails(rest):
-                kept, parts = rest, max(parts - 1, 2)
+                retained, parts = rest, max(parts - 1, 2)
                 break
         else:
-            if parts >= len(kept):
+            if parts >= len(retained):
                 break
-            parts = min(2 * parts, len(kept))
-    return kept
+            parts = min(2 * parts, len(retained))
+    return retained
 
 
 class Minimiser:

@@ -25,7 +25,7 @@ but lose their response.
 """
 SILENCE_SECONDS = 120.0
 USUAL_SECONDS = 0.5
-_REFUSED = "status code 503"
+_REJECTED = "status code 503"
 
 
 class RecordedRequest(NamedTuple):
@@ -61,7 +61,7 @@ class FakeHttpService:
         headers = {name.lower(): value for name, value in (given.get("headers") or {}).items()}
         key = headers.get("idempotency-key") or (body.get("key") if type(body) is dict else None)
         why = await self._ask(RecordedRequest(text(url), body), key)
-        if why == _REFUSED:
+        if why == _REJECTED:
             return {"status": 503, "headers": {}, "url": text(url), "body": ""}
         if why:
             return {"status": 0, "error": f"{text(url)}: {why}"}
@@ -73,13 +73,13 @@ class FakeHttpService:
         """Execute or fail a request at random. Return the error message, or "" on success."""
         self.asked.append(request)
         fate = self._rng.random()
-        refused = fate < SILENT + REFUSING
-        if not refused:  # takes effect even if the caller crashes before the response
+        rejected = fate < SILENT + REFUSING
+        if not rejected:  # takes effect even if the caller crashes before the response
             self.done.setdefault(text(key) if key else f"request {len(self.asked)}", request)
         usual = self._rng.expovariate(1 / USUAL_SECONDS)
         await trio.sleep(SILENCE_SECONDS if fate < SILENT else usual)
-        if refused:
-            return _REFUSED
+        if rejected:
+            return _REJECTED
         lost = fate < SILENT + REFUSING + FORGETFUL
         return "connection closed before the response was complete" if lost else ""
 

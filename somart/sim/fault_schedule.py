@@ -140,7 +140,7 @@ def _across(site: FaultTarget, fault: Fault) -> list[Pair]:
     return [(a, b) for a in names if a in side for b in names if b not in side]
 
 
-def _both_ways(pairs: list[Pair]) -> list[Pair]:
+def _bidirectional(pairs: list[Pair]) -> list[Pair]:
     return pairs + [(b, a) for a, b in pairs]
 
 
@@ -152,11 +152,11 @@ def _between(site: FaultTarget, fault: Fault) -> list[Pair]:
 
 
 def _partition(site: FaultTarget, fault: Fault) -> list[Pair]:
-    return _both_ways(_across(site, fault))
+    return _bidirectional(_across(site, fault))
 
 
 def _partial(site: FaultTarget, fault: Fault) -> list[Pair]:
-    return _both_ways(_between(site, fault))
+    return _bidirectional(_between(site, fault))
 
 
 def _link_cut_actions(

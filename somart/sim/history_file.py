@@ -55,9 +55,9 @@ class HistoryCall:
     def __str__(self) -> str:
         name, *args = self.operation
         shown = f"{name}({', '.join(map(repr, args))})"
-        told = f"→ {self.result!r}" if self.outcome == OK else self.outcome
+        outcome_text = f"→ {self.result!r}" if self.outcome == OK else self.outcome
         until = "" if self.ended is None else self.ended
-        return f"p{self.process} {shown} {told} [{self.began}…{until}]"
+        return f"p{self.process} {shown} {outcome_text} [{self.began}…{until}]"
 
 
 @dataclass(frozen=True, slots=True)

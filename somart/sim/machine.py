@@ -188,14 +188,14 @@ class Machine:
         if self.process is None:
             return False
         cluster_identity = self.process.cluster_identity
-        kept_out = cluster_identity is not None and cluster_identity.judge(
+        is_excluded = cluster_identity is not None and cluster_identity.judge(
             self.hello(""), peer, dialled
         )
-        refused = kept_out or self.process.admit(peer.id, peer.instance)
-        if refused:
-            self.world.note(self.name, "refuse", f"{peer.id}: {refused}")
+        rejected = is_excluded or self.process.admit(peer.id, peer.instance)
+        if rejected:
+            self.world.note(self.name, "refuse", f"{peer.id}: {rejected}")
         self.drain()
-        return not refused
+        return not rejected
 
     def move(self, address: str) -> None:
         """Change the address for the next process, possibly to that of a machine that is down."""
@@ -225,8 +225,8 @@ class Machine:
         else:
             self._run_action(self.life, action)
 
-    def _run_action(self, life: int, action: Callable[[SimulatedProcess], None]) -> None:
-        if self.process is None or self.life != life:
+    def _run_action(self, epoch: int, action: Callable[[SimulatedProcess], None]) -> None:
+        if self.process is None or self.life != epoch:
             return
         try:
             action(self.process)
@@ -237,8 +237,8 @@ class Machine:
     def broken(self, error: Exception) -> None:
         """Fail the run because the node's own code raised an exception."""
         frames = traceback.extract_tb(error.__traceback__)
-        place = " < ".join(f"{Path(f.filename).name}:{f.lineno}" for f in reversed(frames[-4:]))
-        self.complain(f"{type(error).__name__}: {error} at {place}", self.name)
+        location = " < ".join(f"{Path(f.filename).name}:{f.lineno}" for f in reversed(frames[-4:]))
+        self.complain(f"{type(error).__name__}: {error} at {location}", self.name)
 
     def drain(self) -> None:
         """Execute the process's pending actions and schedule its next tick."""
@@ -293,8 +293,8 @@ class Machine:
         except SomaError as error:
             self._on_start_failed(error)
             return
-        for told in self.born:
-            told(self)
+        for callback in self.born:
+            callback(self)
         for seed in self.seeds:
             self._dialler.want(seed)
         self.drain()
@@ -333,22 +333,22 @@ class Machine:
         self.stopping = True  # accept no new calls, and let running ones finish
         self._await_handoff(self.life, process.start_decommission(), self.world.now + DRAIN_MS)
 
-    def _await_handoff(self, life: int, done: Callable[[], bool], until: int) -> None:
-        if self.process is None or self.life != life:
+    def _await_handoff(self, epoch: int, done: Callable[[], bool], until: int) -> None:
+        if self.process is None or self.life != epoch:
             return
         if self._paused:
-            self._held.append(lambda: self._await_handoff(life, done, until))
+            self._held.append(lambda: self._await_handoff(epoch, done, until))
         elif not self.busy and done():
             self.leave(for_good=True)
         elif self.world.now >= until:
             self.leave()
         else:
-            again = partial(self._await_handoff, life, done, until)
+            again = partial(self._await_handoff, epoch, done, until)
             self.world.after(DRAIN_POLL_MS, again)
         self.drain()
 
-    def _left(self, life: int) -> None:
-        if self.life == life:
+    def _left(self, epoch: int) -> None:
+        if self.life == epoch:
             self._terminate("stop", silent=False)
 
     def _terminate(self, how: str, silent: bool) -> None:

@@ -131,13 +131,13 @@ class SimulatedNetwork:
 
     def dial(self, host: NetworkHost, address: str, done: Callable[[str | None], None]) -> None:
         """Make one connection attempt, and call `done` with the peer's id, or None on failure."""
-        life, delay = host.life, self._delay((host.name, address))
-        self._world.after(delay, partial(self._arrive, host, life, address, done))
+        epoch, delay = host.life, self._delay((host.name, address))
+        self._world.after(delay, partial(self._arrive, host, epoch, address, done))
 
     def _arrive(
-        self, host: NetworkHost, life: int, address: str, done: Callable[[str | None], None]
+        self, host: NetworkHost, epoch: int, address: str, done: Callable[[str | None], None]
     ) -> None:
-        if host.life != life or host.identity is None:
+        if host.life != epoch or host.identity is None:
             return
         target = self._hosts.get(address)
         cut = self.conditions.cut
@@ -202,8 +202,8 @@ class SimulatedNetwork:
     def _finish(self, end: ConnectionEnd) -> None:
         other = end.other
         if self.conditions.cut[end.pair]:
-            patience = self._rng.randint(*BREAK_MS)
-            self._world.after(patience, partial(self._close, other))
+            timeout = self._rng.randint(*BREAK_MS)
+            self._world.after(timeout, partial(self._close, other))
         else:
             at = max(end.last, self._world.now + self._delay(end.pair))
             self._world.after(at - self._world.now, partial(self._close, other))
@@ -216,8 +216,8 @@ class SimulatedNetwork:
             end.open = False
             end.stalled.clear()
             if silent:
-                patience = self._rng.randint(*BREAK_MS)
-                self._world.after(patience, partial(self._close, end.other))
+                timeout = self._rng.randint(*BREAK_MS)
+                self._world.after(timeout, partial(self._close, end.other))
             else:
                 self._finish(end)
 

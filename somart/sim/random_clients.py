@@ -20,7 +20,7 @@ from .timers import SimulatedTimers
 if TYPE_CHECKING:
     from .simulation import Simulation
 
-PATIENCE_MS = 30_000
+TIMEOUT_MS = 30_000
 """A client's timeout. A call that times out may still take effect."""
 WINDOW = 12
 """The number of consecutive calls that share key names. Later calls use other names, so they do not

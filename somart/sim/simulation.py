@@ -78,8 +78,8 @@ class SimulationFailure:
         return self.text.partition(":")[0]
 
     def __str__(self) -> str:
-        place = f" {self.node}:" if self.node else ""
-        return f"{self.at / 1000:.3f} s:{place} {self.text}"
+        location = f" {self.node}:" if self.node else ""
+        return f"{self.at / 1000:.3f} s:{location} {self.text}"
 
 
 @dataclass
@@ -157,7 +157,7 @@ class Simulation:
         self._nursery: trio.Nursery | None = None
         self._running = 0
         self._wake: float | None = None
-        self._said: set[str] = set()
+        self._reported: set[str] = set()
 
     def _make_machines(self, factory: Factory) -> tuple[Machine, ...]:
         """Create the initial machines and those that join later."""
@@ -180,8 +180,8 @@ class Simulation:
 
     def fail(self, text: str, node: str = "") -> None:
         """Record a violation, unless the same message was already recorded."""
-        if text not in self._said:
-            self._said.add(text)
+        if text not in self._reported:
+            self._reported.add(text)
             self.world.note(node, "FAILURE", text)
             self.failures.append(SimulationFailure(self.world.now, node, text))
 

@@ -68,11 +68,11 @@ class StateObserver:
         process: Any = machine.process
 
         def put(key: Key, entry: TableEntry) -> None:
-            place = machine.name, table.name, str(key)
+            row_id = machine.name, table.name, str(key)
             if not loaded or process.commits.undoing:
-                self._roll_back_to(place, str(entry.value))
+                self._roll_back_to(row_id, str(entry.value))
             else:
-                self._enter(place, str(entry.value), report)
+                self._enter(row_id, str(entry.value), report)
 
         observe_entries(table, put)
         app.engine.hints().estimate(table)  # loads the table

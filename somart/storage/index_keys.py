@@ -148,14 +148,14 @@ def may_match(
     matches = True
     for column, op, value in sorted(conditions, key=lambda one: is_state(one.column)):
         needs_state = matches and is_state(column)
-        place, sort = column_index_key(column, key, row, state() if needs_state else "")
+        indexed, sort = column_index_key(column, key, row, state() if needs_state else "")
         if not comparable(sort, op, value):
             return True
-        matches = matches and may_satisfy(place, op, index_key(value)[0])
+        matches = matches and may_satisfy(indexed, op, index_key(value)[0])
     return matches
 
 
 def sort_key(field: str, row: Value) -> tuple[bool, Place]:
     """Return a key that sorts rows as an index on `field` does."""
-    place = column_index_key(field, "", row, "")[0]
-    return isinstance(place, str), place
+    indexed = column_index_key(field, "", row, "")[0]
+    return isinstance(indexed, str), indexed

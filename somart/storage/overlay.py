@@ -118,9 +118,11 @@ class Overlay:
                 equal = index.by_place.get(wanted, {})
                 keys = equal if keys is pending.data else [key for key in keys if key in equal]
             else:
-                places = index.places
+                index_keys = index.places
                 keys = [
-                    key for key in keys if key in places and may_satisfy(places[key], op, wanted)
+                    key
+                    for key in keys
+                    if key in index_keys and may_satisfy(index_keys[key], op, wanted)
                 ]
         rows = _present({key: pending.data[key] for key in keys}, ALL)
         return rows if query.accept is None else [one for one in rows if query.accept(*one)]

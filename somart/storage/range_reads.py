@@ -65,16 +65,16 @@ class RangeRead(NamedTuple):
         status = self.initial if state is None else str(state.value)
         within = True
         for bound in self.bounds:
-            place, sort = column_index_key(bound.column, key, row.value, status)
+            row_id, sort = column_index_key(bound.column, key, row.value, status)
             if sort & ~bound.sorts or _is_decimal(row, bound.column):
                 return True
-            within = within and may_satisfy(place, bound.op, bound.place)
+            within = within and may_satisfy(row_id, bound.op, bound.place)
         if within and (order := self.order) is not None:
-            place, sort = column_index_key(order.column, key, row.value, status)
+            row_id, sort = column_index_key(order.column, key, row.value, status)
             if sort & ~order.sorts or _is_decimal(row, order.column):
                 return True
-            if self.last is not None and place != order.place:
-                return may_satisfy(place, order.op, order.place)
+            if self.last is not None and row_id != order.place:
+                return may_satisfy(row_id, order.op, order.place)
         return within and self._covers_key(key)
 
     def _covers_key(self, key: Key) -> bool:

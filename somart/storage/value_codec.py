@@ -48,9 +48,9 @@ def storable(value: Value) -> Value:
     if kind is dict:
         if _SCALARS.issuperset(map(type, value.values())):
             return as_data(value)
-        kept = [storable(item) for item in value.values()]
-        if not _same(kept, value.values()):
-            value = dict(zip(value, kept, strict=True))
+        converted = [storable(item) for item in value.values()]
+        if not _same(converted, value.values()):
+            value = dict(zip(value, converted, strict=True))
         return as_data(value)
     if kind is Variant:
         return _storable_variant(value)

@@ -197,18 +197,18 @@ class CallMetrics:
             self.count(cause, failure)
 
     def _record_failure(self, name: HandlerName, tally: HandlerMetrics, error: SomaError) -> None:
-        refusal = is_rejection(error)
-        if refusal:
+        rejection = is_rejection(error)
+        if rejection:
             tally.refused += 1
         else:
             tally.failed += 1
         at = locate(error, self._source_map)
-        place = ErrorSite(name, "" if at is None else f"{at.file}:{at.line}")
+        site = ErrorSite(name, "" if at is None else f"{at.file}:{at.line}")
         now = self._clock()
-        found = self.errors.pop(place, None) or ErrorGroup(now, refusal)
+        found = self.errors.pop(site, None) or ErrorGroup(now, rejection)
         if len(self.errors) >= limits.ERRORS_KEPT:
             del self.errors[next(iter(self.errors))]  # the least recently seen
-        self.errors[place] = found
+        self.errors[site] = found
         found.count += 1
         found.last = now
         found.message = printable(without_url_paths(error.public_message))[: limits.ERROR_SHOWN]

@@ -66,20 +66,20 @@ class Machine:
 
     def transition(self, instance: Value, to: Value) -> dict[str, Value]:
         """Transition an entity. Raises SomaError if undeclared or if the guard rejects it."""
-        names, arrow = self._begin(instance, to)
-        if arrow.guard is not None:
-            self._check_guard(names, getattr(self.cell, arrow.guard)(**names))
-        return self._end(names, arrow)
+        names, transition = self._begin(instance, to)
+        if transition.guard is not None:
+            self._check_guard(names, getattr(self.cell, transition.guard)(**names))
+        return self._end(names, transition)
 
     async def transition_async(self, instance: Value, to: Value) -> dict[str, Value]:
         """Transition an entity like `transition`, for guards or effects that may suspend."""
-        names, arrow = await fetched(self._begin, instance, to)
-        if arrow.guard is not None:
-            allowed = await fetched(partial(getattr(self.cell, arrow.guard), **names))
+        names, transition = await fetched(self._begin, instance, to)
+        if transition.guard is not None:
+            allowed = await fetched(partial(getattr(self.cell, transition.guard), **names))
             self._check_guard(names, await allowed if isawaitable(allowed) else allowed)
         await fetched(self._store, names)
-        if arrow.effect is not None:
-            outcome = getattr(self.cell, arrow.effect)(**names)
+        if transition.effect is not None:
+            outcome = getattr(self.cell, transition.effect)(**names)
             if isawaitable(outcome):
                 await outcome
         return _transition_result(names)
@@ -97,9 +97,9 @@ class Machine:
 
     def _begin(self, instance: Value, to: Value) -> tuple[dict[str, str], Arrow]:
         current, target = self.status(instance), text(to)
-        for arrow in self.decl.arrows:
-            if arrow.target == target and arrow.source in (current, "*"):
-                return {"_from": current, "_to": target, "_id": text(instance)}, arrow
+        for transition in self.decl.arrows:
+            if transition.target == target and transition.source in (current, "*"):
+                return {"_from": current, "_to": target, "_id": text(instance)}, transition
         listed = ", ".join(map(str, self._targets(current)))
         raise illegal_transition(
             f"invalid transition: {current} → {target}. "
@@ -122,10 +122,10 @@ class Machine:
             )
         raise type_error(f"guard must return Bool, got {operand_type_name(allowed)}")
 
-    def _end(self, names: dict[str, str], arrow: Arrow) -> dict[str, Value]:
+    def _end(self, names: dict[str, str], transition: Arrow) -> dict[str, Value]:
         self._store(names)
-        if arrow.effect is not None:
-            getattr(self.cell, arrow.effect)(**names)
+        if transition.effect is not None:
+            getattr(self.cell, transition.effect)(**names)
         return _transition_result(names)
 
     def _store(self, names: dict[str, str]) -> None:
@@ -152,7 +152,11 @@ class Machine:
         CURRENT.get().write(self.since, arrival_key(instance), TableEntry(stay))
 
     def _targets(self, current: str) -> list[Value]:
-        return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]
+        return [
+            transition.target
+            for transition in self.decl.arrows
+            if transition.source in (current, "*")
+        ]
 
 
 def _entity_table(cell: Owner) -> TableHandle | None:
@@ -223,9 +227,11 @@ class MachineDecl:
         """The stored names of the renamed states."""
         self._current = {old: new for new, old in self.stored_states.items()}
         self.attribute = name
-        named = (state for arrow in self.arrows for state in (arrow.source, arrow.target))
+        named = (
+            state for transition in self.arrows for state in (transition.source, transition.target)
+        )
         self.states = tuple(dict.fromkeys((initial, *(s for s in named if s != "*"))))
-        left = {arrow.source for arrow in self.arrows}
+        left = {transition.source for transition in self.arrows}
         self.final = frozenset(s for s in self.states if s not in left)
         """The states with no outgoing transition, ignoring `*` transitions."""
 

@@ -40,7 +40,7 @@ CALL, ANSWER, FAILURE = "call", "answer", "failure"
 CANCELLED, CANCELLED_LATE = 1, 2
 """How a job was cancelled: before it was known to have started, or while it was running."""
 
-_ANSWER = frozenset({"status", "headers", "url", "body"})
+_RESULT = frozenset({"status", "headers", "url", "body"})
 _LATER = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
 
@@ -203,8 +203,8 @@ class Job:
         tried = self.tried + 1
         job = replace(self, tried=tried, crashes=0, error=public_error(why))
         if self.stage == CALL and heard:
-            told = storable({**why, "tries": tried})
-            return replace(job, stage=FAILURE, tried=0, told=told, due=now)
+            callback = storable({**why, "tries": tried})
+            return replace(job, stage=FAILURE, tried=0, told=callback, due=now)
         return replace(job, stopped=True)
 
     def stuck(self, error: str) -> Job:
@@ -296,7 +296,7 @@ def error_of(
     if is_error(outcome):
         return outcome
     status = outcome.get("status")
-    if type(status) is int and outcome.keys() >= _ANSWER and (status in _LATER or status >= 500):
+    if type(status) is int and outcome.keys() >= _RESULT and (status in _LATER or status >= 500):
         return {**outcome, "error": f"{redacted(text(outcome['url']))}: status code {status}"}
     return None
 

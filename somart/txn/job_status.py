@@ -171,9 +171,9 @@ def _status(job_key: Key, job: Job, state: str) -> dict[str, Value]:
 def _kept(result: Value) -> dict[str, Value]:
     """Return the fields for a result. One that cannot be kept must not fail its job."""
     try:
-        kept = storable(result)
-        if len(encode([kept])[1]) <= limits.JOB_RESULT_CHARS:
-            return {"result": kept, "error": None}
+        stored = storable(result)
+        if len(encode([stored])[1]) <= limits.JOB_RESULT_CHARS:
+            return {"result": stored, "error": None}
         reason = f"it has more than {limits.JOB_RESULT_CHARS} characters"
     except (SomaError, RecursionError) as error:
         reason = str(error)

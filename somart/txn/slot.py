@@ -74,7 +74,7 @@ class Slot:
         self._invariants: list[Invariant] = [getattr(cell, info.method) for info in invariants]
         # Counting conflicts with every insertion and deletion, so it is done only where needed.
         self._counts = any(_uses_slot_length(invariant) for invariant in self._invariants)
-        self._asked = decl.indexes
+        self._indexes = decl.indexes
         self._spec, self._type = cell.app.spec, decl.type_text
         self._translation: RowTranslation | None = None
         self.view: Callable[[], Transaction] = CURRENT.get
@@ -96,12 +96,12 @@ class Slot:
 
     def index(self, machine: Machine | None) -> None:
         """Set up the slot's indexes and its translation. `machine` supplies state columns."""
-        if machine is None or not any(map(is_state, chain.from_iterable(self._asked))):
+        if machine is None or not any(map(is_state, chain.from_iterable(self._indexes))):
             states, initial, renamed = None, "", {}
         else:
             decl = machine.decl
             states, initial, renamed = machine.table, decl.stored(decl.initial), decl.stored_states
-        types, indexes = self._spec.is_translated and self._spec.types, self._asked
+        types, indexes = self._spec.is_translated and self._spec.types, self._indexes
         if renamed or (types and types.is_translated(parse_type(self._type))):
             from .translation import RowTranslation
 

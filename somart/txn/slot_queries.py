@@ -134,4 +134,4 @@ def first_by_scan(
         return rows[:most] if most >= 0 else rows
     if field:  # the table is larger than memory
         return top_rows(passing, field, descending, most)
-    return [row for place, row in enumerate(passing) if place < most]
+    return [row for position, row in enumerate(passing) if position < most]

@@ -252,7 +252,7 @@ def test_tls_admits_certificates_signed_by_the_ca(tmp_path: Path) -> None:
                 with pytest.raises(LinkError):
                     await connect(on_a, hello("c"), protection=wrong)
             await until(lambda: len(on_a.log) >= 3)
-            assert all("refused 127.0.0.1: TLS handshake failed" in line for line in on_a.log)
+            assert all("rejected 127.0.0.1: TLS handshake failed" in line for line in on_a.log)
             assert core.events == ["+b"]
             nursery.cancel_scope.cancel()
         async with running_bus(core, protection=of_b) as on_b:

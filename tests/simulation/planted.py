@@ -297,7 +297,7 @@ def newcomers_fetch_nothing(patch: Patch) -> None:
     """A joining node reports ready immediately, and there is no anti-entropy."""
 
     def everything(self: SegmentFetcher) -> None:
-        self._under_way = True  # the next step finds nothing to be done
+        self._in_progress = True  # the next step finds nothing to be done
 
     patch.setattr(SegmentFetcher, "refetch_all", everything)
     patch.setattr(SegmentFetcher, "ring_changed", lambda self: self.assume_all())

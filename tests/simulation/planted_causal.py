@@ -68,7 +68,7 @@ def drops_what_nobody_else_has(patch: Patch) -> None:
 
     def begin(self: OrphanSegments) -> None:
         for table in self._context.replica.tables:
-            for segment in self._aside.segments(table):
-                self._aside.discard(table, segment)
+            for segment in self._quarantine.segments(table):
+                self._quarantine.discard(table, segment)
 
     patch.setattr(OrphanSegments, "begin", begin)

@@ -109,9 +109,9 @@ class EtcdClient:
         """
         endpoint = self.endpoint
         try:
-            with trio.fail_after(seconds) as patience:
+            with trio.fail_after(seconds) as timeout:
                 return await self._call(
-                    endpoint, path, message, _AttemptDeadline(patience, seconds, sending)
+                    endpoint, path, message, _AttemptDeadline(timeout, seconds, sending)
                 )
         except trio.TooSlowError as error:
             self.fail_over_from(endpoint)
@@ -166,8 +166,8 @@ class EtcdClient:
 
     async def _authenticate(self, endpoint: Endpoint, patience: _AttemptDeadline) -> None:
         message = {"name": self._options.user, "password": self._options.password}
-        answer = await self._exchange(endpoint, "auth/authenticate", message, "", patience)
-        self._token = str(answer["token"])
+        response = await self._exchange(endpoint, "auth/authenticate", message, "", patience)
+        self._token = str(response["token"])
 
     async def _exchange(
         self, endpoint: Endpoint, path: str, message: Json, token: str, patience: _AttemptDeadline
@@ -177,7 +177,7 @@ class EtcdClient:
         if patience.sending is not None:
             patience.sending()
         try:
-            status, answer = await connection.post(f"/v3/{path}", body, token, patience.heard)
+            status, response = await connection.post(f"/v3/{path}", body, token, patience.heard)
         except BaseException:
             with trio.CancelScope(shield=True):
                 await connection.aclose()
@@ -186,7 +186,7 @@ class EtcdClient:
             self._idle.append((endpoint, connection))
         else:
             await connection.aclose()
-        return _check_response(endpoint, status, answer)
+        return _check_response(endpoint, status, response)
 
     async def _connection(self, endpoint: Endpoint) -> EtcdConnection:
         """Return the most recently used idle connection, or open a new one."""
@@ -220,9 +220,9 @@ class EtcdClient:
         body = _encoder.encode({"create_request": create})
         try:
             if self._options.user:  # a stream cannot be retried with a new token
-                with trio.fail_after(LOGIN_SECONDS) as patience:
+                with trio.fail_after(LOGIN_SECONDS) as timeout:
                     await self._refresh_token(
-                        endpoint, self._token, _AttemptDeadline(patience, LOGIN_SECONDS)
+                        endpoint, self._token, _AttemptDeadline(timeout, LOGIN_SECONDS)
                     )
             connection = await EtcdConnection.open(endpoint, self._context)
         except (TransportError, trio.TooSlowError) as error:
@@ -261,15 +261,15 @@ class _AttemptDeadline:
 
 def _check_response(endpoint: Endpoint, status: int, body: bytes) -> Json:
     try:
-        answer = _decoder.decode(body)
+        response = _decoder.decode(body)
     except msgspec.DecodeError as error:
-        said = body[:SHOWN_CHARS].decode("utf-8", "replace").strip()
-        text = f"{endpoint}: this is not etcd's gateway: status {status}, {said!r}"
+        message = body[:SHOWN_CHARS].decode("utf-8", "replace").strip()
+        text = f"{endpoint}: this is not etcd's gateway: status {status}, {message!r}"
         raise EtcdError(text, sent=not 400 <= status < 500) from error
-    if status == 200 and "error" not in answer:
-        found: Json = answer
+    if status == 200 and "error" not in response:
+        found: Json = response
         return found
-    failure = answer.get("error") if isinstance(answer.get("error"), dict) else answer
+    failure = response.get("error") if isinstance(response.get("error"), dict) else response
     text = failure.get("message") or failure.get("error") or f"status {status}"
     code = failure.get("code", failure.get("grpc_code", 0))
     code = code if isinstance(code, int) else 0

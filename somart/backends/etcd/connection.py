@@ -91,10 +91,10 @@ class EtcdConnection:
         while not self._complete:
             await self._receive()
             heard()
-        answer = bytes(self._body)
+        response = bytes(self._body)
         assert self._parser is not None
         status = self._parser.get_status_code()
-        return status, answer
+        return status, response
 
     async def stream(
         self, path: str, body: bytes, token: str, heard: Callable[[], None]

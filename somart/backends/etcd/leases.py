@@ -51,7 +51,7 @@ class EtcdSession:
         """Called when the leader or the list of nodes may have changed."""
         self._term = 0
         self._valid_until = 0.0
-        self._hurry = trio.Event()
+        self._wakeup = trio.Event()
 
     @property
     def leads(self) -> bool:
@@ -64,7 +64,7 @@ class EtcdSession:
 
     def wake_up(self) -> None:
         """Run the next round early, to fetch ids or a new lease."""
-        self._hurry.set()
+        self._wakeup.set()
 
     def lost(self, lease: int) -> None:
         """Handle a lease that etcd no longer knows."""
@@ -86,8 +86,8 @@ class EtcdSession:
                         self._note(f"warning: etcd: {error}")
                     failing = str(error)
                 with trio.move_on_after(0.5 if failing else self._ttl / 3):
-                    await self._hurry.wait()
-                self._hurry = trio.Event()
+                    await self._wakeup.wait()
+                self._wakeup = trio.Event()
         finally:
             await self._revoke_lease()
 
@@ -104,8 +104,8 @@ class EtcdSession:
             await self._allocate_ids(counter)
 
     async def _grant_lease(self) -> None:
-        answer = await self._client.call("lease/grant", {"TTL": str(self._ttl)})
-        lease = int(answer["ID"])
+        response = await self._client.call("lease/grant", {"TTL": str(self._ttl)})
+        lease = int(response["ID"])
         about = msgspec.json.encode(self.about).decode()
         await self._client.ask(
             "kv/put",
@@ -122,13 +122,13 @@ class EtcdSession:
     async def _keep_alive(self) -> None:
         lease = self.lease
         try:
-            answer = await self._client.ask("lease/keepalive", {"ID": str(lease)}, CALL_SECONDS)
+            response = await self._client.ask("lease/keepalive", {"ID": str(lease)}, CALL_SECONDS)
         except EtcdError as error:
             if error.code == NOT_FOUND:
                 self.lost(lease)
                 return
             raise
-        if int(answer.get("result", {}).get("TTL", 0)) <= 0:
+        if int(response.get("result", {}).get("TTL", 0)) <= 0:
             self.lost(lease)
 
     async def _campaign(self) -> None:
@@ -144,8 +144,8 @@ class EtcdSession:
             ],
             "failure": [{"request_range": {"key": key}}],
         }
-        answer = await self._client.ask("kv/txn", message, CALL_SECONDS)
-        pairs = answer["responses"][-1]["response_range"].get("kvs", [])
+        response = await self._client.ask("kv/txn", message, CALL_SECONDS)
+        pairs = response["responses"][-1]["response_range"].get("kvs", [])
         holder = from_wire(pairs[0]["value"]) if pairs else ""
         term = int(pairs[0]["create_revision"]) if holder == mine else 0
         leader = holder.partition(" ")[0]
@@ -156,9 +156,9 @@ class EtcdSession:
     async def _list_nodes(self) -> None:
         first = self._mirror.prefix + NODES
         message = {"key": to_wire(first), "range_end": to_wire(first[:-1] + "0")}
-        answer = await self._client.ask("kv/range", message, CALL_SECONDS)
+        response = await self._client.ask("kv/range", message, CALL_SECONDS)
         found: dict[str, dict[str, Any]] = {}
-        for pair in answer.get("kvs", []):
+        for pair in response.get("kvs", []):
             name = from_wire(pair["key"])[len(first) :]
             found[name] = msgspec.json.decode(from_wire(pair["value"]), type=dict[str, Any])
         self.nodes = found
@@ -167,8 +167,8 @@ class EtcdSession:
     async def _allocate_ids(self, counter: str) -> None:
         """Reserve a block of ids with a compare-and-swap on the counter's high-water mark."""
         key = self._mirror.wire(IDS + counter)
-        answer = await self._client.ask("kv/range", {"key": key}, CALL_SECONDS)
-        pairs: list[Json] = answer.get("kvs", [])
+        response = await self._client.ask("kv/range", {"key": key}, CALL_SECONDS)
+        pairs: list[Json] = response.get("kvs", [])
         given = int(from_wire(pairs[0]["value"])) if pairs else 0
         at = pairs[0]["mod_revision"] if pairs else "0"
         first = max(given, self._ids.floor(counter)) + 1

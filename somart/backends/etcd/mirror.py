@@ -294,10 +294,10 @@ class EtcdMirror:
             lost, channel.revision = at == 0, at
             return TxnResult(again=not lost, lost=lost, seen=last)
         clock = int(ranges[1][0]["mod_revision"]) if ranges[1] else 0
-        refused = "conflict"
+        rejected = "conflict"
         if plan.due is not None:
-            refused = _tick_rejection_reason(plan.due, ranges[2], ranges[3])
-        return TxnResult(revision=clock, refused=refused)
+            rejected = _tick_rejection_reason(plan.due, ranges[2], ranges[3])
+        return TxnResult(revision=clock, refused=rejected)
 
 
 def _is_marker_key(name: str) -> bool:

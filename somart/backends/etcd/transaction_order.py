@@ -96,7 +96,7 @@ class EtcdSequencer:
         self._pending = 0
         self._number = 0
         self._readers: list[tuple[Ready, float]] = []
-        self._asked = trio.Event()
+        self._requested = trio.Event()
         self._waiting: list[tuple[int, int, trio.Event]] = []
         self._count = count()
         self._wanted = 0
@@ -156,11 +156,11 @@ class EtcdSequencer:
         """Load all keys at one revision, page by page."""
         first, pairs, revision = self._mirror.first, list[Json](), 0
         while True:
-            answer = await self._page(first, revision)
-            revision = revision or int(answer["header"]["revision"])
-            page = answer.get("kvs", [])
+            response = await self._page(first, revision)
+            revision = revision or int(response["header"]["revision"])
+            page = response.get("kvs", [])
             pairs += page
-            if not answer.get("more"):
+            if not response.get("more"):
                 break
             first = key_after(page[-1]["key"])
             self._page_rows = _next_page_size(page)
@@ -253,14 +253,14 @@ class EtcdSequencer:
             ready(ConsensusFailure("this node has no connection to etcd yet", definite=True))
             return
         self._readers.append((ready, trio.current_time() + self._times.give_up))
-        self._asked.set()
+        self._requested.set()
 
     async def _serve_reads(self) -> None:
         """Serve reads in batches: those that arrive during one request share the next."""
         assert self._nursery is not None
         while True:
-            await self._asked.wait()
-            self._asked = trio.Event()
+            await self._requested.wait()
+            self._requested = trio.Event()
             readers, self._readers = self._readers, []
             if not readers:
                 continue
@@ -289,7 +289,7 @@ class EtcdSequencer:
         now = trio.current_time() + 0.1
         self._readers[:0] = [reader for reader in readers if reader[1] > now]
         if self._readers:
-            self._asked.set()
+            self._requested.set()
         for ready, deadline in readers:
             if deadline <= now:
                 ready(ConsensusFailure(f"etcd is not responding: {text}", definite=True))
@@ -324,16 +324,16 @@ class EtcdSequencer:
 
     async def _run_proposal(self, pending: _PendingTxn) -> None:
         deadline = trio.current_time() + self._times.give_up
-        answer: CommandOutcome | ConsensusFailure | None = None
+        response: CommandOutcome | ConsensusFailure | None = None
         try:
             with trio.move_on_at(deadline):
-                answer = await self._await_decision(pending)
-            if isinstance(answer, CommandOutcome):  # so that what runs next here sees it
+                response = await self._await_decision(pending)
+            if isinstance(response, CommandOutcome):  # so that what runs next here sees it
                 with trio.move_on_at(deadline):
-                    await self._wait_for_revision(answer.revision)
+                    await self._wait_for_revision(response.revision)
         finally:
             self._pending -= 1
-            pending.done(answer or _timeout_failure(pending))
+            pending.done(response or _timeout_failure(pending))
 
     async def _await_decision(self, pending: _PendingTxn) -> CommandOutcome | ConsensusFailure:
         if not self.loaded.is_set():  # the transaction read an unloaded mirror
@@ -358,7 +358,7 @@ class EtcdSequencer:
             before = pending.sent
             message = self._mirror.message(pending.plan, channel, number)
             try:
-                answer = await self._client.call("kv/txn", message, sending=pending.mark_sent)
+                response = await self._client.call("kv/txn", message, sending=pending.mark_sent)
             except EtcdError as error:
                 if NO_SPACE in str(error):
                     return await self._resolve_no_space(channel, number, before)
@@ -368,7 +368,7 @@ class EtcdSequencer:
                     return failure
                 await trio.sleep(PAUSE_SECONDS)
                 continue
-            verdict = self._mirror.verdict(pending.plan, channel, number, answer)
+            verdict = self._mirror.verdict(pending.plan, channel, number, response)
             if verdict.applied:
                 return CommandOutcome(given, verdict.revision)
             if verdict.lost and before:
@@ -414,7 +414,7 @@ class EtcdSequencer:
         own = self._number
         while True:
             try:
-                answer = await self._client.call(
+                response = await self._client.call(
                     "kv/txn", self._mirror.message(nothing, channel, own)
                 )
             except EtcdError as error:
@@ -423,7 +423,7 @@ class EtcdSequencer:
                     return _timeout_failure(pending)
                 await trio.sleep(PAUSE_SECONDS)
                 continue
-            verdict = self._mirror.verdict(nothing, channel, own, answer)
+            verdict = self._mirror.verdict(nothing, channel, own, response)
             if verdict.applied:
                 pending.sent = False
                 return CommandOutcome(given, refused.revision, refused.refused)

@@ -24,7 +24,7 @@ from ...protocols.conflict_resolution import HlcTimestamp
 from ...protocols.replica.key_versions import Version, decode_version, encode_version
 from ...protocols.wire.ring_hash import SEGMENTS, segment_of
 from ...storage.rows import Key, TableEntry
-from ..tables.cached_row import Kept
+from ..tables.cached_row import CachedRow
 from ..tables.disk_table import Items
 from .version_table import VersionChange, VersionInfo, fingerprint
 
@@ -43,7 +43,7 @@ whether the key has an entry.
 class OrderedRows(Protocol):
     """Stored rows in key order: a subset of `disk_table.RowStore`."""
 
-    def read(self, key: Key) -> Kept | None: ...
+    def read(self, key: Key) -> CachedRow | None: ...
 
     def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items: ...
 
@@ -165,8 +165,8 @@ class VersionsOnDisk:
         self, kind: str, until: int, over: Callable[[VersionInfo], bool]
     ) -> Iterator[str]:
         """Yield the keys in the `kind` range, up to time `until`, that satisfy `over`."""
-        for place, entry in self._range(kind, limits.ROWS_PER_PAGE):
-            time, _, key = place.partition(":")
+        for position, entry in self._range(kind, limits.ROWS_PER_PAGE):
+            time, _, key = position.partition(":")
             if int(time, 16) > until:
                 break
             if key not in self._unstored.get(segment_of(key), ()) and over(
@@ -217,18 +217,18 @@ class VersionsOnDisk:
         for key, before, after in steps:
             segment = segment_of(key)
             segments[segment] = True
-            place = _version_key(segment, key)
+            position = _version_key(segment, key)
             if before is not None and (end := _expiry_key(key, before)):
                 rows[end] = None
-            rows[place] = None if after is None else _row(place, after)
+            rows[position] = None if after is None else _row(position, after)
             if after is not None and (end := _expiry_key(key, after)):
                 rows[end] = _row(end, after)
         for segment in segments:
-            place = f"{_NUMBERS}{segment:03x}"
-            rows[place] = None
+            position = f"{_NUMBERS}{segment:03x}"
+            rows[position] = None
             if size := self.size(segment):
                 numbers = f"{self.digests[segment]:x} {self.present[segment]:x} {size:x}"
-                rows[place] = (place, numbers, "string", 0, 0)
+                rows[position] = (position, numbers, "string", 0, 0)
         return rows
 
     def stored(self, steps: Iterable[VersionChange]) -> None:

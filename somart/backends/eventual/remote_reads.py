@@ -65,20 +65,20 @@ def trio_waiter() -> Waiter:
 
 
 async def await_response(
-    ask: Callable[[Callable[[T | SomaError], None]], None], waiter: Callable[[], Waiter]
+    request: Callable[[Callable[[T | SomaError], None]], None], waiter: Callable[[], Waiter]
 ) -> T:
     """Make a request and wait for its response. Raises the SomaError that came instead."""
-    answers: list[T | SomaError] = []
+    responses: list[T | SomaError] = []
     event = waiter()
 
-    def answer(value: T | SomaError) -> None:
-        answers.append(value)
+    def respond(value: T | SomaError) -> None:
+        responses.append(value)
         event.set()
 
-    ask(answer)
-    if not answers:
+    request(respond)
+    if not responses:
         await event.wait()
-    found = answers[0]
+    found = responses[0]
     if isinstance(found, SomaError):
         raise found
     return found

@@ -346,8 +346,8 @@ class Replica:
         changes: dict[tuple[str, str], KeyChange],
         result: MergeResult,
     ) -> None:
-        place = (write.table, write.key)
-        pending = changes.get(place)
+        row_id = (write.table, write.key)
+        pending = changes.get(row_id)
         held = versions.get(write.key) if pending is None else pending.version
         theirs = from_wire(write.version)
         if held is None and 0 < write.expires < self.clock.wall() - EXPIRED_MS:
@@ -357,22 +357,24 @@ class Replica:
         if write.past and table.beside is not None:
             table.beside.hear(write.past)  # even a superseded transition happened
             if write.after > version_ordinal(held):
-                result.lacking.append(place)
+                result.lacking.append(row_id)
         if held is not None and covers(held, theirs):
             if held != theirs and result.stale is not None:
-                result.stale.append(place)
+                result.stale.append(row_id)
             return
         entry = table.entry(write.key) if pending is None else pending.entry
         mine = NEVER if held is None else state_of(held, entry)
         merged = merge(mine, _state_of_write(write, theirs))
         if merged.version != theirs and result.stale is not None:
-            result.stale.append(place)
+            result.stale.append(row_id)
         if entry is not None and merged.version.stamp != mine.version.stamp and held is not None:
             result.conflicts += merged.value is ABSENT or merged.value != entry.value
         after = None
         if merged.value is not ABSENT:
             after = TableEntry(merged.value, write.written, write.expires)
-        changes[place] = KeyChange(table, versions, write.key, after, merged.version, write.expires)
+        changes[row_id] = KeyChange(
+            table, versions, write.key, after, merged.version, write.expires
+        )
 
     def _is_collected_tombstone(self, write: Write, held: Version | None, theirs: Version) -> bool:
         """Return whether a write is a tombstone that all members saw and that may be collected.

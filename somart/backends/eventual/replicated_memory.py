@@ -39,7 +39,7 @@ from ...storage.value_codec import check_key
 from ...txn.program import ProgramSpec
 from ..placement import Placement, counters_of, placements_of
 from ..sqlite.engine import StandaloneEngine
-from ..sqlite.group_commit import Told
+from ..sqlite.group_commit import DurableCallback
 from ..sqlite.undo_log import Undo
 from ..tables.log_tables import final_key, prepare_writes
 from ..tables.read_set import ReadSet
@@ -272,21 +272,23 @@ class ReplicatedStore:
         self.replica.floor = decode_version(known["floor"]).stamp if "floor" in known else BEGINNING
         self._identity = known.get("identity", self.replica.origin)
         self.boot = max(int(known.get("boot", 0)) + 1, self.clock() // 1_000 - BOOTS_SINCE)
-        kept = self._versioned_tables()
-        for table, _, stamped in kept:
+        versioned = self._versioned_tables()
+        for table, _, stamped in versioned:
             if stamped:
                 convert_to_string_keys(database, table, self.replica.origin)
         changes: Changes = {}
         alone = known.get("opens") != str(database.opens - 1)
         if alone:
             stamp_for = self._new_timestamp if known else self._backdated_timestamp
-            changes = adopt(database, kept, stamp_for, self.clock())
-        changes |= self._versioning.renew(kept, None if alone else known.get("boot"), self.boot)
+            changes = adopt(database, versioned, stamp_for, self.clock())
+        changes |= self._versioning.renew(
+            versioned, None if alone else known.get("boot"), self.boot
+        )
         rows = {"origin": self.replica.origin, "boot": str(self.boot), "opens": str(database.opens)}
         ticket = self._finish(changes, [], {(NODE, key): row for key, row in rows.items()}, [])
         self._local.flush()
         self._local.check(ticket)
-        self._versioning.open(kept)
+        self._versioning.open(versioned)
         self._restore_ids({key: str(value) for key, value in self.stored_rows(ID_TABLE)}, alone)
 
     def _restore_ids(self, rows: Mapping[str, str], alone: bool) -> None:
@@ -502,12 +504,12 @@ class ReplicatedStore:
                 if own is not None and table.durable:
                     stored[_system_table_name(OWN_TABLE), own[0]] = _system_row(*own)
             if durable and table.durable:
-                place = (_version_table_name(table.name), key)
+                row_id = (_version_table_name(table.name), key)
                 if version is None or (table.textual and key_encodes_version(key, version, entry)):
-                    stored[place] = None
+                    stored[row_id] = None
                 else:
                     check = row_checksum(stored[table.name, key])
-                    stored[place] = version_row(key, version, check, expires)
+                    stored[row_id] = version_row(key, version, check, expires)
         if not durable:
             return DURABLE
         for (name, key), value in rows.items():
@@ -520,7 +522,7 @@ class ReplicatedStore:
         )
         return self._versioning.enqueue(stored, undo, steps)
 
-    def on_durable(self, ticket: int, told: Told) -> None:
+    def on_durable(self, ticket: int, told: DurableCallback) -> None:
         """Call `told` when a ticket is stored or lost, possibly at once. Calls are in ticket
         order."""
         self._commits.on_durable(ticket, told)

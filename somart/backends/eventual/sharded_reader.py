@@ -96,17 +96,17 @@ class ShardedReader(TableReader):
         return super().get(table, key)
 
     async def _fetch_key(self, remote: RemoteReader, table: Table, key: Key) -> None:
-        def ask(answer: GotOne) -> None:
-            def answered(found: Write | SomaError | None) -> None:
+        def request(answer: GotOne) -> None:
+            def on_response(found: Write | SomaError | None) -> None:
                 # The answer includes this node's writes so far. A later one is a conflict.
                 if self.reads is not None and not isinstance(found, SomaError):
                     self.reads.keys.setdefault((table, key), table.revision(key))
                 answer(found)
 
-            remote.get(table.name, key, answered)
+            remote.get(table.name, key, on_response)
 
         self._open(table)
-        write = await await_response(ask, self._fetcher.waiter)
+        write = await await_response(request, self._fetcher.waiter)
         self.wait_for = max(self.wait_for, table.ticket)  # it may be a commit of this node
         entry = self._entries[table, key] = None if write is None else self._unexpired(write)
         if write is not None and self._fetcher.replica is not None:
@@ -153,8 +153,8 @@ class ShardedReader(TableReader):
         return self._copies[table]
 
     async def _fetch_table(self, remote: RemoteReader, table: Table, values: bool) -> None:
-        ask = partial(remote.entries, table.name, values)
-        writes = await await_response(ask, self._fetcher.waiter)
+        request = partial(remote.entries, table.name, values)
+        writes = await await_response(request, self._fetcher.waiter)
         self._open(table)
         copy = self._copies[table] = Table(table.name, log=table.log)
         for write in writes:
@@ -214,8 +214,8 @@ class ShardedReader(TableReader):
     ) -> None:
         table, _, after = name
         most = None if most is None else max(most, 1)
-        ask = partial(remote.search, table.name, query, after, most)
-        writes = await await_response(ask, self._fetcher.waiter)
+        request = partial(remote.search, table.name, query, after, most)
+        writes = await await_response(request, self._fetcher.waiter)
         self._open(table)
         self._searches[name], self._unused = None, name
         if writes is None:
@@ -260,8 +260,8 @@ class ShardedReader(TableReader):
         return self._counts[table]
 
     async def _fetch_count(self, remote: RemoteReader, table: Table) -> None:
-        ask = partial(remote.count, table.name)
-        self._counts[table] = await await_response(ask, self._fetcher.waiter)
+        request = partial(remote.count, table.name)
+        self._counts[table] = await await_response(request, self._fetcher.waiter)
         self._open(table)
 
     def has(self, table: Table, key: Key, local: bool = False) -> bool:

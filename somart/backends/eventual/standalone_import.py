@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 GONE = -1
 """The pseudo-checksum of a key that has no entry."""
-_ASIDE = "set-aside"
+_ARCHIVE = "set-aside"
 
 
 class VersionedTable(NamedTuple):
@@ -121,7 +121,7 @@ def quarantine_database(folder: Path) -> Path | None:
     if not found:
         return None
     number = 1
-    while (target := folder / f"{_ASIDE}-{number}").exists():
+    while (target := folder / f"{_ARCHIVE}-{number}").exists():
         number += 1
     make_folder(target)
     for path in found:

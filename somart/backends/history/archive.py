@@ -46,9 +46,9 @@ def root_bucket(number: int) -> str:
     return f"{number:0{TOP}x}"
 
 
-def key_of(shelf: str, now: int, number: int, text: str) -> str:
+def key_of(bucket: str, now: int, number: int, text: str) -> str:
     """Return the key for a new row."""
-    return f"{shelf}-{now}-{number}-{len(text)}"
+    return f"{bucket}-{now}-{number}-{len(text)}"
 
 
 class HistoryStore:
@@ -73,12 +73,12 @@ class HistoryStore:
                 break
         return "".join(found)
 
-    def _read(self, shelf: str) -> tuple[list[str], bool]:
+    def _read(self, bucket: str) -> tuple[list[str], bool]:
         """Return the contents of a bucket's rows, and whether it has child buckets."""
         while True:
-            keys, following = self._keys(f"{shelf}-")
+            keys, following = self._keys(f"{bucket}-")
             if (texts := self._read_rows(keys)) is not None:
-                return texts, following.startswith(shelf)
+                return texts, following.startswith(bucket)
 
     def _read_rows(self, keys: list[str]) -> list[str] | None:
         """Return the values of `keys`, or None if another thread has replaced any of them."""
@@ -97,9 +97,9 @@ class HistoryStore:
                 return own, keys[len(own)] if len(own) < len(keys) else ""
             most *= 5
 
-    def all_under(self, shelf: str) -> str:
+    def all_under(self, bucket: str) -> str:
         """Return the lines of a bucket and all its descendants."""
-        while (texts := self._read_rows(self._keys(shelf)[0])) is None:
+        while (texts := self._read_rows(self._keys(bucket)[0])) is None:
             continue
         return "".join(texts)
 
@@ -109,25 +109,25 @@ class HistoryStore:
         keys = self._rows.keys(None, most, False, 0)
         return iter(range(most)) if len(keys) == most else (int(k[:TOP], 16) for k, _ in keys)
 
-    def put(self, shelf: str, text: str, now: int, number: int, stored: Stored) -> int:
+    def put(self, bucket: str, text: str, now: int, number: int, stored: Stored) -> int:
         """Add the writes that append `text` to a bucket to `stored`.
 
         Returns the number of characters processed. Must not be called during a write.
         """
-        keys, _ = self._keys(f"{shelf}-")
+        keys, _ = self._keys(f"{bucket}-")
         sizes = [*(int(key.rpartition("-")[2]) for key in keys), len(text)]
         most = 3 * min(sizes[0], limits.SHELF_BYTES) if keys else limits.BACKLOG_SHELF_BYTES
         if len(keys) < limits.SHELF_ROWS and sum(sizes) < most:
-            stored[key_of(shelf, now, number, text)] = text
+            stored[key_of(bucket, now, number, text)] = text
             return len(text)
         stored.update(dict.fromkeys(keys))
         lines = self._wanted("".join([*(self._read_rows(keys) or ()), text]))
         whole = join_lines(lines)
-        if len(whole) <= limits.SHELF_BYTES or len(shelf) == _LOWEST:
+        if len(whole) <= limits.SHELF_BYTES or len(bucket) == _LOWEST:
             if whole:
-                stored[key_of(shelf, now, number, whole)] = whole
+                stored[key_of(bucket, now, number, whole)] = whole
             return sum(sizes)
-        parts = _split_by_bucket(lines, len(shelf) + 1).items()
+        parts = _split_by_bucket(lines, len(bucket) + 1).items()
         return sum(sizes) + sum(
             self.put(lower, join_lines(some), now, number, stored) for lower, some in parts
         )

@@ -34,11 +34,11 @@ def buckets_of_rows(rows: Iterable[tuple[str, str]], now: int) -> Iterator[tuple
         buckets: defaultdict[str, list[str]] = defaultdict(list)
         size = 0
         for entity, row in remaining:
-            moves = [
+            transitions = [
                 (entity, step.state, step.at, CallContext("", step.handler, step.by), step.node)
                 for step in parse_history_row(row)
             ]
-            lines, _ = encode_transitions(moves, "", 0)
+            lines, _ = encode_transitions(transitions, "", 0)
             buckets[hash_of(encode_entity(entity))[:TOP]].append(lines)
             if (size := size + len(lines)) >= _BUFFERED_CHARS:
                 break

@@ -29,13 +29,13 @@ _WORD = 100
 """The maximum length of a name in a line, since users and addresses are untrusted input."""
 
 
-def encode_transitions(moves: Sequence[Move], home: str, mark: int) -> tuple[str, int]:
+def encode_transitions(transitions: Sequence[Move], home: str, mark: int) -> tuple[str, int]:
     """Encode transitions of cell `home` with marks after `mark`; return the lines and last mark.
 
     Encoding a batch is much faster than encoding each transition separately.
     """
     lines, then, end, ahead = [], None, 0, 0
-    for entity, state, now, cause, node in moves:
+    for entity, state, now, cause, node in transitions:
         mark += 1
         if now != then or mark == end:
             first = _FIRST_MARK + now * _IN_A_MS
@@ -111,7 +111,7 @@ def retained_lines(text: str, keep: int, since: int) -> list[str]:
     """
     lines = list(dict.fromkeys(sorted(text.split("\n"))))
     oldest, start = f"\t{timestamp_at(since)}", 0
-    kept: list[str] = []
+    retained: list[str] = []
     endings = set(ENDING.findall(text)) if "\t\t" in text else ()
     while start < len(lines):
         name = lines[start].partition("\t")[0]
@@ -121,9 +121,9 @@ def retained_lines(text: str, keep: int, since: int) -> list[str]:
             start = next(
                 (i for i in range(end - 1, start, -1) if f"{lines[i]}\n" in endings), start
             )
-        kept += lines[start:end]
+        retained += lines[start:end]
         start = end
-    return kept
+    return retained
 
 
 def join_lines(lines: list[str]) -> str:

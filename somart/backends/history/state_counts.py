@@ -51,7 +51,7 @@ class StateCounts:
         """For each non-final state, when each entity entered it, in order of arrival."""
         self._mixed: dict[str, bool] = {}
         """The states whose `_waiting` entries are out of order."""
-        self._stays: dict[str, deque[int | _Long]] = {}
+        self._durations: dict[str, deque[int | _Long]] = {}
         self._by_hand = by_hand
         """Returns whether a transition was manual, in which case its duration is not typical."""
         self._newest: dict[str, deque[Key]] = defaultdict(lambda: deque(maxlen=SAMPLE))
@@ -121,10 +121,10 @@ class StateCounts:
         since = self._waiting[state].pop(key, 0) if state in self._waiting else 0
         if since and new is not None and new.written > since:
             stay = new.written - since
-            stays = self._stays.get(state)
-            if stays is None:
-                stays = self._stays[state] = deque(maxlen=limits.STAYS_KNOWN)
-            stays.append(stay if stay <= _SHORT_MS else (stay, key, new.written))
+            durations = self._durations.get(state)
+            if durations is None:
+                durations = self._durations[state] = deque(maxlen=limits.STAYS_KNOWN)
+            durations.append(stay if stay <= _SHORT_MS else (stay, key, new.written))
 
     def sample(self) -> set[Key]:
         """Return some of the newest entities of each state, however many are stuck in any one."""
@@ -133,7 +133,7 @@ class StateCounts:
     def learn(self, state: str, stays: Iterable[int]) -> None:
         """Seed a state's typical durations, unless enough have been observed since the start."""
         if self.usual(state) is None:
-            self._stays[state] = deque(stays, maxlen=limits.STAYS_KNOWN)
+            self._durations[state] = deque(stays, maxlen=limits.STAYS_KNOWN)
 
     def usual(self, state: str) -> TypicalDuration | None:
         """Return the typical time in a state, or None while too few entities have left it."""
@@ -141,15 +141,15 @@ class StateCounts:
 
     def _automatic_durations(self, state: str) -> list[int]:
         """Return a state's recent durations, discarding those ended by a manual transition."""
-        stays = self._stays.get(state, ())
+        durations = self._durations.get(state, ())
         found = [
             stay if isinstance(stay, int) else stay[0]
-            for stay in stays
+            for stay in durations
             if isinstance(stay, int) or not self._by_hand(stay[1], stay[2])
         ]
-        if len(found) < len(stays):  # they may have displaced all the others
+        if len(found) < len(durations):  # they may have displaced all the others
             self.learnt = False
-        self._stays[state] = deque(found, maxlen=limits.STAYS_KNOWN)
+        self._durations[state] = deque(found, maxlen=limits.STAYS_KNOWN)
         return found
 
     def oldest(self, state: str) -> tuple[Key, int] | None:

@@ -122,17 +122,17 @@ class HistoryBuffer:
         """The largest mark seen."""
         self.unread = False
         """Whether `ready` still has to load the pages."""
-        self._cell, self._keep, self._life, self._clock = cell, keep, life, clock
+        self._cell, self._keep, self._retention_ms, self._clock = cell, keep, life, clock
         self._database: BackingDatabase | None = None
-        self._shelves: HistoryStore | None = None
+        self._buckets: HistoryStore | None = None
         self._reset()
 
     def _reset(self) -> None:
         self._own: list[tuple[int, str]] = []
         """The lines of pending commits, with their tickets."""
-        self._moves: list[tuple[int, Sequence[Move]]] = []
+        self._transitions: list[tuple[int, Sequence[Move]]] = []
         """The transitions of pending commits that are not yet encoded, with their tickets."""
-        self._heard: dict[str, None] = {}
+        self._received: dict[str, None] = {}
         self._agreed: list[str] = []
         self._group: _FlushBatch | None = None
         self._reset_pages()
@@ -152,7 +152,7 @@ class HistoryBuffer:
         """`_loose` holds the newest pages, whose lines are not yet in any buffer, and `_sorted` is
         the key of the first of them.
         """
-        self._kept: deque[int] = deque()
+        self._retained_pages: deque[int] = deque()
         """The keys of the stored pages. Each exceeds the previous key by the size of that page."""
         self._next = self._stale = 0
         """The key of the next page, and the key below which pages are too old."""
@@ -163,7 +163,7 @@ class HistoryBuffer:
 
     def open(self, database: BackingDatabase) -> None:
         """See `HistorySink.open`."""
-        self._database, self._shelves, self.unread = database, None, True
+        self._database, self._buckets, self.unread = database, None, True
         self._reset()
 
     def ready(self) -> None:
@@ -179,31 +179,31 @@ class HistoryBuffer:
 
     def _disk_store(self) -> HistoryStore | None:
         """Return the bucket store, or None without a database or disk space for its table."""
-        if self._shelves is None and self._database is not None:
+        if self._buckets is None and self._database is not None:
             rows = self._database.rows_of(self.shelves)
-            self._shelves = None if rows is None else HistoryStore(rows, self._retained)
-        return self._shelves
+            self._buckets = None if rows is None else HistoryStore(rows, self._retained)
+        return self._buckets
 
     def _retained(self, text: str) -> list[str]:
-        return retained_lines(text, self._keep, self._clock() - self._life)
+        return retained_lines(text, self._keep, self._clock() - self._retention_ms)
 
     # --- reading ---------------------------------------------------------------------------------
 
     def lines(self, entity: Key) -> str:
         """See `HistorySink.lines`."""
         self.ready()
-        name, shelves = encode_entity(entity), self._disk_store()
+        name, buckets = encode_entity(entity), self._disk_store()
         share = self._shares[crc32(name.encode()) >> TOP_SHIFT]
         waiting = lines_of(name, share.decode() + self._unbucketed_lines())
         return join_lines(
-            self._retained(waiting if shelves is None else waiting + shelves.lines(name))
+            self._retained(waiting if buckets is None else waiting + buckets.lines(name))
         )
 
     def _unbucketed_lines(self) -> str:
         group = () if self._group is None else (self._group.own, *self._group.heard)
         self._encode_pending(0)
         own = (lines for _, lines in self._own)
-        return "".join(chain(self._loose, group, own, self._heard, self._agreed))
+        return "".join(chain(self._loose, group, own, self._received, self._agreed))
 
     def copy(self, endings: bool = True) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
         """See `HistorySink.copy`."""
@@ -212,24 +212,24 @@ class HistoryBuffer:
         for line in self._unbucketed_lines().encode().splitlines(keepends=True):
             number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
             loose.setdefault(number, bytearray()).extend(line)
-        shelves = self._disk_store()
-        numbers = sorted({*loose, *self._begun, *(shelves.used() if shelves else ())})
+        buckets = self._disk_store()
+        numbers = sorted({*loose, *self._begun, *(buckets.used() if buckets else ())})
         return len(numbers), self._copy_buckets(numbers, loose, self.mark, endings)
 
     def _copy_buckets(
         self, numbers: list[int], loose: dict[int, bytearray], mark: int, endings: bool
     ) -> Iterator[tuple[Key, TableEntry]]:
         for number in numbers:
-            shelf, shelves = root_bucket(number), self._disk_store()
+            bucket, buckets = root_bucket(number), self._disk_store()
             text = (loose.get(number, b"") + self._shares[number]).decode()
-            text += "" if shelves is None else shelves.all_under(shelf)
+            text += "" if buckets is None else buckets.all_under(bucket)
             if self.mark > mark:
                 text = join_lines(
                     [line for line in text.split("\n") if line_timestamp(line) <= mark]
                 )
             text = join_lines(self._retained(text))
             text = text if endings else ENDING.sub("", text)
-            yield key_of(shelf, self._clock(), 0, text), TableEntry(text)
+            yield key_of(bucket, self._clock(), 0, text), TableEntry(text)
 
     # --- new lines -------------------------------------------------------------------------------
 
@@ -237,9 +237,9 @@ class HistoryBuffer:
         """See `HistorySink.ending`."""
         return entity, "", self._clock(), CallContext("", ""), ""
 
-    def tell(self, moves: Sequence[Move]) -> str:
+    def tell(self, transitions: Sequence[Move]) -> str:
         """See `HistorySink.tell`."""
-        lines, self.mark = encode_transitions(moves, self._cell, self.mark)
+        lines, self.mark = encode_transitions(transitions, self._cell, self.mark)
         return lines
 
     def add(self, news: Sequence[Move] | str, ticket: int) -> None:
@@ -249,14 +249,14 @@ class HistoryBuffer:
         elif isinstance(news, str):
             self._own.append((ticket, news))
         else:
-            self._moves.append((ticket, news))
+            self._transitions.append((ticket, news))
 
     def _encode_pending(self, ticket: int) -> None:
         """Encode the pending transitions, as one batch if none has a later ticket than `ticket`."""
-        waiting, self._moves = self._moves, []
+        waiting, self._transitions = self._transitions, []
         if waiting and waiting[-1][0] <= ticket:
-            waiting = [(ticket, [move for _, moves in waiting for move in moves])]
-        self._own += [(own, self.tell(moves)) for own, moves in waiting]
+            waiting = [(ticket, [move for _, transitions in waiting for move in transitions])]
+        self._own += [(own, self.tell(transitions)) for own, transitions in waiting]
 
     def hear(self, lines: str) -> None:
         """See `HistorySink.hear`."""
@@ -269,7 +269,7 @@ class HistoryBuffer:
         if self._database is None:
             self._keep_in_memory(join_lines(valid))
         elif valid:
-            self._heard[join_lines(valid)] = None
+            self._received[join_lines(valid)] = None
 
     def agree(self, lines: str, mark: int) -> None:
         """See `HistorySink.agree`."""
@@ -283,7 +283,7 @@ class HistoryBuffer:
     def release(self) -> None:
         """See `HistorySink.release`."""
         if self._agreed:
-            self._heard["".join(self._agreed)], self._agreed = None, []
+            self._received["".join(self._agreed)], self._agreed = None, []
 
     def _distribute(self, text: str, page: int) -> None:
         shares, full = self._shares, limits.BACKLOG_SHELF_BYTES
@@ -314,7 +314,7 @@ class HistoryBuffer:
         """Record that a page is stored."""
         if not self._loose:
             self._sorted = page
-        self._kept.append(page)
+        self._retained_pages.append(page)
         self._next = page + len(text) + limits.BACKLOG_PAGE_BYTES
         self._loose.append(text)
         if self._next - self._sorted >= limits.BACKLOG_LOOSE_BYTES:
@@ -328,18 +328,18 @@ class HistoryBuffer:
 
     def writes(self, ticket: int, changes: StoredRows) -> None:
         """See `HistorySink.writes`."""
-        if not (self._moves or self._own or self.waits):
+        if not (self._transitions or self._own or self.waits):
             return
         if not self._is_intact():  # already reported; these rows would fail other commits too
-            self._own, self._moves, self._heard = [], [], {}
+            self._own, self._transitions, self._received = [], [], {}
             return
-        own, heard, self._heard = self._local_lines_up_to(ticket), self._heard, {}
-        text, page = own + "".join(heard), self._next
+        own, received, self._received = self._local_lines_up_to(ticket), self._received, {}
+        text, page = own + "".join(received), self._next
         shelved = self._flush_buckets(len(text), changes) if self._is_due() else []
         gone = self._delete_pages(changes)
         # Write a page even without lines: the newest page carries the mark to the next process.
         changes[self.pages.name, page] = (page, text, "string", self.mark, 0)
-        self._group = _FlushBatch(own, heard, page, shelved, gone)
+        self._group = _FlushBatch(own, received, page, shelved, gone)
 
     def _is_intact(self) -> bool:
         try:
@@ -372,7 +372,7 @@ class HistoryBuffer:
         Of those that are due, at least twice the `coming` size is flushed, and more while that is
         cheap, since rows written together share pages of the database file.
         """
-        if (shelves := self._disk_store()) is None:
+        if (buckets := self._disk_store()) is None:
             return []
         if self._is_old(self._sorted):
             self._distribute_pending()
@@ -389,7 +389,7 @@ class HistoryBuffer:
                     if not (number in self._full or self._is_old(self._begun[number], _NEARLY)):
                         break
                     text, shelved[number] = self._shares[number].decode(), None
-                    work += shelves.put(root_bucket(number), text, now, self._next, stored)
+                    work += buckets.put(root_bucket(number), text, now, self._next, stored)
                     owed -= len(text)
         except SomaError:
             return []  # the lines stay in their pages
@@ -399,11 +399,11 @@ class HistoryBuffer:
 
     def _delete_pages(self, changes: StoredRows) -> int:
         """Delete some of the pages whose lines are all in buckets, and return how many."""
-        kept, needed = self._kept, self._first_needed_page()
-        many = len(kept) > limits.BACKLOG_PAGES and kept[limits.BACKLOG_PAGES] <= needed
-        if not (many or (kept and kept[0] < min(needed, self._stale))):
+        retained, needed = self._retained_pages, self._first_needed_page()
+        many = len(retained) > limits.BACKLOG_PAGES and retained[limits.BACKLOG_PAGES] <= needed
+        if not (many or (retained and retained[0] < min(needed, self._stale))):
             return 0
-        gone = [page for page in islice(kept, 4 * limits.BACKLOG_PAGES) if page < needed]
+        gone = [page for page in islice(retained, 4 * limits.BACKLOG_PAGES) if page < needed]
         changes.update({(self.pages.name, page): None for page in gone})
         return len(gone)
 
@@ -411,16 +411,16 @@ class HistoryBuffer:
         """See `HistorySink.settled`."""
         group, self._group = self._group, None
         if not stored:
-            self._own, self._moves = [], []
+            self._own, self._transitions = [], []
             if group is not None:
-                self._heard.update(group.heard)
+                self._received.update(group.heard)
         elif group is not None:
             for number in group.shelved:
                 self._shares[number] = b""
                 del self._begun[number]
                 self._full.pop(number, None)
             for _ in range(group.gone):
-                self._kept.popleft()
+                self._retained_pages.popleft()
             self._on_page_stored(group.page, group.own + "".join(group.heard))
 
     # --- expiry -----------------------------------------------------------------------------------
@@ -435,8 +435,8 @@ class HistoryBuffer:
         if not 0 <= now - self._noted[0] < limits.BACKLOG_MS and not self.unread:
             self._stale, self._noted = self._noted[1], (now, self._next)
         with suppress(SomaError):  # the buckets are corrupt
-            if (shelves := self._disk_store()) is not None:
-                over = shelves.older(now - self._life)
+            if (buckets := self._disk_store()) is not None:
+                over = buckets.older(now - self._retention_ms)
                 changes.update({(self.shelves.name, key): None for key in over})
 
     def purge(self, write: Callable[[StoredRows], None]) -> Iterator[None]:
@@ -449,5 +449,5 @@ class HistoryBuffer:
     @property
     def waits(self) -> bool:
         """See `HistorySink.waits`."""
-        stale = len(self._kept) > 1 and self._kept[0] < self._stale
-        return bool(self._heard) or stale or self._is_due()
+        stale = len(self._retained_pages) > 1 and self._retained_pages[0] < self._stale
+        return bool(self._received) or stale or self._is_due()

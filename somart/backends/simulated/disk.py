@@ -17,7 +17,7 @@ from ...storage.value_codec import decode, encode
 from ..sqlite.database import Changes, Row
 from ..sqlite.disk_health import StorageHealth, storage_error
 from ..sqlite.staging_tables import NEXT, STEPS
-from ..tables.cached_row import Kept
+from ..tables.cached_row import CachedRow
 from ..tables.disk_table import Items
 from ..tables.row_cache import size_of
 from ..tables.table import Table
@@ -47,12 +47,12 @@ class SimulatedRows:
     def last(self) -> Key | None:
         return max(self._rows(), default=None)
 
-    def read(self, key: Key) -> Kept | None:
+    def read(self, key: Key) -> CachedRow | None:
         row = self._rows().get(key)
         return None if row is None else _cached_row(row)
 
     def some(self, keys: Sequence[Key]) -> Items:
-        return [(key, kept) for key in keys if (kept := self.read(key)) is not None]
+        return [(key, cached) for key in keys if (cached := self.read(key)) is not None]
 
     def has(self, key: Key) -> bool:
         return key in self._rows()
@@ -84,9 +84,9 @@ class SimulatedRows:
         return min((end for end, _ in self._expiries() if end > now), default=0)
 
 
-def _cached_row(row: tuple[Any, ...]) -> Kept:
+def _cached_row(row: tuple[Any, ...]) -> CachedRow:
     _, value, tag, written, expires = row
-    return Kept(decode(tag, value), written, expires, size_of(tag, value))
+    return CachedRow(decode(tag, value), written, expires, size_of(tag, value))
 
 
 class SimulatedDisk:

@@ -30,7 +30,7 @@ from ..tables.durable_table import StoredTable
 from ..tables.sqlite_connection import connect, rewrite_file
 from ..tables.table import StoredRows, Table
 from . import staging_tables
-from .disk_health import WAY_OUT, StorageHealth, damaged_error, storage_error
+from .disk_health import REMEDY, StorageHealth, damaged_error, storage_error
 from .encryption import SEALED, Cipher, check_key, load_key
 from .member_directory import reject_strong_member
 from .row_checksums import (
@@ -200,7 +200,7 @@ class Database:
                 f"the data directory '{self.path.parent}' is in use by another process"
             ) from error
         except apsw.CorruptError as error:
-            raise storage_error(f"'{self.path}' is damaged ({error}): {WAY_OUT}") from error
+            raise storage_error(f"'{self.path}' is damaged ({error}): {REMEDY}") from error
         except apsw.Error as error:
             raise storage_error(f"cannot use '{self.path}': {error}") from error
 
@@ -482,8 +482,8 @@ class Database:
         tag, stored = encode(entry.value)
         value: str | bytes = stored
         if table.rules.encrypted:
-            place = f"{table.name}\0{key}"
-            value, tag = self._unlock(create=True).seal(f"{tag}\n{stored}", place), SEALED
+            associated_data = f"{table.name}\0{key}"
+            value, tag = self._unlock(create=True).seal(f"{tag}\n{stored}", associated_data), SEALED
         return (key, value, tag, entry.written, entry.expires)
 
     def _decrypt(self, name: str, key: Key, value: Any) -> Any:

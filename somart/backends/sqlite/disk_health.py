@@ -9,7 +9,7 @@ from pathlib import Path
 from ...errors import STORAGE, SomaError
 
 REBUILD = "start this node with an empty data directory and --join"
-WAY_OUT = f"restore a backup into an empty directory (`soma restore`), or, in a cluster, {REBUILD}"
+REMEDY = f"restore a backup into an empty directory (`soma restore`), or, in a cluster, {REBUILD}"
 
 
 @dataclass(slots=True)
@@ -40,14 +40,14 @@ class StorageHealth:
     def report(self, file: Path) -> list[str]:
         """Return log lines for the operator, each with a remedy."""
         lines = [
-            f"error: storage: '{slot}' in '{file}' is damaged ({why}): {WAY_OUT}"
+            f"error: storage: '{slot}' in '{file}' is damaged ({why}): {REMEDY}"
             for slot, why in self._damaged_slots().items()
         ]
         if self.doubt:
             lines.append(
                 f"error: storage: writes are suspended after a disk error ({self.doubt}), and the "
                 "disk is retried periodically; if the error persists, replace the disk and "
-                f"{WAY_OUT}"
+                f"{REMEDY}"
             )
         if self.full:
             lines.append(

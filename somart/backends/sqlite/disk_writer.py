@@ -86,7 +86,7 @@ class LocalDisk:
             self._queued.set()
 
     async def run_background_flush(
-        self, commits: CommitQueue, complain: Callable[[SomaError], None]
+        self, commits: CommitQueue, on_error: Callable[[SomaError], None]
     ) -> None:
         """Write the commits that no client waits for, until cancelled.
 
@@ -101,7 +101,7 @@ class LocalDisk:
                 await self.settle(commits, ticket)
                 commits.check(ticket)
             except SomaError as error:
-                complain(error)
+                on_error(error)
                 await trio.sleep(RETRY_SECONDS)
             await self._queued.wait()
 

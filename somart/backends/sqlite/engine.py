@@ -35,7 +35,7 @@ from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
 from .disk_writer import Disk, LocalDisk
 from .group_commit import CommitQueue, PendingCommit, merge_commit_rows
-from .undo_log import EvictionOrderUndo, Places, Undo, apply_undo
+from .undo_log import EvictionOrderUndo, Ranks, Undo, apply_undo
 
 if TYPE_CHECKING:
     from .database import Changes, DatabaseFactory, Row, Storage
@@ -410,10 +410,10 @@ class StandaloneEngine:
         """
         revision = self.revision = self.revision + 1
         undo: Undo = []
-        places: Places = {}
+        ranks: Ranks = {}
         for table, pending in transaction.writes.items():
             if (order := table.order) is not None:
-                places.update(((order, key), order.rank(key)) for key in pending.data)
+                ranks.update(((order, key), order.rank(key)) for key in pending.data)
             for key, entry in pending.data.items():
                 if entry is None:
                     undo.append((table, key, table.drop(key), None))
@@ -430,8 +430,8 @@ class StandaloneEngine:
                         table.beside.add(entry.news, self.commits.last + 1)
                         entry.news = ()
         if (uses := transaction.base.uses) is not None:
-            places.update((place, before) for place, (before, _) in uses.items())
-        return EvictionOrderUndo(undo, places) if places else undo
+            ranks.update((place, before) for place, (before, _) in uses.items())
+        return EvictionOrderUndo(undo, ranks) if ranks else undo
 
     def enqueue(
         self,

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .database import Changes
     from .undo_log import Undo
 
-Told = Callable[[bool], None]
+DurableCallback = Callable[[bool], None]
 """Called with True if a commit is stored, or False if it and all later ones are lost."""
 
 
@@ -73,7 +73,7 @@ class CommitQueue:
         """The ticket ranges of commits that were lost together, each with its error."""
         self.undoing = False
         """Whether memory is currently being rolled back to the stored state."""
-        self._told: list[tuple[int, int, Told]] = []
+        self._callbacks: list[tuple[int, int, DurableCallback]] = []
         self._order = count()
 
     def check(self, ticket: int) -> None:
@@ -86,13 +86,13 @@ class CommitQueue:
         """Return whether writing this commit has failed."""
         return any(low <= ticket <= high for low, high, _ in self.failed)
 
-    def on_durable(self, ticket: int, told: Told) -> None:
+    def on_durable(self, ticket: int, told: DurableCallback) -> None:
         """Call `told` when a ticket is stored or lost, possibly at once. Calls are in ticket
         order."""
         if ticket <= self.settled:
             told(not self.is_lost(ticket))
         else:
-            heappush(self._told, (ticket, next(self._order), told))
+            heappush(self._callbacks, (ticket, next(self._order), told))
 
     # --- for the disk ----------------------------------------------------------------------------
 
@@ -125,8 +125,8 @@ class CommitQueue:
         else:
             self._roll_back_group(group, failure)
         # Only now does memory match the outcome, so the callbacks may read and commit.
-        while self._told and self._told[0][0] <= self.settled:
-            heappop(self._told)[2](failure is None)
+        while self._callbacks and self._callbacks[0][0] <= self.settled:
+            heappop(self._callbacks)[2](failure is None)
 
     def _roll_back_group(self, group: list[PendingCommit], failure: SomaError) -> None:
         lost, self.waiting = group + self.waiting, []

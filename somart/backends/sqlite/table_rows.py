@@ -19,7 +19,7 @@ from .row_checksums import ADDED_OR_MISSING, Query, companion, query
 
 if TYPE_CHECKING:
     from ...storage.rows import Key
-    from ..tables.cached_row import Kept
+    from ..tables.cached_row import CachedRow
     from ..tables.disk_table import Items, StoredCounts
     from ..tables.table import Table
 
@@ -134,13 +134,13 @@ class SqlRows:
     # --- rows ------------------------------------------------------------------------------------
 
     @cached_property
-    def _cached_row_class(self) -> type[Kept]:
+    def _cached_row_class(self) -> type[CachedRow]:
         """The class of cached rows, imported lazily: see `cached_row.py`."""
-        from ..tables.cached_row import Kept
+        from ..tables.cached_row import CachedRow
 
-        return Kept
+        return CachedRow
 
-    def read(self, key: Key) -> Kept | None:
+    def read(self, key: Key) -> CachedRow | None:
         """See `RowStore`."""
         table = self._table
         try:

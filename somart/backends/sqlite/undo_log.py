@@ -10,16 +10,16 @@ from ..tables.table import Table
 Undo = list[tuple[Table, Key, TableEntry | None, TableEntry | None]]
 """The writes of a commit: table, key, previous entry and new entry."""
 
-Places = dict[tuple[EvictionOrder, Key], int | None]
+Ranks = dict[tuple[EvictionOrder, Key], int | None]
 """The rank of each key in an eviction order."""
 
 
 class EvictionOrderUndo(list[tuple[Table, Key, TableEntry | None, TableEntry | None]]):
     """A commit's undo record, together with the eviction order of its tables."""
 
-    def __init__(self, undo: Undo, places: Places) -> None:
+    def __init__(self, undo: Undo, ranks: Ranks) -> None:
         super().__init__(undo)
-        self.places = places
+        self.places = ranks
 
 
 def apply_undo(undo: Undo) -> None:

@@ -165,11 +165,11 @@ class LocalHalves:
             return False
         found = self._local.hints().get(self._markers, intent.node)
         last = "" if found is None else found.value
-        place, at = (self._markers.name, intent.node), order.revision
+        row_id, at = (self._markers.name, intent.node), order.revision
 
         def make(given: TransactionId, oldest: int) -> Proposal:
-            write = (*place, row_of(TableEntry(last)))
-            return Proposal(given, oldest, at, (place,), (), (), (write,))
+            write = (*row_id, row_of(TableEntry(last)))
+            return Proposal(given, oldest, at, (row_id,), (), (), (write,))
 
         self.fence = Outcome()
         try:

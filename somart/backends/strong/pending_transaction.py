@@ -125,19 +125,19 @@ class PendingTransaction:
             raise too_many_rows(f"{count:,} rows")
         rows, size = self.rows, 0
         for table, data in strong:
-            name, moves = table.name, list[Move]()
+            name, transitions = table.name, list[Move]()
             for key, entry in with_keepalive(sorted(data.items()), order.send_keepalives):
                 if entry is not None:
                     row = rows[name, key] = row_of(entry)
                     size += len(row[0])
                     if entry.__class__ is TransitionEntry:
-                        moves += entry.news
+                        transitions += entry.news
                 elif not _is_provisional(key):
                     rows[name, key] = None
                     if table.beside is not None:
-                        moves.append(table.beside.ending(key))
-            if moves and table.beside is not None:
-                self.steps.append((name, table.beside.tell(moves), table.beside.mark))
+                        transitions.append(table.beside.ending(key))
+            if transitions and table.beside is not None:
+                self.steps.append((name, table.beside.tell(transitions), table.beside.mark))
         self.size = size + sum([len(key) for _, key in (*rows, *self.keys) if key.__class__ is str])
 
     def changed_table(self, change: RevisionChange, tables: Mapping[str, Table]) -> str | None:

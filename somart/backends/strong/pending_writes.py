@@ -72,11 +72,11 @@ class PendingWrites:
 
     def keep_only(self, members: Iterable[PendingTransaction]) -> None:
         """Remove all other transactions, whose writes are thereby undone."""
-        kept = list(members)
+        retained = list(members)
         self.members, self._writer, self._readers = {}, {}, {}
         self._table_writers, self._range_readers = {}, {}
         self.overlay.clear()
-        for member in kept:
+        for member in retained:
             self.add(member)
 
     def writers_of(self, row: RowId) -> Members:

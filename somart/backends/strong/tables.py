@@ -48,9 +48,9 @@ class StrongTableStorage(Protocol):
 class StrongTables:
     """Strong tables by name. Without a `keeper`, nothing is stored and other tables are skipped."""
 
-    def __init__(self, keeper: StrongTableStorage | None = None) -> None:
+    def __init__(self, storage: StrongTableStorage | None = None) -> None:
         self.tables: dict[str, Table] = {}
-        self._keeper = keeper
+        self._storage = storage
         self._rows: Changes = {}
         self._staged: list[Placed] = []
         """The staged rows of a snapshot, if there is no disk."""
@@ -65,14 +65,14 @@ class StrongTables:
         self.tables[table.name] = table
 
     def _unknown(self, name: str, log: bool) -> Table | None:
-        return None if self._keeper is None else self._keeper.unknown(name, log)
+        return None if self._storage is None else self._storage.unknown(name, log)
 
     def _durable_storage(self) -> StrongTableStorage | None:
-        return self._keeper if self._keeper is not None and self._keeper.stores else None
+        return self._storage if self._storage is not None and self._storage.stores else None
 
     def _keepalive(self) -> None:
-        if self._keeper is not None:
-            self._keeper.send_keepalives()
+        if self._storage is not None:
+            self._storage.send_keepalives()
 
     # --- for the replicated state -----------------------------------------------------------------
 
@@ -113,12 +113,12 @@ class StrongTables:
         found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
         if found is None:
             return
-        keeper = self._durable_storage()
+        storage = self._durable_storage()
         if found.loading:
             found.ready()
         if row is None:
             found.drop(key)
-            if keeper is not None:
+            if storage is not None:
                 self._rows[table, key] = None
             return
         text, kind, written, expires = row
@@ -126,8 +126,8 @@ class StrongTables:
         found.put(key, entry)
         if found.log and isinstance(key, int):
             found.next_key = max(found.next_key, key + 1)
-        if keeper is not None:
-            self._rows[table, key] = keeper.stored_form(found, key, entry, row)
+        if storage is not None:
+            self._rows[table, key] = storage.stored_form(found, key, entry, row)
 
     def tell(self, table: str, lines: str, mark: int) -> None:
         """Add lines to the histories of a table's entities, if this build has its state machine."""
@@ -171,7 +171,7 @@ class StrongTables:
         `begin` marks the first rows of a snapshot.
         """
         rows = [placed for placed in rows if not self._merge_histories(placed)]
-        if (keeper := self._durable_storage()) is None:
+        if (storage := self._durable_storage()) is None:
             self._staged = [*rows] if begin else [*self._staged, *rows]
             return {}
         changes: Changes = {}
@@ -185,7 +185,7 @@ class StrongTables:
                 if name not in self._begun:
                     self._begin(found, changes)
                 entry = TableEntry(decode(row[1], row[0]), row[2], row[3])
-                changes[name + NEXT, key] = keeper.stored_form(found, key, entry, row)
+                changes[name + NEXT, key] = storage.stored_form(found, key, entry, row)
         return changes
 
     def _merge_histories(self, placed: Placed) -> bool:
@@ -215,7 +215,7 @@ class StrongTables:
 
         Returns the changes to store together with the snapshot's state.
         """
-        if (keeper := self._durable_storage()) is None:
+        if (storage := self._durable_storage()) is None:
             staged, self._staged = self._staged, []
             self.replace(staged, revision)
             return {}
@@ -224,7 +224,7 @@ class StrongTables:
             if name not in begun:  # created since, so it is empty in the snapshot
                 self._drop_all_but({}, table, revision)
                 continue
-            rows = keeper.successor(table)
+            rows = storage.successor(table)
             assert isinstance(table, StoredTable)
             assert rows is not None, "the staging table must exist"
             table.replace(rows, revision, self._keepalive)

@@ -28,8 +28,8 @@ class Outcome:
         """Record the result and notify the listeners."""
         self.failure, self.done = failure, True
         listeners, self.listeners = self.listeners, []
-        for tell in listeners:
-            tell()
+        for notify in listeners:
+            notify()
 
     async def wait(self, waiter: Callable[[], Waiter]) -> None:
         """Return once the result is known."""

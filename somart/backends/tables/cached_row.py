@@ -18,7 +18,7 @@ from ...storage.rows import TableEntry
 
 if TYPE_CHECKING:
 
-    class Kept(TableEntry):
+    class CachedRow(TableEntry):
         """For type checking, a cached row is an ordinary `TableEntry`."""
 
         size: int
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 else:
 
-    class Kept(msgspec.Struct, gc=False, eq=False):
+    class CachedRow(msgspec.Struct, gc=False, eq=False):
         """The fields of a `TableEntry`, plus its size in memory in bytes."""
 
         value: Any

@@ -22,7 +22,7 @@ from ...base import limits
 from ...errors import STORAGE, SomaError
 from ...storage.rows import Key, TableEntry, is_reserved_key
 from ...storage.value_codec import encode
-from .cached_row import Kept
+from .cached_row import CachedRow
 from .row_cache import RowCache, Unstored, size_of
 
 Items = list[tuple[Key, Any]]
@@ -69,7 +69,7 @@ class RowStore(Protocol):
     def last(self) -> Key | None:
         """Return the largest key."""
 
-    def read(self, key: Key) -> Kept | None:
+    def read(self, key: Key) -> CachedRow | None:
         """Return the row for `key`, or None."""
 
     def some(self, keys: Sequence[Key]) -> Items:
@@ -147,7 +147,7 @@ class DiskTable:
         them all to the LRU order now would take too long.
         """
         self._leaving = iter(list(entries))
-        self._passing: dict[Key, Kept] = {}
+        self._passing: dict[Key, CachedRow] = {}
         """The last batch of rows that bypassed the cache. A transaction may ask for their revisions
         next.
         """
@@ -262,8 +262,8 @@ class DiskTable:
     def _page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
         """Return a page of rows with revisions, so that a transaction can detect changes."""
         page = self._rows.page(after, most, backwards, now)
-        for key, kept in page:
-            kept.revision = self._stamps[_bucket(key)]
+        for key, cached in page:
+            cached.revision = self._stamps[_bucket(key)]
         return page
 
     def _visible(self, fetch: Fetch, after: Key | None, most: int | None, backwards: bool) -> Items:
@@ -378,7 +378,7 @@ class DiskTable:
         del self._tickets[key]
         entry = self._unstored.pop(key)
         if entry is not None and row is not None:
-            kept = Kept(entry.value, entry.written, entry.expires, size_of(row[2], row[1]))
+            kept = CachedRow(entry.value, entry.written, entry.expires, size_of(row[2], row[1]))
             kept.revision = entry.revision
             self._cache_row(self._clean[_bucket(key)], key, kept)
 
@@ -394,7 +394,7 @@ class DiskTable:
 
     # --- row cache --------------------------------------------------------------------------------
 
-    def _cache_row(self, clean: OrderedDict[Key, TableEntry], key: Key, entry: Kept) -> None:
+    def _cache_row(self, clean: OrderedDict[Key, TableEntry], key: Key, entry: CachedRow) -> None:
         if entry.size <= self._cache.largest:
             clean[key] = entry
             self.cached += entry.size
@@ -412,20 +412,20 @@ class DiskTable:
         passing = dict(read)
         if not self._passed or sum(map(attrgetter("size"), passing.values())) > self._cache.largest:
             return False
-        for key, kept in read:
-            kept.revision = self._stamps[buckets[key]]
+        for key, cached in read:
+            cached.revision = self._stamps[buckets[key]]
         self._passing = passing
         return True
 
     def _cache_rows(self, read: Items, buckets: dict[Key, int]) -> None:
         """Cache a batch of rows read from disk."""
         clean, stamps, largest, size = self._clean, self._stamps, self._cache.largest, 0
-        for key, kept in read:
+        for key, cached in read:
             bucket = buckets[key]
-            kept.revision = stamps[bucket]
-            if kept.size <= largest:
-                clean[bucket][key] = kept
-                size += kept.size
+            cached.revision = stamps[bucket]
+            if cached.size <= largest:
+                clean[bucket][key] = cached
+                size += cached.size
         self.cached += size
         self._cache.add_size(self, size)
 
@@ -441,12 +441,12 @@ class DiskTable:
         clean, gone = max(self._parts, key=len), 0
         while gone < size and clean:
             entry = clean.popitem(last=False)[1]
-            gone += entry.size if isinstance(entry, Kept) else self._size
+            gone += entry.size if isinstance(entry, CachedRow) else self._size
         self.cached -= gone
         self._cache.subtract_size(gone)
 
     def _shrink(self, entry: TableEntry) -> None:
-        size = entry.size if isinstance(entry, Kept) else self._size
+        size = entry.size if isinstance(entry, CachedRow) else self._size
         self.cached -= size
         self._cache.subtract_size(size)
 

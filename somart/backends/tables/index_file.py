@@ -44,8 +44,8 @@ _FORMAT = 4
 Files of any other format are rebuilt. Those of format 3 may lack rows although marked as complete.
 """
 
-Places = tuple[Place | None, ...]
-Step = tuple[int, Places | None, Places | None]
+IndexKeys = tuple[Place | None, ...]
+Step = tuple[int, IndexKeys | None, IndexKeys | None]
 """A change to one index: its number, and a row's index keys before and after."""
 
 

@@ -45,24 +45,24 @@ def scan_index(
         worthwhile = limits.ROWS_PER_PAGE
     if tracked:
         worthwhile = max(worthwhile, limits.SPAN_KEYS)
-    asked = worthwhile if query.limit is None else query.limit + _FIRST_PAGE
+    page_size = worthwhile if query.limit is None else query.limit + _FIRST_PAGE
     rows: list[Item] = []
     read = 0
     while True:
-        keys = indexes.keys(found, asked)
-        if keys is None or (query.limit is None and len(keys) == asked):
+        keys = indexes.keys(found, page_size)
+        if keys is None or (query.limit is None and len(keys) == page_size):
             return None
         read = _collect(table, query, keys, read, hide, rows)
         if len(rows) == query.limit:  # later keys were not read, so they are not recorded
-            keys, asked = keys[:read], read
+            keys, page_size = keys[:read], read
             break
-        if len(keys) < asked:
+        if len(keys) < page_size:
             break
-        if asked > max(worthwhile, query.limit or 0):
+        if page_size > max(worthwhile, query.limit or 0):
             return None
-        asked *= _NEXT_PAGES
+        page_size *= _NEXT_PAGES
     if reads is not None:
-        reads.parts.append(IndexRead(indexes, found, query.conditions, keys, asked))
+        reads.parts.append(IndexRead(indexes, found, query.conditions, keys, page_size))
     return QueryResult(rows, indexes.sorts(query.order))
 
 

@@ -22,25 +22,25 @@ class SqlIndex:
     def __init__(self, number: int, columns: Columns) -> None:
         self.columns = columns
         self.name = f"i{number}"
-        places = [f"c{i}" for i in range(len(columns))]
-        listed = ", ".join([*places, "key"])
+        parts = [f"c{i}" for i in range(len(columns))]
+        listed = ", ".join([*parts, "key"])
         self.create = f"CREATE TABLE {self.name} ({listed}, PRIMARY KEY ({listed})) WITHOUT ROWID"
         self.insert = f"INSERT INTO {self.name} VALUES ({', '.join('?' * (len(columns) + 1))})"
-        matching = " AND ".join(f"{column} = ?" for column in places)
+        matching = " AND ".join(f"{column} = ?" for column in parts)
         self.delete = f"DELETE FROM {self.name} WHERE {matching} AND key = ?"
-        moved = ", ".join(f"{column} = ?" for column in places)
+        moved = ", ".join(f"{column} = ?" for column in parts)
         self.update = f"UPDATE {self.name} SET {moved} WHERE {matching} AND key = ?"
         self.number = number
         self._states = tuple(n for n, column in enumerate(columns) if is_state(column))
         self.by_state = bool(self._states)
         self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
 
-    def in_state(self, places: tuple[Place, ...], state: str) -> tuple[Place, ...]:
+    def in_state(self, parts: tuple[Place, ...], state: str) -> tuple[Place, ...]:
         """Return a row's index keys after a change of only its state.
 
         A state column stays ABSENT if the row refers to another entity.
         """
-        found = list(places)
+        found = list(parts)
         for position in self._states:
             if found[position] != ABSENT:
                 found[position] = state
@@ -72,16 +72,20 @@ def range_sql(index: SqlIndex, terms: list[str], order: str, descending: bool) -
     The position to start after is passed as its key, preceded by its index key, twice, if there is
     an `order`.
     """
-    place = f"c{index.columns.index(order)}" if order else "0"
-    by = f"{place}{' DESC' if descending else ''}, key" if order else "key"
+    sort_column = f"c{index.columns.index(order)}" if order else "0"
+    by = f"{sort_column}{' DESC' if descending else ''}, key" if order else "key"
     beyond = "<" if descending else ">"
-    after = f"{place} {beyond}= ? AND ({place} {beyond} ? OR key > ?)" if order else "key > ?"
+    after = (
+        f"{sort_column} {beyond}= ? AND ({sort_column} {beyond} ? OR key > ?)"
+        if order
+        else "key > ?"
+    )
 
     def select(what: str, tests: list[str]) -> str:
         where = f" WHERE {' AND '.join(tests)}" if tests else ""
         return f"SELECT {what} FROM {index.name}{where} ORDER BY {by} LIMIT ?"
 
-    both = f"{place}, key"
+    both = f"{sort_column}, key"
     return RangeSql(select("key", terms), select(both, terms), select(both, [*terms, after]))
 
 

@@ -352,8 +352,8 @@ class TableIndexes:
 
     def adopt(self) -> Path | None:
         """Adopt the previous process's index file if it is valid, and return its path."""
-        lasts = self.machine is None or self.machine.durable
-        if not (lasts and self._may_persist()):
+        is_durable = self.machine is None or self.machine.durable
+        if not (is_durable and self._may_persist()):
             return None
         import apsw
 
@@ -519,11 +519,11 @@ class TableIndexes:
     ) -> Form | None:
         if not self.is_well_typed(given):
             return None
-        asked = [
+        requested = [
             (column, op, not (index_key(value)[1] | self.sorts(column)) & ROUGH)
             for column, op, value in given
         ]
-        conditions = [(column, op) for column, op, _ in asked]
+        conditions = [(column, op) for column, op, _ in requested]
         columns = (
             index_columns_for(conditions, order)
             if order
@@ -535,16 +535,16 @@ class TableIndexes:
         terms: list[str] = []
         taken: list[int | None] = []
         for position, column in enumerate(columns):
-            tests = [number for number, one in enumerate(asked) if one[0] == column]
-            equal = [number for number in tests if asked[number][1] == "=="]
+            tests = [number for number, one in enumerate(requested) if one[0] == column]
+            equal = [number for number in tests if requested[number][1] == "=="]
             for number in equal[:1] or tests:
-                _, op, exact = asked[number]
+                _, op, exact = requested[number]
                 terms.append(f"c{position} {op if exact else _INCLUSIVE[op]} ?")
                 taken.append(number)
                 if exact and op[0] == "<":  # exclude rows that lack the field
                     terms.append(f"c{position} > ?")
                     taken.append(None)
-        ranged = not all((column, "==") in {one[:2] for one in asked} for column in columns)
+        ranged = not all((column, "==") in {one[:2] for one in requested} for column in columns)
         return range_sql(tree, terms, order, descending), taken, not order and not ranged
 
     def tally(self, column: str) -> list[tuple[str, int]] | None:

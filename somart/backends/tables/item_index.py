@@ -53,7 +53,7 @@ class ItemIndex:
             self._clear()
         if not self.built or is_reserved_key(key):
             return
-        for place in () if old is None else self._places(old.value):
+        for place in () if old is None else self._item_keys(old.value):
             if key in (keys := self._keys.get(place, set())):
                 keys.remove(key)
                 self._size -= 1
@@ -63,20 +63,20 @@ class ItemIndex:
             self._add(key, new)
 
     def _add(self, key: Key, entry: TableEntry) -> None:
-        for place in self._places(entry.value):
-            self._keys.setdefault(place, set()).add(key)
+        for item_key in self._item_keys(entry.value):
+            self._keys.setdefault(item_key, set()).add(key)
             self._size += 1
         if self._size > limits.INDEXED_ITEMS:
             self._clear()
             self.too_large = True
 
-    def _places(self, row: Value) -> Collection[Place | None]:
+    def _item_keys(self, row: Value) -> Collection[Place | None]:
         items = row.get(self._field) if type(row) is dict else row
         if items is None and type(row) is dict:
             return ()
         if type(row) is not dict or type(items) is not list:
             return (_UNKNOWN,)
-        return {_UNKNOWN if sort & OTHER else place for place, sort in map(index_key, items)}
+        return {_UNKNOWN if sort & OTHER else item_key for item_key, sort in map(index_key, items)}
 
     def _clear(self) -> None:
         self._keys, self._size, self.built = {}, 0, False

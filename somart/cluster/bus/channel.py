@@ -344,13 +344,13 @@ async def _exchange(stream: trio.abc.Stream, reader: FrameReader, handshake: Han
             reader.feed(data)
             continue
         try:
-            answer = handshake.receive(body)
+            response = handshake.receive(body)
         except HandshakeError as error:
             if error.reply is not None:
                 await stream.send_all(frame(error.reply))
             raise
-        if answer is not None:
-            await stream.send_all(frame(answer))
+        if response is not None:
+            await stream.send_all(frame(response))
 
 
 def _is_plain_http(error: BaseException) -> bool:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from ...txn.event_hub import Event
     from ...values import Value
 
-ANSWER_EVERY = 64
+ACK_EVERY = 64
 """Acknowledge after this many handled signals, even if later commits are not yet durable."""
 
 Log = Callable[[str], None]
@@ -114,7 +114,7 @@ class Links:
         self._link_ended = trio.Event()
         self._number = 0
         self._duplicates = SignalDeduplicator()
-        self._told: set[str] = set()
+        self._logged: set[str] = set()
         self.observe: Observe | None = None
         self.running = False
         self._closing = False
@@ -247,8 +247,8 @@ class Links:
             self._log(f"error: [bus] error in '{name}': {printable(reason)}")
 
     def _log_once(self, line: str) -> None:
-        if line not in self._told and len(self._told) < 1_000:
-            self._told.add(line)
+        if line not in self._logged and len(self._logged) < 1_000:
+            self._logged.add(line)
             self._log(line)
 
     # --- outgoing links ---------------------------------------------------------------------------
@@ -302,7 +302,7 @@ class Links:
 
     async def _reconnect_loop(self, address: str, channel: Channel | None) -> None:
         backoff = Backoff(self._config, self._rng)
-        said = False
+        logged = False
         while not self._closing:
             if channel is not None:
                 backoff.reset()
@@ -314,12 +314,12 @@ class Links:
                 channel = await self._dial(address)
             except LinkError as error:
                 channel = None
-                if not said:
+                if not logged:
                     self._log(f"warning: [bus] cannot connect to {address}: {error}; retrying")
-                said = True
+                logged = True
                 await trio.sleep(backoff.pause())
             else:
-                said = False
+                logged = False
                 self._log(f"[bus] connected to {address}")
 
     async def _dial(self, address: str) -> Channel:
@@ -430,7 +430,7 @@ class _Link:
             await self._wait_durable(cause, ended)
             running.popleft()
             self._room.release()
-            if self._count >= ANSWER_EVERY:
+            if self._count >= ACK_EVERY:
                 self._send_ack()
 
     async def _wait_durable(self, cause: _SignalContext, ended: Ended) -> None:

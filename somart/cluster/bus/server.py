@@ -397,8 +397,8 @@ class Bus:
                         return
                     await trio.lowlevel.checkpoint()  # let client requests run between chunks
                     continue
-                refused = Done("this is not a cluster node", True)
-                done = refused if self._command is None else await self._command(message)
+                rejected = Done("this is not a cluster node", True)
+                done = rejected if self._command is None else await self._command(message)
                 channel.send(done)
                 channel.finish()
                 self.pump()
@@ -510,7 +510,7 @@ class Bus:
         An existing link to a node that advertises this address counts, whichever side dialled.
         """
         backoff = Backoff(self._config, self._rng)
-        target, known, said = address, "", ""
+        target, known, last_error = address, "", ""
         channel: Channel | None = None
         with scope:
             while True:
@@ -528,14 +528,16 @@ class Bus:
                     self._tried.add(address)
                     if str(error) in (ITSELF, f"refused: {ITSELF}"):
                         await trio.sleep_forever()  # our own address: wait for `Undial`
-                    if str(error) not in (said, DUPLICATE_SEEN, DUPLICATE):
-                        said = str(error)
-                        self._log(f"warning: bus: cannot link with {address}: {printable(said)}")
+                    if str(error) not in (last_error, DUPLICATE_SEEN, DUPLICATE):
+                        last_error = str(error)
+                        self._log(
+                            f"warning: bus: cannot link with {address}: {printable(last_error)}"
+                        )
                 except Exception as error:
                     self._fault(innermost_error(error))
                 else:
                     self._tried.add(address)
-                    known, said = channel.peer.id, ""
+                    known, last_error = channel.peer.id, ""
                     self.refused_by = self.distrust = ""
                     backoff.reset()
                     assert self._nursery is not None
@@ -554,8 +556,8 @@ class Bus:
 
     def _record_rejection(self, address: str, reason: str) -> None:
         """Record why a dial was rejected, for the readiness status. Ignore unreachable peers."""
-        refusal = reason.removeprefix("refused: ")
-        if refusal == NOT_AUTHENTICATED:
+        rejection = reason.removeprefix("refused: ")
+        if rejection == NOT_AUTHENTICATED:
             self.distrust = f"{address} uses a different cluster secret"
         elif is_certificate_failure(reason):
             self.distrust = f"{address}: {reason}"
@@ -563,8 +565,8 @@ class Bus:
             self.distrust = (
                 f"{address} closed the connection; it may not trust this node's certificate"
             )
-        elif refusal != reason and refusal not in (DUPLICATE, ITSELF):
-            self.refused_by = f"{address} rejected this node: {refusal}"
+        elif rejection != reason and rejection not in (DUPLICATE, ITSELF):
+            self.refused_by = f"{address} rejected this node: {rejection}"
 
     async def _dial(self, target: str, address: str) -> Channel:
         """Dial `target`: `address` itself, or its bus address if it is an HTTP port."""

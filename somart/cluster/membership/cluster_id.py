@@ -20,7 +20,7 @@ from .peer_dialer import DialTargets
 from .program_fingerprint import peer_rejection_reason
 
 _ID_CHARS = 200
-_LIFE_CHARS = 8
+_EPOCH_CHARS = 8
 
 Missed = Callable[[Hello], str]
 
@@ -30,7 +30,7 @@ def cluster_name_for(founder: MemberState) -> str:
 
     It includes the boot id, so another run with the same node id founds a different cluster.
     """
-    return f"{founder.id[:_ID_CHARS]}-{founder.boot[:_LIFE_CHARS]}"
+    return f"{founder.id[:_ID_CHARS]}-{founder.boot[:_EPOCH_CHARS]}"
 
 
 class ClusterIdentity:
@@ -63,9 +63,9 @@ class ClusterIdentity:
         self._dialling = dialling
         self._bell = bell
         self._proposal = "" if newcomer or self.name else cluster_name_for(me)
-        self._said: dict[str, str] = {}
-        self._kept = ""
-        self._told = self.greeting()
+        self._peer_names: dict[str, str] = {}
+        self._stored_name = ""
+        self._announced = self.greeting()
 
     # --- links ------------------------------------------------------------------------------------
 
@@ -99,7 +99,7 @@ class ClusterIdentity:
             )
         self.newcomer = False
         self.name = self.name or peer.cluster
-        self._told = self.greeting()  # the new link sends its own greeting
+        self._announced = self.greeting()  # the new link sends its own greeting
         self._bell.rung = True  # a new name must be stored
         return None
 
@@ -126,35 +126,35 @@ class ClusterIdentity:
         """
         self.newcomer = False
         if not join.cluster:
-            self._said.pop(peer, None)  # it predates names, or has none yet
+            self._peer_names.pop(peer, None)  # it predates names, or has none yet
         elif join.named:
             self.name = min(self.name or join.cluster, join.cluster)
         else:
-            self._said[peer] = join.cluster
+            self._peer_names[peer] = join.cluster
             self._proposal = min(self._proposal or join.cluster, join.cluster)
 
     def lost(self, peer: str) -> None:
         """Forget a disconnected peer's proposal, since it may return with a different one."""
-        self._said.pop(peer, None)
+        self._peer_names.pop(peer, None)
 
     def settle(self, ring: Iterable[str]) -> None:
         """Finalize the proposed name if all members of the ring have proposed it."""
         if self.name or not self._proposal:
             return
-        if all(self._said.get(id) == self._proposal for id in ring if id != self._me):
+        if all(self._peer_names.get(id) == self._proposal for id in ring if id != self._me):
             self.name = self._proposal
 
     def at_rest(self) -> bool:
         """Return whether the name is final, stored and announced."""
         name = self.name
-        return name != "" and name == self._kept and self._told == (name, True)
+        return name != "" and name == self._stored_name and self._announced == (name, True)
 
     def take_new_name(self) -> str:
         """Return the name to store if it has changed since the last call, else ""."""
-        before, self._kept = self._kept, self.name
+        before, self._stored_name = self._stored_name, self.name
         return "" if before == self.name else self.name
 
     def greeting_changed(self) -> bool:
         """Return whether the greeting has changed since the last call and must be resent."""
-        told, self._told = self._told, self.greeting()
-        return told != self._told
+        announced, self._announced = self._announced, self.greeting()
+        return announced != self._announced

@@ -48,7 +48,7 @@ class DuplicateIdDetector:
         self._outputs = outputs
         self._challenge = challenge
         self._rivals: dict[str, int] = {}
-        self._refused: dict[str, str] = {}
+        self._rejected: dict[str, str] = {}
 
     def is_own_id_duplicated(self, me: MemberState, state: MemberState) -> bool:
         """Return whether another process with this node's id has contradicted it twice.
@@ -65,11 +65,11 @@ class DuplicateIdDetector:
 
     def refuse(self, id: str, boot: str) -> str:
         """Return the rejection reason for a duplicate process, logging it once per process."""
-        if self._refused.get(id) != boot:
+        if self._rejected.get(id) != boot:
             self._outputs.append(
                 LogLine(f"warning: cluster: rejected a second process with the id '{id}'")
             )
-        self._refused[id] = boot
+        self._rejected[id] = boot
         return _id_in_use_message(id)
 
     def admit(self, peer: str, boot: str) -> str:
@@ -94,8 +94,8 @@ class DuplicateIdDetector:
         """Drop the link to the first process if it has not responded to the probe."""
         member = self._members.get(peer)
         silent = 2 * self._config.probe_timeout_ms
-        heard = None if member is None else self._clock.monotonic() - member.heard
-        if heard is not None and peer in self._links and heard >= silent:
+        silent_ms = None if member is None else self._clock.monotonic() - member.heard
+        if silent_ms is not None and peer in self._links and silent_ms >= silent:
             self._outputs.append(
                 DropLink(peer, "not responding, and another process has claimed its id")
             )

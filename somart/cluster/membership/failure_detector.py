@@ -67,19 +67,19 @@ class Prober:
         self._count = 0
         self._number = 0
         self._target = ""
-        self._answered = True
+        self._responded = True
         self._relayed: dict[int, _RelayedProbe] = {}
 
     def begin(self, agenda: TimerQueue) -> None:
         """Start a protocol period: evaluate the previous probe and send the next."""
-        if not self._answered:
-            self._answered = True
+        if not self._responded:
+            self._responded = True
             if self._around.is_candidate(self._target):
                 self._around.on_probe_timeout(self._target)
         self._target = self._next_target()
         if not self._target:
             return
-        self._answered = False
+        self._responded = False
         self._number = self._next_sequence()
         if self._around.is_linked(self._target):
             self._heartbeat()
@@ -90,7 +90,7 @@ class Prober:
 
     def cancel_probe(self) -> None:
         """Abandon the current probe, because this node itself was stalled."""
-        self._answered = True
+        self._responded = True
 
     def probe_next(self, id: str) -> None:
         """Make a member the next probe target."""
@@ -131,7 +131,7 @@ class Prober:
             self._around.send(relayed.requester, Alive(relayed.number, relayed.target, news))
             return relayed.target
         if alive.number == self._number and alive.subject == self._target:
-            self._answered = True
+            self._responded = True
             return self._target
         return ""
 
@@ -140,7 +140,7 @@ class Prober:
         self._around.send(self._target, Heartbeat(self._number, news))
 
     def _probe_indirectly(self, number: int) -> None:
-        if self._answered or number != self._number:
+        if self._responded or number != self._number:
             return
         if self._around.is_linked(self._target):
             self._heartbeat()  # retry, in case the first was lost

@@ -78,9 +78,9 @@ class MemberTableSync:
         if not self._waiting:
             return
         peer = next(iter(self._waiting))
-        digest, answer = self._waiting.pop(peer)
+        digest, response = self._waiting.pop(peer)
         if digest != self._table.digest:
-            self._send_table(peer, answer)
+            self._send_table(peer, response)
             self._from = self._clock.monotonic() + self._config.gossip_ms
         if self._waiting:
             self._agenda.add(self._from, self._send_next)

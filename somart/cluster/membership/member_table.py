@@ -245,7 +245,7 @@ def _status_change(old: MemberState, new: MemberState) -> Change:
 class MemberInfo:
     """A member's state and this node's local observations, timed in monotonic ms."""
 
-    __slots__ = ("_told", "came", "dial_from", "heard", "lost", "since", "state")
+    __slots__ = ("_announced", "came", "dial_from", "heard", "lost", "since", "state")
 
     def __init__(self, state: MemberState, now: int) -> None:
         self.state = state
@@ -259,7 +259,7 @@ class MemberInfo:
         """When it entered its current status."""
         self.dial_from = now
         """When to start dialling it if it is not connected by then."""
-        self._told: tuple[MemberState, int] | None = None
+        self._announced: tuple[MemberState, int] | None = None
 
     def death_deadline(self, config: ClusterConfig, linked: bool, resumed: int) -> int:
         """Return when a suspected member is declared dead.
@@ -270,10 +270,10 @@ class MemberInfo:
         If a link closed recently, the member was last seen then. Otherwise the failed probe counts,
         because in a large cluster a node rarely hears from any given member.
         """
-        asked = self.since - config.heartbeat_ms
-        lately = asked - 2 * config.heartbeat_ms
+        probed_at = self.since - config.heartbeat_ms
+        lately = probed_at - 2 * config.heartbeat_ms
         lost = 0 if linked else self.lost
-        seen = max(self.heard, lost if lost > max(0, lately) else asked, resumed)
+        seen = max(self.heard, lost if lost > max(0, lately) else probed_at, resumed)
         return max(seen + config.dead_ms, self.since + config.suspicion_ms)
 
     def should_notify(self, now: int, interval: int) -> bool:
@@ -282,10 +282,10 @@ class MemberInfo:
         The same state is resent only after `interval` ms. Otherwise two nodes that suspect each
         other would respond to each other endlessly.
         """
-        state, at = self._told or (None, 0)
+        state, at = self._announced or (None, 0)
         if state == self.state and now - at < interval:
             return False
-        self._told = self.state, now
+        self._announced = self.state, now
         return True
 
 

@@ -367,7 +367,7 @@ class Membership:
 
     def _merge_states(self, states: Iterable[MemberState], whole_table: bool = False) -> None:
         """Merge states from a peer. A new node does not gossip the table it first receives."""
-        news = self.established or not whole_table
+        is_new = self.established or not whole_table
         for state in states:
             if not is_valid_state(state) or self._is_silent():
                 continue
@@ -376,20 +376,20 @@ class Membership:
                 continue
             member = self.members.get(state.id)
             if member is None:
-                self._put(state, news, at_once=whole_table)
+                self._put(state, is_new, at_once=whole_table)
             elif member.state != state:
                 doubtful = state.status == DEAD and self._recently_heard_from(member)
                 merged = merge(member.state, replace(state, status=SUSPECT) if doubtful else state)
                 if merged != member.state:
-                    self._put(merged, news)
+                    self._put(merged, is_new)
 
     def _recently_heard_from(self, member: MemberInfo) -> bool:
         """Return whether a connected live member was heard from within `dead_ms`.
 
         A report of its death may come from a partitioned node, so it only counts as a suspicion.
         """
-        heard = self._now() - member.heard < self.config.dead_ms
-        return heard and member.state.id in self._links and is_live(member.state)
+        received = self._now() - member.heard < self.config.dead_ms
+        return received and member.state.id in self._links and is_live(member.state)
 
     def _put(self, state: MemberState, news: bool, at_once: bool = False) -> None:
         now = self._now()
@@ -574,11 +574,11 @@ class Membership:
     def news(self, receiver: str) -> list[MemberState]:
         """Return the updates to piggyback. A receiver not marked alive gets its own state first."""
         most = self.config.gossip_entries
-        news = self._gossip_queue.take(receiver, most, self.members.known)
+        is_new = self._gossip_queue.take(receiver, most, self.members.known)
         member = self.members.get(receiver)
         if member is not None and member.state.status != ALIVE:
-            return [member.state, *news[: most - 1]]
-        return news
+            return [member.state, *is_new[: most - 1]]
+        return is_new
 
     def send(self, to: str, message: Message) -> None:
         """Queue a message for a member."""
@@ -597,9 +597,9 @@ class Membership:
         self._gossip_from = self._now() + self.config.gossip_ms
         live = [id for id in self._links if self.is_candidate(id)]
         for peer in self._rng.sample(live, min(len(live), self.config.gossip_fanout)):
-            news = self.news(peer)
-            if news:
-                self._outputs.append(Send(peer, Gossip(news)))
+            is_new = self.news(peer)
+            if is_new:
+                self._outputs.append(Send(peer, Gossip(is_new)))
         self._gossiping = bool(self._gossip_queue)
         if self._gossiping:
             self.agenda.add(self._gossip_from, self._gossip)

@@ -111,7 +111,7 @@ class SyncSession:
         orphans: bool,
     ) -> None:
         self._context = context
-        self._aside = aside
+        self._quarantine = aside
         self._held = context.replica.digests if aside is None else aside.digests
         self._digests = SegmentDigests(context, self._held)
         self._home = home
@@ -293,7 +293,7 @@ class SyncSession:
             return
         if message.writes and not self._accept_writes(message.writes, message.seen):
             return
-        if self._aside is not None and not self._orphans:
+        if self._quarantine is not None and not self._orphans:
             self._home.inherit_gc_horizon(message.table, message.collected)
         if not self._reinstate(message):
             self.end(False)
@@ -304,8 +304,8 @@ class SyncSession:
         undecided = frozenset(message.undecided)
         if self._awaits is not None:
             undecided = frozenset(s for s in undecided if self._awaits(message.table, s))
-        if undecided and self._aside is not None:  # no need to wait if we have a copy too
-            undecided = undecided.difference(self._aside.segments(message.table))
+        if undecided and self._quarantine is not None:  # no need to wait if we have a copy too
+            undecided = undecided.difference(self._quarantine.segments(message.table))
         self.undecided = self.undecided or bool(undecided)
         self._page = {s: digest for s, digest in self._page.items() if s not in undecided}
         theirs = dict(message.keys)
@@ -315,39 +315,43 @@ class SyncSession:
 
     def _reinstate_equal(self, message: SyncDiffers) -> bool:
         """Reinstate the quarantined entries of tables, groups or segments whose digests match."""
-        aside, asked = self._aside, self._message
-        if aside is None or not aside:
+        quarantine, requested = self._quarantine, self._message
+        if quarantine is None or not quarantine:
             return True
-        assert isinstance(asked, SyncRequest)
-        if asked.level == TABLES:
-            equal = {table for table, _ in asked.tables}.difference(message.tables)
-            found = [w for table in sorted(equal) for w in aside.equal(table, lambda _: True)]
-        elif asked.level == GROUPS:
-            found = list(aside.equal(asked.table, outside_groups(message.numbers)))
+        assert isinstance(requested, SyncRequest)
+        if requested.level == TABLES:
+            equal = {table for table, _ in requested.tables}.difference(message.tables)
+            found = [w for table in sorted(equal) for w in quarantine.equal(table, lambda _: True)]
+        elif requested.level == GROUPS:
+            found = list(quarantine.equal(requested.table, outside_groups(message.numbers)))
         else:
-            groups, numbers = frozenset(asked.within), frozenset(message.numbers)
+            groups, numbers = frozenset(requested.within), frozenset(message.numbers)
             found = list(
-                aside.equal(asked.table, lambda s: s // GROUP in groups and s not in numbers)
+                quarantine.equal(
+                    requested.table, lambda s: s // GROUP in groups and s not in numbers
+                )
             )
         return self._accept_all(found, message.seen)
 
     def _reinstate(self, message: SyncSummary) -> bool:
         """Reinstate the quarantined segments and keys that match the peer's."""
-        aside = self._aside
-        if aside is None or not aside:
+        quarantine = self._quarantine
+        if quarantine is None or not quarantine:
             return True
         theirs = dict(message.keys)
         equal = frozenset(self._segments[: message.through]).difference(message.differing)
-        found = list(aside.equal(message.table, equal.__contains__))
-        found += aside.take_matching(message.table, theirs)
+        found = list(quarantine.equal(message.table, equal.__contains__))
+        found += quarantine.take_matching(message.table, theirs)
         if not self._orphans and not self._accept_all(found, message.seen):
             return False
         survivors: list[Write] = []
         if self._context.replica.copies(message.table) is not None:
             collected = dict(message.collected)
             for segment in frozenset(message.differing).difference(message.lacking):
-                survivors += aside.take_surviving(message.table, segment, collected.get(segment, 0))
-        return self._accept_all(survivors, join_vectors(message.seen, aside.seen))
+                survivors += quarantine.take_surviving(
+                    message.table, segment, collected.get(segment, 0)
+                )
+        return self._accept_all(survivors, join_vectors(message.seen, quarantine.seen))
 
     def _accept_all(self, writes: list[Write], seen: VectorWire) -> bool:
         """Merge `writes` in commits of bounded size."""
@@ -391,13 +395,13 @@ class SyncSession:
             return
         self._to_send = self._to_send[self._carried :]
         came = {write.key for write in message.writes}
-        asked = len(self._message.wanted)
+        requested = len(self._message.wanted)
         if came:
             self._wanted = [key for key in self._wanted if key not in came]
         else:
-            forgotten = self._wanted[:asked]  # the peer has dropped them since
+            forgotten = self._wanted[:requested]  # the peer has dropped them since
             self._lacking = sorted({*self._lacking, *map(segment_of, forgotten)})
-            self._wanted = self._wanted[asked:]
+            self._wanted = self._wanted[requested:]
         self._exchange()
 
     def _accept_writes(self, writes: list[Write], seen: VectorWire) -> bool:

@@ -39,7 +39,7 @@ class SyncResponder:
         self._context = context
         self._digests = SegmentDigests(context)
         self._causality = causality
-        self._aside = aside
+        self._quarantine = aside
         self._comparisons = comparisons
         self._retained_writes = retained_writes
         self._fetching = fetching
@@ -92,7 +92,7 @@ class SyncResponder:
         known = table in replica.placements
         digests = replica.digests(table) if known else {}
         room = self._context.config.page_bytes
-        aside = self._aside.segments(table)
+        quarantine = self._quarantine.segments(table)
         holds = self._fetching.held_predicate(table) if known else lambda _: False
         for segment in message.within if known else ():
             digest = digests.get(segment, 0)
@@ -104,7 +104,7 @@ class SyncResponder:
             through += 1
             if not holds(segment):
                 lacking.append(segment)
-                if segment in aside:
+                if segment in quarantine:
                     undecided.append(segment)
             if equal:
                 continue

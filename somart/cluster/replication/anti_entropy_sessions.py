@@ -44,7 +44,7 @@ class SyncSessions:
         self._context = context
         self._store = store
         self._causality = causality
-        self._aside = aside
+        self._quarantine = aside
         self._listener = listener
         self.open: dict[str, SyncSession] = {}
 
@@ -66,11 +66,11 @@ class SyncSessions:
 
     def fetch(self, peer: str, push: bool, pull: bool) -> SyncSession | None:
         """Create a session for entries not served yet, which merges everything it receives."""
-        return self.begin(peer, push and not self._context.causal, pull, self._aside)
+        return self.begin(peer, push and not self._context.causal, pull, self._quarantine)
 
     def start_orphan_sync(self, peer: str) -> SyncSession | None:
         """Create a session that finds the quarantined entries that `peer` lacks."""
-        return self.begin(peer, False, False, self._aside, orphans=True)
+        return self.begin(peer, False, False, self._quarantine, orphans=True)
 
     def closed(self, peer: str) -> None:
         del self.open[peer]

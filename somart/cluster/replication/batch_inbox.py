@@ -48,7 +48,7 @@ class BatchInbox:
         self._early: dict[str, dict[int, Batch]] = {}
         self._durable: dict[str, int] = load_received(store)
         self._acknowledge: dict[str, bool] = {}
-        self._refused = ""
+        self._rejected = ""
         self.current: dict[str, str] = {}
         """Per member, its last announced origin. Its earlier origins will never send again."""
         self._first: dict[str, int] = {}
@@ -172,9 +172,9 @@ class BatchInbox:
         return True
 
     def _reject(self, reason: str) -> None:
-        if reason.split(" are ")[0] != self._refused.split(" are ")[0]:  # log each cause once
+        if reason.split(" are ")[0] != self._rejected.split(" are ")[0]:  # log each cause once
             self._context.note(f"warning: cluster: {reason}")
-        self._refused = reason
+        self._rejected = reason
 
     def waiting(self) -> dict[str, Batch]:
         """Return the first buffered batch of each origin."""

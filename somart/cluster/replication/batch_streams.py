@@ -75,7 +75,7 @@ class BatchOutbox:
         self._ready: dict[str, bool] = {}
         self._shifted = 0
         self._telling = False
-        self._told = 0
+        self._announced = 0
 
     # --- queueing ---------------------------------------------------------------------------------
 
@@ -101,7 +101,7 @@ class BatchOutbox:
 
     def on_origin_changed(self) -> None:
         """Restart all streams under a new origin, whose batch numbers start over."""
-        self._told = 0
+        self._announced = 0
         for stream in self.streams.values():
             stream.acked = 0
         self.ring_changed()
@@ -163,8 +163,8 @@ class BatchOutbox:
     def _broadcast_acked(self) -> None:
         self._telling = False
         number = min((stream.acked for stream in self.streams.values()), default=0)
-        if number > self._told:
-            self._told = number
+        if number > self._announced:
+            self._announced = number
             message = Everywhere(self._store.origin, number, self._context.fingerprint())
             for peer in self._context.others():
                 self._context.send(peer, message)

@@ -110,9 +110,9 @@ class Causality:
             return {}
         vector = self.vector()
         vector.pop(self._store.origin, None)
-        news = {o: number for o, number in vector.items() if self._stated.get(o) != number}
+        advanced = {o: number for o, number in vector.items() if self._stated.get(o) != number}
         self._stated = vector
-        return news
+        return advanced
 
     def reset_dependencies(self) -> None:
         """Make the next batch list all its dependencies, because earlier batches were lost."""

@@ -55,11 +55,11 @@ class RetainedWrites:
         self._seen = seen
         self._handoff = handoff
         self._on = context.causal and context.sharded
-        self._kept: dict[str, deque[_RetainedBatch]] = {}
-        self._places: Counter[tuple[str, str]] = Counter()
+        self._batches: dict[str, deque[_RetainedBatch]] = {}
+        self._row_ids: Counter[tuple[str, str]] = Counter()
         """Per table and key, the number of retained batches that wrote it."""
         self._done: dict[tuple[str, str], bool] = {}
-        self._news = False
+        self._has_changes = False
         row = store.row(STATE, RELEASED)
         self.released: VectorWire = {} if row is None else _decode(row)
         """Per origin, the last batch whose writes may have been dropped. Stored before the drop."""
@@ -77,28 +77,28 @@ class RetainedWrites:
             self._handoff.wrote(foreign)
             return
         kept = _RetainedBatch(batch.number, context.clock.monotonic(), foreign)
-        self._kept.setdefault(batch.origin, deque()).append(kept)
-        self._places.update((write.table, write.key) for write in foreign)
+        self._batches.setdefault(batch.origin, deque()).append(kept)
+        self._row_ids.update((write.table, write.key) for write in foreign)
 
     def everywhere(self, message: Everywhere) -> None:
         """Release the batches that their origin reports all members to have."""
-        kept = self._kept.get(message.origin)
+        retained = self._batches.get(message.origin)
         if message.ring != self._context.fingerprint():
             return
-        while kept and kept[0].number <= message.number:
-            self._mark_released(message.origin, kept[0].number)
-            for place in self._pop_batch(kept):
-                self._done[place] = True
+        while retained and retained[0].number <= message.number:
+            self._mark_released(message.origin, retained[0].number)
+            for row_id in self._pop_batch(retained):
+                self._done[row_id] = True
 
     def _pop_batch(self, kept: deque[_RetainedBatch]) -> list[tuple[str, str]]:
         """Remove the first batch and return the keys that no other retained batch wrote."""
         found = []
         for write in kept.popleft().writes:
-            place = write.table, write.key
-            self._places[place] -= 1
-            if self._places[place] <= 0:
-                del self._places[place]
-                found.append(place)
+            row_id = write.table, write.key
+            self._row_ids[row_id] -= 1
+            if self._row_ids[row_id] <= 0:
+                del self._row_ids[row_id]
+                found.append(row_id)
         return found
 
     def before_drop_own(self, number: int) -> None:
@@ -109,7 +109,7 @@ class RetainedWrites:
     def _mark_released(self, origin: str, number: int) -> None:
         if self._on and number > self.released.get(origin, 0):
             self.released[origin] = number
-            self._news = True
+            self._has_changes = True
 
     def mark_unreceived(self, seen: Vector) -> None:
         """Mark as released the batches that will count as seen without having been received."""
@@ -125,14 +125,14 @@ class RetainedWrites:
         self._persist()
 
     def _persist(self) -> None:
-        if self._news:
-            self._news = False
+        if self._has_changes:
+            self._has_changes = False
             self._store.record({(STATE, RELEASED): _encode(self.released).decode()})
 
     def step(self) -> None:
         """Hand off expired writes and drop a bounded number of released keys. Call repeatedly."""
         before = self._context.clock.monotonic() - MOST_MS
-        for kept in self._kept.values():
+        for kept in self._batches.values():
             while kept and kept[0].at < before:
                 self._handoff.wrote(kept[0].writes)
                 self._pop_batch(kept)
@@ -142,26 +142,29 @@ class RetainedWrites:
             table, key = next(iter(self._done))
             del self._done[table, key]
             segment = segment_of(key)
-            kept_again = (table, key) in self._places or (table, segment) in self._handoff.foreign
-            if not kept_again and not self._context.owns(table, segment):
+            still_retained = (table, key) in self._row_ids or (
+                table,
+                segment,
+            ) in self._handoff.foreign
+            if not still_retained and not self._context.owns(table, segment):
                 keys.setdefault(table, []).append(key)
         for table, found in keys.items():
             self._handoff.drop(table, found)
 
     def places(self) -> Iterator[tuple[str, int]]:
         """Yield the (table, segment) of each retained key."""
-        for table, key in (*self._places, *self._done):
+        for table, key in (*self._row_ids, *self._done):
             yield table, segment_of(key)
 
     def ring_changed(self) -> None:
         """Stop retaining after a ring change, since handoff now covers all unowned entries."""
-        self._kept.clear()
-        self._places.clear()
+        self._batches.clear()
+        self._row_ids.clear()
         self._done.clear()
 
     def earliest_timestamp(self) -> HlcTimestamp | None:
         """Return the earliest timestamp of the retained writes, or None if there are none."""
-        firsts = [kept[0].writes for kept in self._kept.values() if kept]
+        firsts = [retained[0].writes for retained in self._batches.values() if retained]
         return min(
             (HlcTimestamp(*w.version.stamp) for found in firsts for w in found), default=None
         )

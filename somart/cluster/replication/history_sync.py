@@ -24,7 +24,7 @@ class HistorySync:
         self._context = context
         self._lacking: dict[Entity, str] = {}
         """Per entity, a peer that has its history. The most recently requested is last."""
-        self._asked: dict[int, Entity] = {}
+        self._requested: dict[int, Entity] = {}
 
     def lacks(self, peer: str, entities: list[Entity]) -> None:
         """Record that `peer` knows of transitions of `entities` that are missing here."""
@@ -36,19 +36,19 @@ class HistorySync:
 
         Requests without a response by the next step are retried later.
         """
-        context, self._asked = self._context, {}
+        context, self._requested = self._context, {}
         linked = (
             [peer for peer in context.others() if peer in context.linked] if self._lacking else []
         )
         for entity in list(islice(self._lacking, limits.ASKED_HISTORIES if linked else 0)):
             peer = self._lacking[entity] = self._lacking.pop(entity)
             request = context.number()
-            self._asked[request] = entity
+            self._requested[request] = entity
             context.send(peer if peer in linked else linked[0], Get(request, *entity, {}))
 
     def answered(self, reply: GetReply) -> bool:
         """Merge the history in a response. Return False if it belongs to another request."""
-        entity = self._asked.pop(reply.request, None)
+        entity = self._requested.pop(reply.request, None)
         if entity is None:
             return False
         self._lacking.pop(entity, None)

@@ -27,7 +27,7 @@ class OrphanSegments:
         collected: Callable[[str, int], int],
     ) -> None:
         self._context = context
-        self._aside = aside
+        self._quarantine = aside
         self._begin = begin
         self._take = take
         self._collected = collected
@@ -39,23 +39,23 @@ class OrphanSegments:
         Entries still quarantined in those segments are stale and are dropped. The other segments
         are queued for comparison with their owners.
         """
-        context, aside = self._context, self._aside
+        context, quarantine = self._context, self._quarantine
         self._open = {}
         for table in context.replica.tables:
             sharded = context.replica.copies(table) is not None
-            for segment in sorted(aside.segments(table)):
+            for segment in sorted(quarantine.segments(table)):
                 if sharded and not context.owns(table, segment):
                     self._open.setdefault(table, {})[segment] = set()
                 else:
-                    aside.discard(table, segment)
-        note = aside.told()
+                    quarantine.discard(table, segment)
+        note = quarantine.told()
         if note:
             context.note(note)
 
     def step(self) -> None:
         """Compare the remaining segments with their connected owners. Call repeatedly."""
         for table, segments in list(self._open.items()):
-            asked: dict[str, list[int]] = {}
+            requested: dict[str, list[int]] = {}
             for segment, without in list(segments.items()):
                 owners = self._owners(table, segment)
                 if owners <= without:
@@ -63,8 +63,8 @@ class OrphanSegments:
                     continue
                 peers = sorted(peer for peer in owners - without if peer in self._context.linked)
                 if peers:
-                    asked.setdefault(peers[0], []).append(segment)
-            for peer, wanted in asked.items():
+                    requested.setdefault(peers[0], []).append(segment)
+            for peer, wanted in requested.items():
                 self._ask(peer, table, wanted)
 
     def _owners(self, table: str, segment: int) -> set[str]:
@@ -85,14 +85,14 @@ class OrphanSegments:
                     open_ones[segment].add(peer)
                 else:
                     open_ones.pop(segment, None)
-                    self._aside.discard(name, segment)
+                    self._quarantine.discard(name, segment)
 
         comparison.compare_segments(table, segments, through, None)
 
     def _adopt_last_copies(self, table: str, segment: int, collected: int) -> None:
         """Reinstate the entries of a segment that no owner has."""
         del self._open[table][segment]
-        writes = list(self._aside.take_surviving(table, segment, collected))
+        writes = list(self._quarantine.take_surviving(table, segment, collected))
         if writes:
-            self._take(writes, self._aside.seen)
-        self._aside.discard(table, segment)
+            self._take(writes, self._quarantine.seen)
+        self._quarantine.discard(table, segment)

@@ -37,15 +37,15 @@ class Quarantine:
 
     def fill(self, stays: Callable[[Write], bool]) -> int:
         """Quarantine the replica entries that do not satisfy `stays`. Return how many stay."""
-        replica, kept = self._replica, 0
+        replica, retained = self._replica, 0
         for table in replica.tables:
             for segment in replica.segments(table):
                 writes = replica.writes_of(table, replica.keys_of(table, segment))
                 gone = [write for write in writes if not stays(write)]
-                kept += len(writes) - len(gone)
+                retained += len(writes) - len(gone)
                 self.put(gone)
                 replica.forget(table, [write.key for write in gone])
-        return kept
+        return retained
 
     def put(self, writes: Iterable[Write]) -> None:
         """Add entries that are being removed from the replica."""

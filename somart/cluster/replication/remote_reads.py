@@ -104,9 +104,9 @@ class ReadCoordinator:
 
     def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
         """Route a response to its read, ignoring late ones."""
-        question = self.open.get(message.request)
-        if question is not None:
-            question.answered(peer, message)
+        request = self.open.get(message.request)
+        if request is not None:
+            request.answered(peer, message)
 
     def disconnected(self, peer: str) -> None:
         """Tell the open reads that `peer` will not respond."""
@@ -126,12 +126,12 @@ class ReadCoordinator:
         if self._view == view and self._viewed is served:
             return self._plan
         local: list[int] = []
-        asked: dict[str, list[int]] = {}
+        requested: dict[str, list[int]] = {}
         orphans: list[int] = []
         checked: dict[str, list[int]] = {}
         known: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
-        places = zip(context.ready_ring.table(copies), context.ring.table(copies), strict=True)
-        for segment, place in enumerate(places):
+        placements = zip(context.ready_ring.table(copies), context.ring.table(copies), strict=True)
+        for segment, place in enumerate(placements):
             if place not in known:
                 owners = dict.fromkeys((*place[0], *place[1]))
                 known[place] = [o for o in owners if o in context.linked and o != context.me]
@@ -139,14 +139,14 @@ class ReadCoordinator:
             if segment in served:
                 local.append(segment)
             elif others:
-                asked.setdefault(others[0], []).append(segment)
+                requested.setdefault(others[0], []).append(segment)
                 others = others[1:]
             else:
                 orphans.append(segment)
             for owner in others:
                 checked.setdefault(owner, []).append(segment)
         self._view, self._viewed = view, served
-        self._plan = ScanPlan(local, asked, orphans, checked)
+        self._plan = ScanPlan(local, requested, orphans, checked)
         return self._plan
 
     # --- incoming reads ---------------------------------------------------------------------------
@@ -155,16 +155,16 @@ class ReadCoordinator:
         """Respond to a peer's read of one key."""
 
         def reply(ok: bool) -> None:
-            refused = "not up to date" if not ok else ""
+            rejected = "not up to date" if not ok else ""
             write = None
             if message.table not in self.context.replica.placements:
-                refused = "no such slot"
+                rejected = "no such slot"
             elif ok:
                 write = self.context.replica.write_of(message.table, message.key)
                 if not self.serves(message.table, segment_of(message.key)):
-                    refused = "not held"
+                    rejected = "not held"
             seen = self.causality.vector()
-            self.context.send(peer, GetReply(message.request, write, refused, seen))
+            self.context.send(peer, GetReply(message.request, write, rejected, seen))
             self.context.wake()
 
         self.causality.wait(message.after, reply)
@@ -174,14 +174,14 @@ class ReadCoordinator:
 
         def reply(ok: bool) -> None:
             if message.table not in self.context.replica.placements:
-                answer = ValuesReply(message.request, [], "", message.segments, "no such slot")
+                respond = ValuesReply(message.request, [], "", message.segments, "no such slot")
             elif not ok:
-                answer = ValuesReply(message.request, [], "", message.segments, "not up to date")
+                respond = ValuesReply(message.request, [], "", message.segments, "not up to date")
             elif message.search is not None:
-                answer = respond_to_search(self, message, message.search)
+                respond = respond_to_search(self, message, message.search)
             else:
-                answer = self._page(message)
-            self.context.send(peer, answer)
+                respond = self._page(message)
+            self.context.send(peer, respond)
             self.context.wake()
 
         self.causality.wait(message.after, reply)
@@ -196,14 +196,14 @@ class ReadCoordinator:
         lacking: list[int] = []
         segments: list[int] = replica.segments(table)
         if message.segments:
-            served, asked = self.served_segments(table), frozenset(message.segments)
-            lacking = sorted(asked - served)
-            segments = [s for s in segments if s in asked and s in served]
+            served, requested = self.served_segments(table), frozenset(message.segments)
+            lacking = sorted(requested - served)
+            segments = [s for s in segments if s in requested and s in served]
         elif not self.serves(table, 0):
             return ValuesReply(message.request, [], "", [0], "not held")
         begin = int(message.cursor) if message.cursor else 0
         writes: list[Write] = []
-        told: list[tuple[int, int, int]] = []
+        summaries: list[tuple[int, int, int]] = []
         size = 0
         cursor = ""
         for segment in segments:
@@ -217,9 +217,9 @@ class ReadCoordinator:
             size += sum(map(size_of, found))
             if message.segments and not message.deleted:
                 counting = message.what == LEN
-                told.append((segment, *self.told(table, segment, counting)))
+                summaries.append((segment, *self.told(table, segment, counting)))
         seen = self.causality.vector()
-        return ValuesReply(message.request, writes, cursor, lacking, "", seen, told)
+        return ValuesReply(message.request, writes, cursor, lacking, "", seen, summaries)
 
     def told(self, table: str, segment: int, counting: bool = True) -> tuple[int, int]:
         """Return a segment's visible key count and the digest of its undeleted keys."""

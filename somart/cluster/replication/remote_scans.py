@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 KEYS, VALUES, LEN, DIGESTS = "keys", "values", "len", "digests"
 
-Told = dict[int, tuple[int, int]]
+SegmentSummaries = dict[int, tuple[int, int]]
 """Per segment, the key count and digest, excluding deleted keys."""
 
 
@@ -50,7 +50,7 @@ class SegmentScan:
         self.needed = not what
         self.request = 0
         self.writes: list[Write] = []
-        self.told: Told = {}
+        self.told: SegmentSummaries = {}
         self.lacking: list[int] = []
         self._what = what or many.what
         self._deleted = deleted
@@ -124,15 +124,15 @@ class TableScan:
         # Entries awaiting handoff may be unknown to their owners, so counts are not enough.
         self.what = KEYS if self._counting and (own or self._copies is None) else what
         self._found: dict[str, Write] = {}
-        self._told: Told = {}
+        self._summaries: SegmentSummaries = {}
         self._source: dict[int, str] = {}
         """Per segment, the owner that sent its entries. Other segments were read locally."""
-        self._checks: dict[str, tuple[list[int], Told]] = {}
+        self._checks: dict[str, tuple[list[int], SegmentSummaries]] = {}
         self._compared = False
         self._parts: dict[int, SegmentScan] = {}
         self._tried: dict[int, list[str]] = {}
         self._failed: dict[str, bool] = {}
-        self._asked_of: dict[str, bool] = {}
+        self._requested_from: dict[str, bool] = {}
         self._timer: ScheduledAction | None = None
         self._over = False
 
@@ -146,7 +146,7 @@ class TableScan:
 
     def _ask(self, segments: list[int]) -> None:
         """Read `segments` locally or from owners that have not failed yet."""
-        asked: dict[str, list[int]] = {}
+        requested: dict[str, list[int]] = {}
         local: list[int] = []
         orphans: list[int] = []
         for segment in segments:
@@ -157,8 +157,8 @@ class TableScan:
             if peer is None:
                 orphans.append(segment)
             else:
-                asked.setdefault(peer, []).append(segment)
-        self._execute_plan(ScanPlan(local, asked, orphans, {}))
+                requested.setdefault(peer, []).append(segment)
+        self._execute_plan(ScanPlan(local, requested, orphans, {}))
 
     def _execute_plan(self, plan: ScanPlan) -> None:
         if plan.orphans:
@@ -166,7 +166,7 @@ class TableScan:
             return
         self._read_local(plan.local)
         for peer, group in plan.asked.items():
-            self._asked_of[peer] = True
+            self._requested_from[peer] = True
             self._begin(SegmentScan(self, peer, group))
         for peer, group in plan.checked.items():
             self._begin(SegmentScan(self, peer, group, DIGESTS))
@@ -178,9 +178,9 @@ class TableScan:
 
     def _choose_owner(self, segment: int) -> str | None:
         context, tried = self.context, self._tried.get(segment, ())
-        place = 0 if segment == WHOLE else segment
+        position = 0 if segment == WHOLE else segment
         for owners in (context.ready_owners, context.owners):
-            for owner in owners(self.table, place):
+            for owner in owners(self.table, position):
                 if owner in context.linked and owner not in tried and owner != context.me:
                     return owner
         return None
@@ -197,7 +197,7 @@ class TableScan:
         wanted = frozenset(segments)
         for segment in sorted(held):
             if segment in wanted:
-                self._told[segment] = self.reads.told(self.table, segment, self.what == LEN)
+                self._summaries[segment] = self.reads.told(self.table, segment, self.what == LEN)
                 if self.what != LEN:
                     self._add(self.reads.local(self.table, segment, self.what))
 
@@ -210,7 +210,7 @@ class TableScan:
         """Handle an owner's complete response."""
         del self._parts[id(part)]
         if part.needed:
-            self._told.update(part.told)
+            self._summaries.update(part.told)
             self._source.update(dict.fromkeys(part.segments, part.peer))
         elif not self._compared:
             absent = frozenset(part.lacking)
@@ -247,14 +247,16 @@ class TableScan:
         found: dict[str, list[int]] = {}
         both: dict[int, bool] = {}
         nothing = 0, 0
-        for peer, (segments, told) in self._checks.items():
+        for peer, (segments, summaries) in self._checks.items():
             for segment in segments:
-                mine, theirs = self._told.get(segment, nothing), told.get(segment, nothing)
+                mine, theirs = self._summaries.get(segment, nothing), summaries.get(
+                    segment, nothing
+                )
                 if mine[1] != theirs[1] and self._source.get(segment) != peer:
                     found.setdefault(peer, []).append(segment)
                     both[segment] = True
         for segment in both:
-            self._told.pop(segment, None)  # its keys are counted individually
+            self._summaries.pop(segment, None)  # its keys are counted individually
             source = self._source.get(segment)
             if source is not None:
                 found.setdefault(source, []).append(segment)
@@ -279,10 +281,10 @@ class TableScan:
 
     def _on_caught_up(self, ok: bool) -> None:
         if not ok:
-            self._answer(unavailable(sorted(self._asked_of), self.table, []))
+            self._answer(unavailable(sorted(self._requested_from), self.table, []))
         elif self._counting:
             apart = len(self._visible_writes())
-            counted = sum(count for count, _ in self._told.values())
+            counted = sum(count for count, _ in self._summaries.values())
             self._answer(counted + apart if self.what == LEN else apart)
         else:
             self._answer(self._visible_writes())
@@ -322,8 +324,8 @@ class TableScan:
         listed = list(segments)
         nodes = dict(self._failed)
         for segment in listed:
-            place = 0 if segment == WHOLE else segment
-            owners = self.context.owners(self.table, place)
+            position = 0 if segment == WHOLE else segment
+            owners = self.context.owners(self.table, position)
             silent = [n for n in owners if n not in self.context.linked and n != self.context.me]
             nodes.update(dict.fromkeys(silent, True))
         if not self._over:

@@ -69,7 +69,7 @@ class SegmentFetcher:
         self._again: dict[str, int] = {}
         """Per member whose response was not final, the monotonic time of the next attempt."""
         self._busy: dict[str, bool] = {}
-        self._under_way = False
+        self._in_progress = False
 
     @property
     def complete(self) -> bool:
@@ -128,7 +128,7 @@ class SegmentFetcher:
             return
         self._owned = {}
         self.parts = {}
-        self._under_way = True
+        self._in_progress = True
         self.ring_changed()
 
     def again(self) -> None:
@@ -143,7 +143,7 @@ class SegmentFetcher:
         """
         self.whole = False
         self.everyone = {}
-        self._under_way = True
+        self._in_progress = True
         self._pause = False
         self._twice = twice
         self._again = {}
@@ -186,7 +186,7 @@ class SegmentFetcher:
         for table, owned in self._owned.items():
             if owned != held[table]:
                 self.parts[table] = {segment: [] for segment in sorted(owned - held[table])}
-                self._under_way = True
+                self._in_progress = True
 
     def ring_changed(self) -> None:
         """Mark the segments gained in a ring change as missing."""
@@ -202,7 +202,7 @@ class SegmentFetcher:
             parts = self.parts.setdefault(table, {})
             for segment in sorted(owned - before):
                 parts.setdefault(segment, [])
-                self._under_way = True
+                self._in_progress = True
             for segment in [s for s in parts if s not in owned]:
                 del parts[segment]
             if not parts:
@@ -227,7 +227,7 @@ class SegmentFetcher:
 
     def step(self) -> None:
         """Start sync sessions with the available sources. Call repeatedly until `complete`."""
-        if not self._under_way:
+        if not self._in_progress:
             return
         if self.everyone is not None:
             self._fetch_from_all(self.everyone)
@@ -241,8 +241,8 @@ class SegmentFetcher:
     def _check(self, seen: Vector | None = None) -> None:
         for table in [table for table, parts in self.parts.items() if not parts]:
             del self.parts[table]
-        if self.complete and self._under_way:
-            self._under_way = False
+        if self.complete and self._in_progress:
+            self._in_progress = False
             self._listener.fetched(seen or {})
 
     def _fetch_from_all(self, fetched: dict[str, int]) -> None:
@@ -366,10 +366,10 @@ class SegmentFetcher:
         copies = context.replica.copies(table) or 0
         before, after = context.ready_ring.table(copies), context.ring.table(copies)
         for segment, without in list(self.parts[table].items()):
-            place = before[segment], after[segment], tuple(without)
-            if place not in known:  # thousands of segments share a few owner sets
-                known[place] = self._source(*place)
-            source = known[place]
+            placement = before[segment], after[segment], tuple(without)
+            if placement not in known:  # thousands of segments share a few owner sets
+                known[placement] = self._source(*placement)
+            source = known[placement]
             if source == "":  # never written, or lost
                 del self.parts[table][segment]
                 self._evidence.on_segment_unavailable(table, segment)

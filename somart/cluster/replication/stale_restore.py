@@ -53,12 +53,12 @@ class StaleRestoreGuard:
         """Return the other members of the ring, which at startup are the stored ones."""
         return [id for id in self._membership.ring.ids if id != self._context.me]
 
-    def begin(self, patience_ms: int) -> None:
-        """Wait up to `patience_ms` for the other members to report what they know of this node."""
+    def begin(self, timeout_ms: int) -> None:
+        """Wait up to `timeout_ms` for the other members to report what they know of this node."""
         self._certain = False
         self._context.replica.doubt(self)
         self._resumed = self.asking = self.recently_started = True
-        self._context.later(patience_ms, self._stop_waiting)
+        self._context.later(timeout_ms, self._stop_waiting)
 
     def _stop_waiting(self) -> None:
         self.asking = self.recently_started = False

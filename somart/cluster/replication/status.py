@@ -132,8 +132,8 @@ def _count_unowned(core: ClusterCore) -> dict[str, int]:
     """
     replica = core.context.replica
     keys = weighed = size = 0
-    places = {*core.handoff.foreign, *core.retained_writes.places()}
-    for table, segment in places:
+    held_segments = {*core.handoff.foreign, *core.retained_writes.places()}
+    for table, segment in held_segments:
         keys += replica.size(table, segment)
         if weighed < WEIGHED:
             held = replica.keys_of(table, segment)
@@ -141,4 +141,4 @@ def _count_unowned(core: ClusterCore) -> dict[str, int]:
             size += sum(map(size_of, replica.writes_of(table, held)))
     if keys > weighed:
         size = size * keys // weighed
-    return {"segments": len(places), "keys": keys, "bytes": size}
+    return {"segments": len(held_segments), "keys": keys, "bytes": size}

@@ -65,8 +65,8 @@ class TombstoneCollector:
             return BEGINNING
         first = next(iter(self._journal.batches.values()), None)
         own = context.replica.now() if first is None else earliest_timestamp(first)
-        kept = self._retained_writes.earliest_timestamp()
-        return own if kept is None else min(own, kept)
+        retained = self._retained_writes.earliest_timestamp()
+        return own if retained is None else min(own, retained)
 
     def tell(self) -> Settled:
         """Return this node's low watermark as a message."""
@@ -167,9 +167,9 @@ class TombstoneCollector:
         for table, segment, time in found:
             latest[table, segment] = max(time, latest.get((table, segment), 0))
         return {
-            (COLLECTED, _segment_key(*place)): str(time)
-            for place, time in latest.items()
-            if time > self.latest(*place)
+            (COLLECTED, _segment_key(*row_id)): str(time)
+            for row_id, time in latest.items()
+            if time > self.latest(*row_id)
         }
 
     def _choose_watermark(self, others: list[str]) -> None:

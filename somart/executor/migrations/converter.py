@@ -75,12 +75,12 @@ class Converter:
         return self._pending[done]
 
     def _indexed(self, slot: str, steps: list[ConversionSpec]) -> frozenset[str] | None:
-        kept = [
+        retained = [
             self._types.kept(step)
             for step in steps
             if slot == step.target or (slot == step.source and not self._types.is_record(step.old))
         ]
-        return frozenset.intersection(*kept) if kept else None
+        return frozenset.intersection(*retained) if retained else None
 
     def last_change(self, slot: str, version: int) -> int:
         """Return the last migration up to `version` that converts a slot's rows, or 0."""
@@ -135,9 +135,9 @@ class Converter:
 
     def failure(self, number: int, slot: str, key: Key, reason: str, *others: Key) -> RowFailure:
         """Return the error that names a row. `others` are the rows that it conflicts with."""
-        place = f"row {excerpt(self._slots[slot].visible_key(key))} of slot '{slot}'"
+        location = f"row {excerpt(self._slots[slot].visible_key(key))} of slot '{slot}'"
         found = RowFailure(
-            f"migration {number} of {self._cell.soma_name} cannot convert {place}: {reason}"
+            f"migration {number} of {self._cell.soma_name} cannot convert {location}: {reason}"
         )
         found.keys = (*others, key)
         return found

@@ -149,8 +149,10 @@ def _family_writes(
     is_ahead = any(converter.last_change(slot, cell.version) > version for slot in family)
     stored = cell.entries(raw, family, key) if is_ahead or len(changed) < len(family) else {}
     written = {slot: entry for slot, entry in changed.items() if entry is not None}
-    kept = _unchanged_rows(cell, key, stored, changed, fence) if len(changed) < len(family) else {}
-    rows: Rows | None = {**kept, **values_of(written)}
+    unchanged = (
+        _unchanged_rows(cell, key, stored, changed, fence) if len(changed) < len(family) else {}
+    )
+    rows: Rows | None = {**unchanged, **values_of(written)}
     if is_ahead and rows:
         rows = converter.downgrade(key, rows, values_of(stored), fence.floor, version)
     if rows is None:

@@ -164,9 +164,9 @@ def _failure(error: BaseException, folder: str, loading: bool = False) -> Python
     frames = traceback.extract_tb(error.__traceback__)
     own = [frame for frame in frames if frame.filename.startswith(f"{folder}{os.sep}")]
     last = (own or frames)[-1]
-    place = f"{os.path.basename(last.filename)}:{last.lineno}: {last.line or ''}".rstrip(" :")
+    location = f"{os.path.basename(last.filename)}:{last.lineno}: {last.line or ''}".rstrip(" :")
     try:
         message = str(error)
     except BaseException as other:
         message = f"its message raises {type(other).__name__}"
-    return PythonFailure(type(error).__name__, message, place, loading)
+    return PythonFailure(type(error).__name__, message, location, loading)

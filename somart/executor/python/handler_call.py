@@ -65,12 +65,12 @@ async def call_python(
     on_yield = partial(cell.soma_progress, stream) if isinstance(stream, str) else None
     seconds = None if limit is None else limit / 1000
 
-    async def ask() -> Value:
+    async def request() -> Value:
         share = border.share(cell, info)
         async with cell.app.waiting():
             return await asking(border, target, given, pure, process, share, seconds, on_yield)
 
-    outcome = await observe_async(target, ask)
+    outcome = await observe_async(target, request)
     if _FAILED in outcome:
         raise type_error(outcome[_FAILED])
     if _ALL_VALUES not in outcome:

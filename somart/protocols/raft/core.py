@@ -802,12 +802,12 @@ class Raft:
         if reply.match > self.log.last:  # a leader has every committed entry
             self._send(reply.sender, Heartbeat(self.term, self.node, 0, NO_ANSWER, diverged=True))
             return
-        news = progress.agreed(reply.match)
+        advanced = progress.agreed(reply.match)
         if progress.state == "probe" or (
             progress.state == "snapshot" and progress.match >= self.log.snapshot_index
         ):
             progress.replicate()
-        if news:
+        if advanced:
             self._commit_quorum()
         if self.role is not RaftRole.LEADER:
             return

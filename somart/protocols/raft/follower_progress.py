@@ -132,14 +132,14 @@ class Progress:
 
     def agreed(self, match: int) -> bool:
         """Record that the logs match up to `match`, and return whether that is an advance."""
-        news = match > self.match
+        advanced = match > self.match
         self.match = max(self.match, match)
         self.next = max(self.next, self.match + 1)
         if self.state == "snapshot":
             if match >= self.snapshot_index:  # otherwise the reply is stale
                 self._rewind(0)
-            return news
+            return advanced
         while self.inflight and self.inflight[0] <= match:
             self.inflight.popleft()
         self.waiting = False
-        return news
+        return advanced

@@ -197,7 +197,7 @@ class ReplicatedState:
         read = {name for span in spans for name in (span.table, span.machine)}
         written: dict[tuple[str, Key], None] = {}
         for change in takewhile(lambda change: change.revision > at, reversed(self.changes)):
-            written.update((place, None) for place in change.keys if place[0] in read)
+            written.update((row_id, None) for row_id in change.keys if row_id[0] in read)
             if len(written) > limits.SPAN_CHANGES:
                 return "conflict: too much has changed"
         entry = self.tables.entry

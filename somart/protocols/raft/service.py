@@ -47,7 +47,7 @@ from .replicated_state import (
     RevisionChange,
     StateTables,
 )
-from .settings import ServiceConfig
+from .settings import ServiceConfig as ServiceConfig
 from .snapshot_chunks import IncomingSnapshot, Placed, since_last_restart
 from .snapshot_transfer import SnapshotSource, SnapshotTransfers
 
@@ -61,9 +61,9 @@ def compaction_index(log: RaftLog, applied: int, written: int, config: ServiceCo
     large = log.size > config.log_bytes
     if not large and len(log.entries) <= config.log_entries:
         return log.snapshot_index
-    kept = _entries_to_retain(log, applied, config) if large else config.kept_entries
+    retained = _entries_to_retain(log, applied, config) if large else config.kept_entries
     index, room = log.snapshot_index, max(config.cut_bytes, 2 * written)
-    last = min(applied - kept, index + config.log_entries)
+    last = min(applied - retained, index + config.log_entries)
     while index < last and room > 0:
         room -= len(log.entries[index - log.snapshot_index].data)
         index += 1
@@ -72,13 +72,13 @@ def compaction_index(log: RaftLog, applied: int, written: int, config: ServiceCo
 
 def _entries_to_retain(log: RaftLog, applied: int, config: ServiceConfig) -> int:
     """Return how many entries an oversized log retains: a few, within half of `log_bytes`."""
-    size = kept = 0
+    size = retained = 0
     for entry in reversed(log.entries[: applied - log.snapshot_index]):
         size += len(entry.data)
-        if kept >= config.kept_entries // 100 or 2 * size > config.log_bytes:
+        if retained >= config.kept_entries // 100 or 2 * size > config.log_bytes:
             break
-        kept += 1
-    return kept
+        retained += 1
+    return retained
 
 
 class ReplicatedTables(StateTables, SnapshotSource, Protocol):
@@ -158,7 +158,7 @@ class ConsensusService:
         stored: int | None = None,
     ) -> None:
         self.raft = raft
-        self._asked = ""
+        self._requested = ""
         """The leader to which the pending commands and reads were sent."""
         self._eager: dict[str, int] = {}
         raft.eager = self._eager
@@ -174,7 +174,7 @@ class ConsensusService:
         """
         self.on_turn: Callable[[str, TurnRequest], None] | None = None
         """Called with each applied turn request and its node, which is empty for this one."""
-        self._heard_before = (raft.log.last_term, raft.log.last)
+        self._last_seen_entry = (raft.log.last_term, raft.log.last)
         self.unscoped: dict[str, None] = {}
         """The members that have said that they do not scope idempotency keys."""
         self.spanning = {self.node: None}
@@ -429,8 +429,8 @@ class ConsensusService:
 
     def _reject_proposal(self, given: TransactionId, attempt: int) -> None:
         if given.node != self.node:
-            refusal = NotLeader(self.node, given.session, attempt, (given.number,))
-            self._sends.append((given.node, refusal))
+            rejection = NotLeader(self.node, given.session, attempt, (given.number,))
+            self._sends.append((given.node, rejection))
         elif given.session == self.session:
             self._handle_rejection(given.number, attempt)
 
@@ -439,8 +439,8 @@ class ConsensusService:
     def poll(self, now: int) -> ServiceOutput:
         """Return the driver's next work. `write` is None while a previous write is in progress."""
         self.now = now
-        if self.raft.leader != self._asked:
-            self._asked = self.raft.leader
+        if self.raft.leader != self._requested:
+            self._requested = self.raft.leader
             self._resend_pending()
         if self._stage is not None:
             return ServiceOutput(self._take_sends())
@@ -464,7 +464,7 @@ class ConsensusService:
 
         Commands that it already has are applied only once.
         """
-        if not self._asked:
+        if not self._requested:
             return
         for entry in self.pending.values():
             self._forward_to_leader(entry)
@@ -564,23 +564,23 @@ class ConsensusService:
                     if isinstance(command, Proposal) and command.events:
                         self._publish_events(entry, command)
                     if isinstance(command, Proposal) and self.urgent_tables:
-                        self._hurry_if_urgent(command)
+                        self._flush_if_urgent(command)
                 if isinstance(command, Proposal) and command.turn and outcome.refused != REPEATED:
                     self._announce_turn(entry, command.id.node, command.turn)
                 self._complete_proposal(outcome)
 
-    def _hurry_if_urgent(self, proposal: Proposal) -> None:
+    def _flush_if_urgent(self, proposal: Proposal) -> None:
         if self.leads and any(table in self.urgent_tables for table, _, _ in proposal.writes):
             self._eager.update(dict.fromkeys(self.raft.progress, self.now + EAGER_MS))
 
     def _announce_turn(self, entry: Entry, node: str, request: TurnRequest) -> None:
-        if self.on_turn is not None and (entry.term, entry.index) > self._heard_before:
+        if self.on_turn is not None and (entry.term, entry.index) > self._last_seen_entry:
             self.on_turn("" if node == self.node else node, request)
 
     def _publish_events(self, entry: Entry, proposal: Proposal) -> None:
         own = self._is_own(proposal.id)
         awaited = own and proposal.id.number in self.pending
-        if not awaited and (entry.term, entry.index) > self._heard_before:
+        if not awaited and (entry.term, entry.index) > self._last_seen_entry:
             self.on_events(proposal.events, own)
 
     def _is_own(self, given: TransactionId) -> bool:

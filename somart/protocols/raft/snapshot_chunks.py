@@ -58,11 +58,11 @@ class OutgoingSnapshot:
         self._buffer = bytearray(_ARRAY_OF_3) + _encoder.encode(state)
         self._buffer += _array_header(len(changes))
         self._offset = 0
-        self._pieces: deque[tuple[int, bytes, bool]] = deque(maxlen=REPEATED)
+        self._chunks: deque[tuple[int, bytes, bool]] = deque(maxlen=REPEATED)
 
     def read_chunk(self, offset: int, size: int) -> tuple[bytes, bool] | None:
         """Return the chunk at `offset` and whether it is the last, or None if it is not cached."""
-        for begin, data, done in self._pieces:
+        for begin, data, done in self._chunks:
             if begin == offset:
                 return data, done
         return self._next_chunk(size) if offset == self._offset else None
@@ -77,7 +77,7 @@ class OutgoingSnapshot:
         data = bytes(buffer[:size])
         del buffer[:size]
         done = not buffer and not self._left
-        self._pieces.append((self._offset, data, done))
+        self._chunks.append((self._offset, data, done))
         self._offset += len(data)
         return data, done
 

@@ -87,13 +87,13 @@ class HashRing:
         points = sorted(
             point for member in self.ids for point in _points(member, self.virtual_nodes)
         )
-        places = [place for place, _ in points]
+        positions = [position for position, _ in points]
         members = [member for _, member in points]
         table: list[tuple[str, ...]] = []
         known = -1
         owners: tuple[str, ...] = ()
         for segment in range(SEGMENTS):
-            start = bisect_left(places, segment << SEGMENT_SHIFT, max(known, 0))
+            start = bisect_left(positions, segment << SEGMENT_SHIFT, max(known, 0))
             if start != known:
                 known, owners = start, _clockwise(members, start, copies)
             table.append(owners)

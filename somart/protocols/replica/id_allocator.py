@@ -64,9 +64,9 @@ class IdAllocator:
         self._region: Span | None = None
         self._founder = False
         self._unsaved = False
-        self._keeper = ""
+        self._allocator = ""
         self._peers: list[str] = []
-        self._questions: dict[int, PendingIdRequest] = {}
+        self._requests: dict[int, PendingIdRequest] = {}
         self._number = 0
         self._outputs: list[Output] = []
         self._informed: set[tuple[str, str]] = set()
@@ -89,7 +89,7 @@ class IdAllocator:
         """
         self._number = boot << 24
         self._founder = "founder" in rows
-        self._keeper = rows.get("keeper", "")
+        self._allocator = rows.get("keeper", "")
         self._region = parse_id_range(rows["region"]) if "region" in rows else None
         for name, value in used.items():
             counter = self._counters[name] = IdCounter(want=self._config.id_block)
@@ -162,7 +162,7 @@ class IdAllocator:
         """
         self._founder = False
         self._region = None
-        self._keeper = ""
+        self._allocator = ""
         self._id_recovery = None
         rows: dict[tuple[str, str], str | None] = {
             (TABLE, name): None for name in ("founder", "region", "keeper")
@@ -267,11 +267,11 @@ class IdAllocator:
             self._unsaved = False
             rows = {**self._everything(), **rows}
 
-        def told(ok: bool) -> None:
+        def callback(ok: bool) -> None:
             if not ok:
                 self._unsaved = True
 
-        self._ledger.on_durable(self._ledger.record(rows), told)
+        self._ledger.on_durable(self._ledger.record(rows), callback)
 
     def _everything(self) -> dict[tuple[str, str], str | None]:
         rows: dict[tuple[str, str], str | None] = {
@@ -296,9 +296,9 @@ class IdAllocator:
                 self._announce_ceiling(
                     name, max(counter.ceiling, counter.frontier + counter.headroom), fresh
                 )
-        for question in list(self._questions.values()):
-            if question.due and question.peer not in self._peers:
-                self._retry_other_peer(question)
+        for request in list(self._requests.values()):
+            if request.due and request.peer not in self._peers:
+                self._retry_other_peer(request)
         self.tick()
 
     def tick(self) -> None:
@@ -306,20 +306,20 @@ class IdAllocator:
         if not self._peers or not self._counters:
             return
         now = self._clock.monotonic()
-        for question in list(self._questions.values()):
-            if 0 < question.due <= now:
-                self._retry_other_peer(question)
+        for request in list(self._requests.values()):
+            if 0 < request.due <= now:
+                self._retry_other_peer(request)
         self._poll_members()
         if self._region is None and not self._has_pending_request(""):
             self._ask("")
         for name, counter in self._counters.items():
             self._prefetch(name, counter)
 
-    def _retry_other_peer(self, question: PendingIdRequest) -> None:
-        question.due = 0
-        kept = question.counter and self._counters[question.counter].frontier
-        if question.is_block_request and not kept:
-            self._ask(question.counter, after=question.peer)
+    def _retry_other_peer(self, request: PendingIdRequest) -> None:
+        request.due = 0
+        retained = request.counter and self._counters[request.counter].frontier
+        if request.is_block_request and not retained:
+            self._ask(request.counter, after=request.peer)
 
     def _prefetch(self, name: str, counter: IdCounter) -> None:
         if counter.left() * 2 >= counter.want:
@@ -331,14 +331,14 @@ class IdAllocator:
 
     def _has_pending_request(self, name: str) -> bool:
         return any(
-            q.counter == name and q.due and q.is_block_request for q in self._questions.values()
+            q.counter == name and q.due and q.is_block_request for q in self._requests.values()
         )
 
     def _ask(self, name: str, after: str = "") -> None:
         """Send a request to the allocator if it is known, or else to each member in turn."""
         if not self._peers:
             return
-        peer = self._keeper
+        peer = self._allocator
         if peer not in self._peers or (name and peer == after) or not name:
             peer = next((peer for peer in self._peers if peer > after), self._peers[0])
         self._number += 1
@@ -353,10 +353,10 @@ class IdAllocator:
     def _request_deadline(self) -> int:
         return max(self._clock.monotonic() + self._config.read_timeout_ms, 1)
 
-    def _track_request(self, question: PendingIdRequest) -> None:
-        self._questions[self._number] = question
-        while len(self._questions) > OUTSTANDING:
-            del self._questions[next(iter(self._questions))]
+    def _track_request(self, request: PendingIdRequest) -> None:
+        self._requests[self._number] = request
+        while len(self._requests) > OUTSTANDING:
+            del self._requests[next(iter(self._requests))]
 
     def _send(self, peer: str, message: Message) -> None:
         self._outputs.append(Send(peer, message))
@@ -378,30 +378,30 @@ class IdAllocator:
         """Ask `peers` to store a ceiling and report their previous one, unless already asked."""
         ceiling = min(ceiling, last_frontier_id(self._counters[name].frontier))
         enough = max(0, ceiling - self._counters[name].headroom // 2)
-        asked = {(q.counter, q.peer): q.ceiling for q in self._questions.values() if q.due}
+        requested = {(q.counter, q.peer): q.ceiling for q in self._requests.values() if q.due}
         for peer in peers:
-            if asked.get((name, peer), -1) < enough:
+            if requested.get((name, peer), -1) < enough:
                 self._number += 1
                 self._track_request(PendingIdRequest(name, peer, self._request_deadline(), ceiling))
                 self._counters[name].told = max(self._counters[name].told, ceiling)
                 message = IdRequest(self._number, name, above=ceiling, only_told=True)
                 self._send(peer, message)
 
-    def _on_ceiling_ack(self, peer: str, question: PendingIdRequest, passed: int) -> None:
+    def _on_ceiling_ack(self, peer: str, request: PendingIdRequest, passed: int) -> None:
         """Handle a member's acknowledgement of a ceiling. `passed` is its previous ceiling.
 
         If this is its first acknowledgement since this node started, `passed` stems from an earlier
         run.
         """
-        counter = self._counters[question.counter]
-        own = counter.told if (question.counter, peer) in self._informed else counter.known()
-        self._informed.add((question.counter, peer))
+        counter = self._counters[request.counter]
+        own = counter.told if (request.counter, peer) in self._informed else counter.known()
+        self._informed.add((request.counter, peer))
         if self._id_recovery is None and passed <= own:
-            counter.ceiling = max(counter.ceiling, question.ceiling)
+            counter.ceiling = max(counter.ceiling, request.ceiling)
             return
         if self._id_recovery is None:  # this node has lost part of its state
             self._id_recovery = IdRecoveryPoll(self._counters, lost=False)
-        self._id_recovery.heard(question.counter, peer, passed)
+        self._id_recovery.heard(request.counter, peer, passed)
         self._poll_members()
 
     def _poll_members(self) -> None:
@@ -439,13 +439,13 @@ class IdAllocator:
             return
         counter.passed = passed
 
-        def told(ok: bool) -> None:
+        def callback(ok: bool) -> None:
             if ok:
                 then()
                 self._node.wake()
 
         row = {(TABLE, f"passed/{name}"): str(passed)}
-        self._ledger.on_durable(self._ledger.record(row), told)
+        self._ledger.on_durable(self._ledger.record(row), callback)
 
     def _step_down(self) -> None:
         """Give up the allocator role, which another member now holds."""
@@ -464,25 +464,25 @@ class IdAllocator:
         If the message is lost, the cluster has no allocator and nodes use their regions.
         """
         heir = next((peer for peer in sorted(live) if peer in self._peers), None)
-        kept = {name: c.frontier for name, c in self._counters.items() if c.frontier}
-        if heir is None or not kept:
+        retained = {name: c.frontier for name, c in self._counters.items() if c.frontier}
+        if heir is None or not retained:
             return
-        for name in kept:
+        for name in retained:
             self._counters[name].frontier = 0
         self._founder = False
         rows: dict[tuple[str, str], str | None] = {
-            (TABLE, f"frontier/{name}"): None for name in kept
+            (TABLE, f"frontier/{name}"): None for name in retained
         }
         rows[TABLE, "founder"] = None
 
-        def told(ok: bool) -> None:
+        def callback(ok: bool) -> None:
             if ok:
-                for name, first in kept.items():
+                for name, first in retained.items():
                     legacy = IdBlock(0, name, first, last_frontier_id(first))
                     self._send(heir, legacy)
                 self._node.wake()
 
-        self._ledger.on_durable(self._ledger.record(rows), told)
+        self._ledger.on_durable(self._ledger.record(rows), callback)
 
     def _take_over_allocator(self, message: IdBlock) -> None:
         counter = self._counters.get(message.counter)
@@ -512,8 +512,8 @@ class IdAllocator:
         counter = self._counters.get(message.counter)
         if message.only_told:
             known = 0 if counter is None else counter.known()
-            tell = partial(self._reply, peer, message, (0, 0), known)
-            self._store_ceiling(message.counter, message.above, tell)
+            notify = partial(self._reply, peer, message, (0, 0), known)
+            self._store_ceiling(message.counter, message.above, notify)
             return
         if counter is None or not self._is_allocator(counter):
             self._reply(peer, message, (0, 0))
@@ -547,53 +547,53 @@ class IdAllocator:
     def _reply_when_durable(
         self, peer: str, message: IdRequest, span: Span, rows: SystemRows
     ) -> None:
-        def told(ok: bool) -> None:
+        def callback(ok: bool) -> None:
             if ok:  # otherwise these ids are never used
                 self._reply(peer, message, span)
                 self._node.wake()
 
-        self._ledger.on_durable(self._ledger.record(rows), told)
+        self._ledger.on_durable(self._ledger.record(rows), callback)
 
     def _reply(self, peer: str, message: IdRequest, span: Span, passed: int = 0) -> None:
         here = self._founder and self._id_recovery is None
-        keeper = self._node.me if self._founder else self._keeper
-        block = IdBlock(message.request, message.counter, *span, keeper, here, passed)
+        allocator = self._node.me if self._founder else self._allocator
+        block = IdBlock(message.request, message.counter, *span, allocator, here, passed)
         self._send(peer, block)
 
     def _receive_block(self, peer: str, message: IdBlock) -> None:
         if message.request == 0:
             self._take_over_allocator(message)
             return
-        question = self._questions.pop(message.request, None)
-        if question is None or question.counter != message.counter or question.peer != peer:
+        request = self._requests.pop(message.request, None)
+        if request is None or request.counter != message.counter or request.peer != peer:
             return  # a duplicate: its ids were already added
         if message.keeper_here and (self._id_recovery or (self._founder and peer < self._node.me)):
             self._step_down()  # this node handed off its frontiers, then lost that record
         self._record_allocator(peer if message.keeper_here else message.keeper)
         span = (message.first, message.last)
-        if message.last == 0 and not question.is_block_request:
-            self._on_ceiling_ack(peer, question, message.passed)
+        if message.last == 0 and not request.is_block_request:
+            self._on_ceiling_ack(peer, request, message.passed)
         elif message.last == 0:
-            if question.due:  # the peer has none: try another one after a delay
+            if request.due:  # the peer has none: try another one after a delay
                 retry = self._clock.monotonic() + self._config.resend_ms
-                self._questions[-message.request] = PendingIdRequest(question.counter, peer, retry)
-        elif not question.counter:
+                self._requests[-message.request] = PendingIdRequest(request.counter, peer, retry)
+        elif not request.counter:
             self._take_region(span)
-        elif question.counter in self._counters:
-            self._add_block(question.counter, self._counters[question.counter], span, {})
+        elif request.counter in self._counters:
+            self._add_block(request.counter, self._counters[request.counter], span, {})
 
-    def _record_allocator(self, keeper: str) -> None:
-        if not keeper or keeper == self._keeper:
+    def _record_allocator(self, allocator: str) -> None:
+        if not allocator or allocator == self._allocator:
             return
-        if keeper == self._node.me:
+        if allocator == self._node.me:
             if not self._founder and self._id_recovery is None:  # it has lost its frontiers
                 self._id_recovery = IdRecoveryPoll(self._counters, lost=True)
                 self._poll_members()
             return
         if self._id_recovery is not None and self._id_recovery.lost:
             self._id_recovery = None  # another member has taken over the frontiers
-        self._keeper = keeper
-        self._ledger.record({(TABLE, "keeper"): keeper})
+        self._allocator = allocator
+        self._ledger.record({(TABLE, "keeper"): allocator})
 
     def _take_region(self, span: Span) -> None:
         if self._region is None:

@@ -122,18 +122,18 @@ def next_id_after(blocks: list[Span], last: int, used: int) -> int | None:
     If the block of `last` has been discarded, return the first id of the first block that no commit
     has used. `used` is the last committed id.
     """
-    place = _block_index(blocks, last)
-    if place is None:
+    position = _block_index(blocks, last)
+    if position is None:
         begun = _block_index(blocks, used)
-        place = -1 if begun is None else begun
-    elif last < blocks[place][1]:
+        position = -1 if begun is None else begun
+    elif last < blocks[position][1]:
         return last + 1
-    return blocks[place + 1][0] if place + 1 < len(blocks) else None
+    return blocks[position + 1][0] if position + 1 < len(blocks) else None
 
 
 def _block_index(blocks: list[Span], number: int) -> int | None:
-    places = (index for index, (first, end) in enumerate(blocks) if first <= number <= end)
-    return next(places, None)
+    positions = (index for index, (first, end) in enumerate(blocks) if first <= number <= end)
+    return next(positions, None)
 
 
 def parse_id_range(text: str) -> Span:

@@ -63,21 +63,21 @@ class IdRecoveryPoll:
 
     def __init__(self, counters: Iterable[str], lost: bool) -> None:
         self.lost = lost
-        self._told: dict[str, dict[str, int]] = {name: {} for name in counters}
+        self._reported: dict[str, dict[str, int]] = {name: {} for name in counters}
 
     @property
     def open(self) -> tuple[str, ...]:
         """The counters that need more responses."""
-        return tuple(self._told)
+        return tuple(self._reported)
 
     def heard(self, name: str, member: str, passed: int) -> None:
         """Record the highest id that `member` knows may have been allocated."""
-        if name in self._told:
-            self._told[name][member] = passed
+        if name in self._reported:
+            self._reported[name][member] = passed
 
     def missing(self, name: str, members: Iterable[str]) -> list[str]:
         """Return those of `members` that have not responded yet."""
-        told = self._told.get(name, {})
+        told = self._reported.get(name, {})
         return [member for member in members if member not in told]
 
     def highest_known_id(self, name: str, others: Set[str], recently_started: bool) -> int | None:
@@ -87,9 +87,9 @@ class IdRecoveryPoll:
         Once `recently_started` is false, an allocator that still has its own data settles for the
         responses it has.
         """
-        told = self._told[name]
-        enough = bool(told) and not recently_started and not self.lost
-        if not enough and not others <= told.keys():
+        reported = self._reported[name]
+        enough = bool(reported) and not recently_started and not self.lost
+        if not enough and not others <= reported.keys():
             return None
-        del self._told[name]
-        return max(told.values(), default=UNKNOWING)
+        del self._reported[name]
+        return max(reported.values(), default=UNKNOWING)

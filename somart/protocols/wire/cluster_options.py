@@ -129,8 +129,8 @@ def cluster_options_of(
         config = ClusterConfig().adjusted(intervals)
     except ValueError as error:
         parser.error(f"[cluster] in soma.toml: {error}")
-    kept: LocalData = "merge" if found.merge else "discard" if found.discard_local else "ask"
-    if kept != "ask" and not given:
+    local_data: LocalData = "merge" if found.merge else "discard" if found.discard_local else "ask"
+    if local_data != "ask" and not given:
         option = "--merge" if found.merge else "--discard-local"
         parser.error(f"{option} applies only when joining a cluster: add --join HOST:PORT")
     return ClusterOptions(
@@ -139,7 +139,7 @@ def cluster_options_of(
         secret_file=found.cluster_secret_file,
         tls=_tls(parser, found),
         insecure=found.insecure,
-        local_data=kept,
+        local_data=local_data,
         advertise=found.advertise,
         config=config,
     )

@@ -49,7 +49,7 @@ class FrameReader:
         self._buffer = bytearray()
         self._key: bytes | None = None
         self._expected = 1
-        self._pieces: list[bytes] = []
+        self._chunks: list[bytes] = []
         self._gathered = 0
 
     def feed(self, data: bytes | bytearray) -> None:
@@ -99,17 +99,17 @@ class FrameReader:
         del buffer[:at]
         return found
 
-    def _reassemble(self, piece: Message) -> Received | None:
+    def _reassemble(self, chunk: Message) -> Received | None:
         """Add a fragment, and return the whole message if it was the last one."""
-        assert isinstance(piece, Piece)
-        self._pieces.append(piece.data)
-        self._gathered += len(piece.data)
+        assert isinstance(chunk, Piece)
+        self._chunks.append(chunk.data)
+        self._gathered += len(chunk.data)
         if self._gathered > MESSAGE_BYTES:
             raise FrameError(f"message exceeds {MESSAGE_BYTES} bytes")
-        if not piece.last:
+        if not chunk.last:
             return None
-        size, body = self._gathered, b"".join(self._pieces)
-        self._pieces, self._gathered = [], 0
+        size, body = self._gathered, b"".join(self._chunks)
+        self._chunks, self._gathered = [], 0
         message = _decode_body(body)[1]
         if isinstance(message, Piece):
             raise FrameError("nested message chunk")

@@ -17,7 +17,7 @@ class RateLimitedLog:
         self._clock = clock
         self._log = log
         self._began = clock.monotonic()
-        self._said = self._withheld = 0
+        self._logged = self._withheld = 0
 
     def say(self, line: str) -> None:
         """Log a line, unless the rate limit has been reached."""
@@ -26,9 +26,9 @@ class RateLimitedLog:
             if self._withheld:
                 self._log(f"warning: bus: {self._withheld} similar messages suppressed")
             self._began = now
-            self._said = self._withheld = 0
-        if self._said < LINES:
-            self._said += 1
+            self._logged = self._withheld = 0
+        if self._logged < LINES:
+            self._logged += 1
             self._log(line)
         else:
             self._withheld += 1

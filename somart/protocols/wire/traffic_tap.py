@@ -69,11 +69,11 @@ def summarise(message: Message, concealed: Callable[[str], bool]) -> str:
 
 
 def _format_write(write: Write, concealed: Callable[[str], bool]) -> str:
-    place = f"{write.table}[{_truncate(write.key)}]"
+    location = f"{write.table}[{_truncate(write.key)}]"
     if write.kind is None:
-        return f"{place} deleted"
+        return f"{location} deleted"
     value = CONCEALED if concealed(write.table) else _truncate(write.value)
-    return f"{place} = {value}"
+    return f"{location} = {value}"
 
 
 def _format_struct(value: Struct, concealed: Callable[[str], bool]) -> str:

@@ -62,7 +62,7 @@ def call(node, path, body=None, method=None, headers=None, timeout=60):
 def until(condition, seconds=60):
     end = time.time() + seconds
     while not (value := condition()) and time.time() < end:
-        time.sleep(0.1)
+        threading.Event().wait(0.1)
     return value
 
 
