@@ -264,10 +264,10 @@ class MergeSystem(ReplicaSystem):
         found = self._repeats.get(now[0])
         if found is None:
             *before, last = (self.table[number] for number in now[0])
-            unheard = [
+            undelivered = [
                 w for position, w in enumerate(before) if position and not last.seen >> position & 1
             ]
-            found = self._repeats[now[0]] = _repeated(last, unheard)
+            found = self._repeats[now[0]] = _repeated(last, undelivered)
         return found
 
     def view(self, now: Merging) -> list[str]:

@@ -49,12 +49,12 @@ def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Report comments that look like a divisor: a number or variable after a numeric expression."""
     variables = {var.name for var in context.resolution.scopes(body).all_variables}
-    divided, told = re.compile(_DIVISOR), set[int]()
+    divided, reported = re.compile(_DIVISOR), set[int]()
     for node in context.nodes(body.root):
         found = divided.match(node.span.source.text, node.span.end)
-        if found is None or found.end() in told or not isinstance(node, n.Expr):
+        if found is None or found.end() in reported or not isinstance(node, n.Expr):
             continue
-        told.add(found.end())
+        reported.add(found.end())
         closed, assigns, divisor, name = found[1], found[2], found[3], found[4] or found[5]
         counts = isinstance(node, n.Name) or (isinstance(node, n.Call) and node.name == "len")
         known = context.types.of(node).kind

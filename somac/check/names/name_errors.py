@@ -190,8 +190,8 @@ class NameChecker:
     def _call(
         self, node: n.Node, name: str, args: tuple[n.Node, ...], piped: bool = False
     ) -> Iterator[Diagnostic]:
-        moves = name == "transition" and len(args) >= 2
-        if moves and self.resolution.is_undeclared_state(self.body, args[1]):
+        is_transition = name == "transition" and len(args) >= 2
+        if is_transition and self.resolution.is_undeclared_state(self.body, args[1]):
             self.settled.add(id(args[1]))  # reported as advice A306
         target = self.resolution.call(self.body, node, name, args)
         if isinstance(target, VariantCall):

@@ -74,9 +74,9 @@ def _property(node: n.Field, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     if kind.kind in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
         article = "an" if kind.kind == "Int" else "a"
         message = f"{article} {kind.kind} has no field '{node.name}', so the result is `()`"
-        place = node.span.source.text.find(".", node.target.span.end)
+        location = node.span.source.text.find(".", node.target.span.end)
         if node.name == "size" and kind.kind in _SIZED:
-            whole = node.span.source.text[node.span.start : place]
+            whole = node.span.source.text[node.span.start : location]
             yield _suggest_replacement(
                 node, message, "the number of items is `.len`", f"{whole}.len"
             )
@@ -92,13 +92,13 @@ def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     elif node.span.source.text[: node.span.start].endswith("!"):
         return  # reported with the preceding `!`
     kind = kinds.of(value)
-    asked = (
+    tested = (
         f"({_source_text(value)})" if isinstance(value, n.Pipe | n.Binary) else _source_text(value)
     )
     if kind.absence and kind.kind != "Bool":
         message = "`!` expects a Bool, and fails if the value is missing"
         hint = "test for a missing value with `== ()`"
-        yield _suggest_replacement(node, message, hint, f"{asked} {sign} ()")
+        yield _suggest_replacement(node, message, hint, f"{tested} {sign} ()")
     elif kind.kind in _SIZED:
         hint = "test for an empty value with `len(x) == 0`"
         message = "`!` expects a Bool, and fails for this value"
@@ -154,9 +154,9 @@ def _check_iteration(loop: n.For, kinds: ProgramTypes) -> Iterator[Diagnostic]:
         yield _suggest_replacement(
             loop.iterable, message, "get one character with `substring(text, i, i + 1)`", made
         )
-    asked = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
+    tested = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
     if kinds.of(loop.iterable).kind in MAPS and any(
-        map(_source_text(loop.body).__contains__, asked)
+        map(_source_text(loop.body).__contains__, tested)
     ):
         message = f"`{loop.name}` is a Map with `key` and `value`, not a key of `{whole}`"
         hint = "the keys of a Map are `m.keys`"
