@@ -2,11 +2,11 @@
 
 import pytest
 from checked_programs import app_of, errors
+from module_printer import print_module
 
 from somac.formatter import format_text
 from somac.frontend.load import load_text
 from somac.frontend.parser import parse
-from somac.frontend.printer import print_module
 from somac.frontend.source import Source
 from somart import SomaError
 

@@ -206,7 +206,9 @@ def test_the_first_strong_cell_needs_a_new_cluster(tmp_path: Path) -> None:
     assert compare(before, after)[0].text == (
         "'Bank' is the first strong cell: the running cluster has no Raft log for it"
     )
-    assert "consensus is missing there" in (difference(digests_of(after), digests_of(before)) or "")
+    assert "consensus is missing on the other node" in (
+        difference(digests_of(after), digests_of(before)) or ""
+    )
 
 
 def test_names_may_widen_to_any_value(old: ProgramSpec, tmp_path: Path) -> None:
