@@ -241,7 +241,7 @@ def test_migrate_text_output(tmp_path: Path, capsys: pytest.CaptureFixture[str])
     ("change", "last"),
     [
         (("", ""), "compatible: nodes can be upgraded one by one"),
-        (("tolerance: 1", "tolerance: 2"), "compatible once all nodes have been stopped"),
+        (("tolerance: 1", "tolerance: 2"), "compatible, but no rolling upgrade"),
     ],
 )
 def test_compatible_changes_are_listed(
