@@ -138,7 +138,7 @@ async def _session(path: Path) -> None:
         await _look_up(editor)
         await _complete(editor)
         await _change(editor)
-        await _mend(editor)
+        await _apply_fixes(editor)
 
 
 async def _look_up(editor: Editor) -> None:
@@ -222,7 +222,7 @@ async def _change(editor: Editor) -> None:
     editor.write("on buy( item:String ) {\n", "    on buy(item: String) {\n")
 
 
-async def _mend(editor: Editor) -> None:
+async def _apply_fixes(editor: Editor) -> None:
     editor.write("        shown(id)\n", "        shwon(id)\n")
     found = await _last(editor)
     place = editor.place("|shwon")
@@ -231,5 +231,5 @@ async def _mend(editor: Editor) -> None:
         editor.document, lsp.Range(place, place), lsp.CodeActionContext([])
     )
     (action,) = await editor.client.text_document_code_action_async(asked)
-    assert action.title == "write 'shown' for 'shwon'"
+    assert action.title == "replace 'shwon' with 'shown'"
     assert editor.applied(action.edit.changes[editor.uri]) == editor.text.replace("shwon", "shown")
