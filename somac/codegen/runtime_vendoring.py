@@ -129,6 +129,11 @@ FEATURES = (
         error='this package has no etcd support: set `[cluster] engine = "etcd"` and rebuild it',
     ),
     Feature(
+        markers=("shard",),
+        boundary={"backends.sharded.store": ("ShardedStore",)},
+        error="this package cannot use several databases because its program has no `shard`",
+    ),
+    Feature(
         markers=("call_python",),
         boundary={"executor.python": ("call_python",)},
         error="this package cannot run Python handlers because its program declares none",

@@ -58,7 +58,7 @@ def bus_of(server):
     ("backend", "expected"), [("single", set()), ("cluster", CLUSTER), ("postgres", POSTGRES)]
 )
 def test_vendors_the_selected_backend_only(backend, expected, whole):
-    files = vendor_runtime(["ScaleSpec"], whole, backend).files
+    files = vendor_runtime(["ScaleSpec(shard=1)"], whole, backend).files
 
     def lines(package):
         return sum(text.count("\n") for path, text in files.items() if f"/{package}/" in path)
@@ -115,6 +115,16 @@ def test_postgres_is_small_and_requires_a_database(
     embedded = "import app, trio; trio.run(app.open_app(data='local').__aenter__)"
     assert "needs a database" in failure(tmp_path, "-c", embedded)
     assert not (tmp_path / "dist" / "local").exists()
+
+
+def test_postgres_includes_sharding_for_a_program_with_shard(soma, cell, tmp_path, shard_urls):
+    scale = "scale { replicas: 2, shard: counts, consistency: strong }"
+    assert soma("build", cell(COUNTER.replace("SCALE", scale)), "--backend", "postgres").code == 0
+    server = start(tmp_path, *(f"--database={url}" for url in shard_urls))
+    try:
+        assert [server.call("/bump", {"key": key})["result"] for key in "abca"] == [1, 1, 1, 2]
+    finally:
+        assert server.stop() == 0
 
 
 @pytest.mark.parametrize(
