@@ -215,8 +215,9 @@ def main() -> int:
     minutes = float(sys.argv[1]) if len(sys.argv) > 1 else 4
     seed = int(sys.argv[2]) if len(sys.argv) > 2 else time.time_ns() % 10**6
     folder = Path(tempfile.mkdtemp(prefix="soma-processes-"))
-    began, tally, wrong = time.monotonic(), Tally(), list[str]()
+    tally, wrong = Tally(), list[str]()
     with group(random.Random(seed), folder) as made:
+        began = time.monotonic()
         while not wrong and time.monotonic() < began + 60 * minutes:
             wrong = one_round(made, tally, folder / "histories")
             faults = ", ".join(f"{count} {name}" for name, count in sorted(made.befell.items()))
