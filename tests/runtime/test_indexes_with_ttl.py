@@ -195,6 +195,28 @@ def test_replacing_an_unindexed_expired_row_indexes_the_new_one(
         assert ROW in app.call("Shop", "of", ("c5",))
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+def test_rows_that_reappear_when_the_clock_is_set_back_are_indexed(
+    tmp_path: Path, restarts: bool
+) -> None:
+    clock = Clock()
+    with started(tmp_path, clock) as app:
+        fill(app, 20)
+        clock.now += 600
+        fill(app, 3)
+        clock.now += 600
+        app.engine.sweep()
+        indexes_of(app).forget()
+        assert len(trees(indexes_of(app))["customer",]) == 3
+        if not restarts:
+            clock.now -= 600
+            assert ROW in app.call("Shop", "of", ("c5",))
+    clock.now -= 600 * restarts
+    with started(tmp_path, clock) as app:
+        assert ROW in app.call("Shop", "of", ("c5",))
+        assert indexes_of(app).table.has(ROW["id"])
+
+
 def test_an_expired_row_is_unindexed_by_its_last_state(tmp_path: Path) -> None:
     clock = Clock()
     with started(tmp_path, clock) as app:

@@ -111,7 +111,7 @@ class StandaloneEngine:
         self._journal: IndexJournal | None = None
         """The journal of the index files."""
         if self.data_dir is not None and self.disk.has_files:
-            self._journal = IndexJournal(self.data_dir, self.commits, self._ahead)
+            self._journal = IndexJournal(self.data_dir, self.commits, self._ahead, clock)
 
     @property
     def database_path(self) -> Path | None:

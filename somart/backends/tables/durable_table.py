@@ -290,6 +290,8 @@ class StoredTable(Table):
         if self._disk is None or self.strong:
             super().expire(now)
             return
+        if self._disk.behind and now < self._disk.now:
+            self._notify_reset()  # hidden rows reappear, and the indexes may lack them
         for key in self._disk.take_expired(now, max(0, limits.ENDED_AT_ONCE - len(self.dead))):
             self._write(self._disk, key, None)
             self.dead.append(key)

@@ -125,6 +125,7 @@ class IndexFile:
         self._writers = [journal.deferred[one] for one in sources if one in journal.deferred]
         self.connection: apsw.Connection
         self._journal = journal
+        self._expires = sources[0].rules.ttl is not None
         self._log_path = self.path.with_name(f"{self.path.name}-log")
         self._log: IndexLog | None = None
         """The redo log. Without it, the file cannot be reused after a crash."""
@@ -173,10 +174,13 @@ class IndexFile:
 
         try:
             self._open("WAL")
-            mark, about, sorts = json.loads(
+            mark, about, sorts, written = json.loads(
                 str(self.connection.execute("SELECT mark FROM about").fetchall()[0][0])
             )
-            if about == json.loads(json.dumps(self._about)) and self._journal.fits(mark):
+            # If the clock was set back, rows that the file omits as expired are visible again.
+            is_current = not self._expires or written <= self._journal.clock()
+            is_same = about == json.loads(json.dumps(self._about))
+            if is_current and is_same and self._journal.fits(mark):
                 self.sorts.update(sorts)
                 self.connection.execute("BEGIN EXCLUSIVE")
                 for changes, fresh in () if mark["ended"] else records(self._log_path):
@@ -296,7 +300,8 @@ class IndexFile:
 
     def _write_metadata(self, ended: bool = False) -> None:
         """Write the metadata that describes the file's contents, and commit."""
-        text = json.dumps([self._journal.mark(ended), self._about, self.sorts])
+        journal = self._journal
+        text = json.dumps([journal.mark(ended), self._about, self.sorts, journal.clock()])
         self.connection.execute("INSERT OR REPLACE INTO about VALUES (0, ?)", (text,))
         self.connection.execute("COMMIT")
 

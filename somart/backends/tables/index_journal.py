@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from os import stat_result
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -71,9 +71,14 @@ class IndexJournal:
     """Coordinates a backend with the index files of its tables."""
 
     def __init__(
-        self, folder: Path, commits: CommitTickets, deferred: Mapping[Table, DeferredRows]
+        self,
+        folder: Path,
+        commits: CommitTickets,
+        deferred: Mapping[Table, DeferredRows],
+        clock: Callable[[], int],
     ) -> None:
         self.folder = folder
+        self.clock = clock
         self.commits = commits
         self.deferred = deferred
         """The writers of the tables that commits do not change directly."""
