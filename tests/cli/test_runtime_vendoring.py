@@ -185,4 +185,4 @@ def test_the_smallest_runtime_explains_why_it_cannot_open_cluster_data(dist, tmp
 def test_the_smallest_runtime_explains_why_it_cannot_join(dist, tmp_path):
     done = run_package(dist, "--data", str(tmp_path / "data"), "--join", "127.0.0.1:1")
     assert done.returncode == 1
-    assert "this program cannot join others: no cell has a `scale` section" in done.stderr
+    assert "this program cannot join a cluster: no cell has a `scale` section" in done.stderr

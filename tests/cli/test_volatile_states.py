@@ -24,7 +24,7 @@ def test_startup_warns_that_a_restart_loses_states(tmp_path, durability):
     again = Server(command, tmp_path, tmp_path / "data")
     state = again.call("/look/X")
     again.stop()
-    line = " warning: the states of 'coupon' are gone at a restart: no slot is [persistent]\n"
+    line = " warning: the states of 'coupon' are lost on restart: no slot is [persistent]\n"
     assert (
         (line in "".join(first.log))
         == (state == {"result": "fresh"})

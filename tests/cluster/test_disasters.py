@@ -59,7 +59,7 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     until(lambda: one.status()["consensus"]["present"] == 1, "n1 misses them")
     until(lambda: set(one.observe_change().values()) == {"alive", "dead"}, "n1 takes them for dead")
     shown = somac(status, **place).stdout.splitlines()[0]
-    assert shown == "1 of 3: writes are refused, a majority is missing"
+    assert shown == "1 of 3: rejecting writes, no quorum"
     saved = somac(f"soma backup {one.bus} -o {one.data.parent / 'outage.json'}")
     assert (saved.returncode, "may lack the latest writes" in saved.stderr) == (0, True)
     asked = somac(asking, **place)

@@ -106,7 +106,7 @@ def test_responses_carry_a_causal_token_and_requests_wait_for_it() -> None:
     assert node.asked == ["mine"]
     node.failure = SomaError("not yet", UNAVAILABLE)
     assert answer(node, path="/add/1/2", soma_token="mine").status == 503
-    node.failure = SomaError("cluster: not a token of this cluster", "ClusterError")
+    node.failure = SomaError("cluster: the token is not valid for this cluster", "ClusterError")
     assert answer(node, path="/add/1/2", soma_token="mine").status == 400
 
 
@@ -137,7 +137,7 @@ def test_the_log_reports_joins_and_node_status() -> None:
     announcer.changed(MemberSuspected("n2"))
     view[0] = (1, "n1")
     announcer.log_cluster_view()
-    assert lines == ["cluster: node 'n2' does not answer"]
+    assert lines == ["warning: cluster: node 'n2' is not responding"]
     announcer.begin()
     member = first_record("n2", "h:2", "h:0", founder=False)
     announcer.changed(SuspicionRefuted("n2"))
@@ -147,7 +147,7 @@ def test_the_log_reports_joins_and_node_status() -> None:
     announcer.changed(MemberReturned(member))
     assert lines[1:] == [
         "cluster: node 'n1' (1 nodes, leader: yes)",
-        "cluster: node 'n2' answers again",
+        "cluster: node 'n2' is responding again",
         "cluster: node 'n2' joined (h:2)",
         "cluster: node 'n1' (2 nodes, leader: yes)",
         "cluster: node 'n2' is back (h:2)",
@@ -171,8 +171,8 @@ def test_the_log_reports_why_a_node_is_not_ready_for_long() -> None:
     ]
     said = {now: line for now, reason in reasons if (line := readiness.look(reason, now))}
     assert said == {
-        9_000: "cluster: this node is not ready: no leader",
-        69_000: "cluster: this node is not ready: catching up",
+        9_000: "warning: cluster: this node is not ready: no leader",
+        69_000: "warning: cluster: this node is not ready: catching up",
         70_000: "cluster: this node is ready again",
     }
 
@@ -180,7 +180,7 @@ def test_the_log_reports_why_a_node_is_not_ready_for_long() -> None:
 def test_clock_skew_is_logged_once_an_hour() -> None:
     stamps = ClockSkewLogger()
     assert not stamps.look(0, 1)
-    assert "others take that in 7200 s" in stamps.look(7_200_000, 2)
+    assert "reject its writes for 7200 s" in stamps.look(7_200_000, 2)
     assert not stamps.look(7_100_000, 100_002)
     assert stamps.look(3_600_000, 2 + HOUR_MS)
 

@@ -80,7 +80,7 @@ def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
         assert running.lines[:7] == [
-            "soma serve v0.2.0",
+            "soma serve v0.3.0",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "
             "_secret, ws]",
@@ -280,16 +280,16 @@ def test_a_program_without_handlers_is_an_error(capsys: pytest.CaptureFixture[st
         (["-p", "65536"], "is not a port"),
         (["-p", "x"], "is not a port"),
         (["--nope"], "unrecognized arguments"),
-        (["--join", "a"], "'a' is no address: HOST:PORT"),
-        (["--join", "a:0"], "'a:0' is no address: HOST:PORT"),
+        (["--join", "a"], "'a' is not a valid address: expected HOST:PORT"),
+        (["--join", "a:0"], "'a:0' is not a valid address: expected HOST:PORT"),
         (["-p", "8080", "--join", "localhost:8082"], "a node cannot join itself"),
         (["--cluster-secret-file", "no/such"], "cannot read 'no/such'"),
         (["--tls-cert", "f"], "needs all of --tls-cert, --tls-key and --tls-ca"),
         (["--merge", "--discard-local"], "not allowed with"),
-        (["--merge"], "--merge is for a node that joins others: add --join HOST:PORT"),
-        (["--discard-local"], "--discard-local is for a node that joins others: add --join"),
-        (["--dead-after", "0"], "'0' is not a number of seconds above 0"),
-        (["--dead-after", "inf"], "'inf' is not a number of seconds above 0"),
+        (["--merge"], "--merge applies only when joining a cluster: add --join HOST:PORT"),
+        (["--discard-local"], "--discard-local applies only when joining a cluster: add --join"),
+        (["--dead-after", "0"], "'0' is not a positive number of seconds"),
+        (["--dead-after", "inf"], "'inf' is not a positive number of seconds"),
         (["--node-id", "a b"], "'a b' is no node id"),
         (
             ["--node-id", ".."],

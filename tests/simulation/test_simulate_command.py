@@ -94,16 +94,16 @@ def test_a_violation_is_minimized(tmp_path: Path, capsys: pytest.CaptureFixture[
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (["--faults", "flood"], "unknown fault 'flood'; there are partition, oneway"),
+        (["--faults", "flood"], "unknown fault 'flood'; expected one of: partition, oneway"),
         (["--only", "x3"], "--only: 'x3' is neither a fault (f3) nor a call (c7, c7-9)"),
-        (["--nodes", "0"], "--nodes is from 1 to 200"),
-        (["--seeds", "0"], "--seeds is the number of runs, 1 or more"),
-        (["--calls", "-5"], "--calls is the number of calls, 0 or more"),
-        (["--minutes", "nan"], "--minutes is more than 0"),
-        (["--minutes", "inf"], "--minutes is more than 0"),
-        (["--only", "c4,c99999"], "--only: there is no call c99999; calls are c0-299"),
+        (["--nodes", "0"], "--nodes must be between 1 and 200"),
+        (["--seeds", "0"], "--seeds must be at least 1"),
+        (["--calls", "-5"], "--calls must not be negative"),
+        (["--minutes", "nan"], "--minutes must be greater than 0"),
+        (["--minutes", "inf"], "--minutes must be greater than 0"),
+        (["--only", "c4,c99999"], "--only: there is no call c99999; valid calls: c0-299"),
         (["--only", "f0", "--faults", "none"], "--only: seed 1 has no fault f0; it has 0"),
-        (["--history", "calls.jsonl", "--seeds", "2"], "--history takes the calls of one run"),
+        (["--history", "calls.jsonl", "--seeds", "2"], "--history records a single run"),
     ],
 )
 def test_usage_errors(words: list[str], message: str, capsys: pytest.CaptureFixture[str]) -> None:
