@@ -14,7 +14,7 @@ from ..http.auth.credentials import Credentials, credentials_of
 from ..http.auth.secrets import MissingSecret
 from ..http.idempotency import IdempotencyStore
 from ..http.log_format import WARNING
-from ..node.lifespan import LOG
+from ..node.lifespan import LOG, log_line
 from ..node.options import limits_of
 from ..txn.program import served_cell
 
@@ -76,7 +76,7 @@ class SiteBuilder:
     async def _credentials(self) -> Credentials:
         try:
             if isinstance(self._storage, StandaloneEngine):
-                return credentials_of(self._spec, self._storage.data_dir, log=_HostLog().line)
+                return credentials_of(self._spec, self._storage.data_dir, log=log_line)
             return await self._storage.credentials()
         except MissingSecret as error:
             raise SomaError(str(error)) from error

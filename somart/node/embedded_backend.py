@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import trio
@@ -55,6 +56,11 @@ Listen = Callable[[int, str], Awaitable[Listeners]]
 """Listens on a port of a host. Raises StartupError."""
 
 
+def open_data_directory(data: str | Path, cache: int) -> StandaloneEngine:
+    """Return the engine of a standalone node. `soma build --backend postgres` omits this."""
+    return StandaloneEngine(data, cache=cache)
+
+
 class EmbeddedBackend:
     """See `NodeBackend`."""
 
@@ -83,7 +89,7 @@ class EmbeddedBackend:
         member = self._member = self._join()
         self.store: Store
         if member is None:
-            self.store = self._engine = StandaloneEngine(options.data, cache=options.cache)
+            self.store = self._engine = open_data_directory(options.data, options.cache)
         else:
             self.store, self._engine, log.node = member.engine, member.engine.local, member.id
         self._engine.tell = log.line

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import redirect_stdout, suppress
+from contextlib import redirect_stdout
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,28 +13,22 @@ import trio
 
 from ..backends.sqlite.disk_health import is_disk_full
 from ..base import limits
-from ..base.build_certificate import mismatch
 from ..base.gc_tuning import tuned_gc
 from ..base.standard_streams import replace_closed_streams
 from ..base.system import allow_open_files
 from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
 from ..executor.app import App
-from ..http.access_log import LogFile, ServerLog, printable
+from ..http.access_log import LogFile, ServerLog
 from ..http.application import Site, SiteOptions, served_cell
 from ..http.auth.secrets import MissingSecret
 from ..http.server import HttpServer
-from ..jobs.dispatcher import JobDispatcher
-from ..jobs.maintenance import sweep
-from ..jobs.migration_runner import run_migrations
-from ..jobs.timers import run_timers
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
 from ..schema.check import SchemaMismatch
 from ..schema.startup import check_schema
 from ..storage.interface import Store
-from ..validation.handler_signature import start_hook
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
 from .fresh_start import set_aside
@@ -42,6 +36,7 @@ from .listeners import listen, websocket_port
 from .options import MAX_PORT, ServeOptions, make_parser, options_of
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
+from .startup import BackgroundWork, check_certificate, create_app
 from .startup_banner import banner, display_host
 
 if TYPE_CHECKING:
@@ -90,19 +85,17 @@ def main(
 
 def _matches_certificate(spec: ProgramSpec, options: ServeOptions, unverified: bool) -> bool:
     """Return whether a built package may start, and log any mismatch with its certificate."""
-    folder = spec.folder
-    wrong = f"package '{spec.package}' is not loaded" if folder is None else mismatch(folder)
-    if wrong is None:
-        return True
     log = _log_of(options)
     if log is None:
         return False
-    if unverified:
-        log.line(f"warning: {wrong}; its proofs may not hold")
-    else:
-        log.line(f"error: {wrong}; run `soma build` again, or start with --unverified")
-    log.close()
-    return unverified
+    try:
+        check_certificate(spec, unverified, "start with --unverified", log.line)
+    except SomaError as error:
+        log.line(f"error: {error}")
+        return False
+    finally:
+        log.close()
+    return True
 
 
 def serve_program(spec: ProgramSpec, options: ServeOptions, worker: Worker | None = None) -> int:
@@ -233,7 +226,6 @@ class ServerNode:
             with await self._open_app(self._backend.store, stopper) as app:
                 app.calls.ports.add(self.http_port)
                 self._options.jobs.apply(app)
-                app.enable_time_slicing()
                 await self._serve(app, http_listeners, stopper)
             if self._fenced is not None:
                 raise self._fenced
@@ -249,7 +241,7 @@ class ServerNode:
         told = False
         while True:
             try:
-                return (self._spec.app_class or App)(self._spec, engine)
+                return create_app(self._spec, engine)
             except SomaError as error:
                 if not is_disk_full(error):
                     raise
@@ -279,24 +271,16 @@ class ServerNode:
             async with trio.open_nursery() as servers:
                 async with trio.open_nursery() as clients:  # the backend must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
-                    stop_calls = stop_sockets = _noop_stop
+                    work, stop_sockets = BackgroundWork(app, self._log.line, clients), _noop_stop
                     if await backend.start(site, servers) and await self._fits(
                         app, serving, stopper
                     ):
-                        migrating = await self._start_migrations(app, clients, stopper)
-                        if self._worker is not None:
-                            site.exposed_metrics = self._worker.metrics.combined
-                            serving.start_soon(self._worker.run, site.metrics)
-                            serving.start_soon(app.job_switch.follow, app)
-                        await self._initialise(app)
-                        for address in self._spec.manifest.peers.values():
-                            app.links.keep(address)
+                        await self._start_work(work, site, serving, stopper)
                         stop_sockets = await self._start_sockets(site, clients, socket_listeners)
-                        stop_calls = self._start_jobs(app, clients)
-                        await self._open(app, site, stopper)
-                        migrating.cancel()
+                        site.open()
+                        await stopper.wait(1)
                     self._log.line("stopping")
-                    stop_calls()
+                    work.stop()
                     site.stop()
                     server.stop()
                     stop_sockets()
@@ -318,11 +302,11 @@ class ServerNode:
             return True
         return False
 
-    async def _start_migrations(
-        self, app: App, nursery: trio.Nursery, stopper: ShutdownController
-    ) -> trio.CancelScope:
-        """Start the migrations. The node stops with an error once a newer version fences it."""
-        scope = trio.CancelScope()
+    async def _start_work(
+        self, work: BackgroundWork, site: Site, nursery: trio.Nursery, stopper: ShutdownController
+    ) -> None:
+        """Start the program. The node stops with an error once a newer version fences it."""
+        app, backend, grace = site.app, self._backend, self._options.limits.grace_seconds
 
         def on_fenced(error: SomaError) -> None:
             self._fenced = error
@@ -337,37 +321,13 @@ class ServerNode:
             members: Any = self._backend.status_source().status()["members"]
             return self._options.database is None and len(members) == 1
 
-        async def run(task_status: trio.TaskStatus[None]) -> None:
-            with scope:
-                await run_migrations(
-                    app, self._log.line, on_fenced, is_alone, task_status=task_status
-                )
-
-        if app.migrations is not None:
-            await nursery.start(run)
-        return scope
-
-    async def _open(self, app: App, site: Site, stopper: ShutdownController) -> None:
-        """Run timers and accept requests until shutdown is requested."""
-        async with trio.open_nursery() as timers:
-            if app.has_timers:
-                timers.start_soon(run_timers, app, self._log.line, self._backend.gate())
-            else:
-                timers.start_soon(sweep, app)
-            site.open()
-            await stopper.wait(1)
-            timers.cancel_scope.cancel()
-
-    def _start_jobs(self, app: App, nursery: trio.Nursery) -> Callable[[], None]:
-        """Start the job dispatcher if the program has jobs, and return a function to stop it."""
-        if not app.outboxes:
-            return _noop_stop
-        job_owner = self._backend.job_ownership()
-        calls = JobDispatcher(
-            app, self._log.line, self._options.limits.grace_seconds, job_owner=job_owner
-        )
-        nursery.start_soon(calls.run)
-        return calls.stop
+        await work.start(grace, backend.gate(), on_fenced, backend.job_ownership(), is_alone)
+        if self._worker is not None:
+            site.exposed_metrics = self._worker.metrics.combined
+            nursery.start_soon(self._worker.run, site.metrics)
+            nursery.start_soon(app.job_switch.follow, app)
+        for address in self._spec.manifest.peers.values():
+            app.links.keep(address)
 
     async def _site(self, app: App) -> Site:
         options = SiteOptions(
@@ -383,20 +343,6 @@ class ServerNode:
     async def _end_now(self, stopper: ShutdownController, scope: trio.CancelScope) -> None:
         await stopper.wait(2)
         scope.cancel()
-
-    async def _initialise(self, app: App) -> None:
-        """Call `on init()`, or else `on start()`. An error is logged and startup continues."""
-        with suppress(SomaError):  # skip the startup event if the disk is full
-            await app.run(app.top_level[0], False, app.news.begin)
-        name = start_hook(self._cell.soma_handlers)
-        if name is None:
-            return
-        try:
-            await app.invoke(self._cell.soma_name, name, [])
-        except SomaError as error:
-            self._log.line(f"init: {name} failed: {printable(str(error))}")
-        else:
-            self._log.line(f"init: {name} executed")
 
     # --- listening -------------------------------------------------------------------------------
 
@@ -426,7 +372,7 @@ class ServerNode:
     ) -> Callable[[], None]:
         """Start the WebSocket server, if any, and return a function to stop it."""
         if not listeners:
-            return lambda: None
+            return _noop_stop
         from ..http.websocket import SocketServer
 
         server = SocketServer(site, self._options.limits)

@@ -1,0 +1,108 @@
+"""The start-up sequence that servers, ASGI applications and `open_app` share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..base.build_certificate import mismatch
+from ..base.log_escaping import printable
+from ..errors import SomaError
+from ..executor.app import App
+from ..jobs.dispatcher import JobDispatcher, JobOwnership
+from ..jobs.maintenance import sweep
+from ..jobs.migration_runner import run_migrations
+from ..jobs.timers import TimerGate, run_timers
+from ..txn.program import served_cell
+from ..validation.handler_signature import start_hook
+
+if TYPE_CHECKING:
+    from ..storage.interface import Store
+    from ..txn.program import ProgramSpec
+
+Log = Callable[[str], None]
+
+
+def check_certificate(spec: ProgramSpec, unverified: bool, override: str, log: Log) -> None:
+    """Raise SomaError if a built package has changed. `override` says how to be `unverified`."""
+    folder = spec.folder
+    problem = f"package '{spec.package}' is not loaded" if folder is None else mismatch(folder)
+    if problem is not None and not unverified:
+        raise SomaError(f"{problem}; run `soma build` again, or {override}")
+    if problem is not None:
+        log(f"warning: {problem}; its proofs may not hold")
+
+
+def create_app(spec: ProgramSpec, store: Store) -> App:
+    """Open a program on a store, for use in an event loop. Raises SomaError."""
+    app: App = (spec.app_class or App)(spec, store)
+    app.enable_time_slicing()
+    return app
+
+
+class BackgroundWork:
+    """What a program runs besides calls, as tasks of `nursery`. Check the schema first."""
+
+    def __init__(self, app: App, log: Log, nursery: trio.Nursery) -> None:
+        self._app = app
+        self._log = log
+        self._nursery = nursery
+        self._jobs: JobDispatcher | None = None
+        self._scope = trio.CancelScope()
+
+    async def start(
+        self,
+        grace: float,
+        gate: TimerGate | None,
+        on_fenced: Callable[[SomaError], None],
+        job_owner: JobOwnership | None = None,
+        is_alone: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """Start the migrations, run the start hook, and then start the jobs and timers."""
+        app, log = self._app, self._log
+        tasks: trio.Nursery = await self._nursery.start(self._run_until_stopped)
+        if app.migrations is not None:  # the hook's writes depend on whether older nodes run
+            await tasks.start(run_migrations, app, log, on_fenced, is_alone)
+        with suppress(SomaError):  # skip the startup event if the disk is full
+            await app.run(app.top_level[0], False, app.news.begin)
+        await self._run_start_hook()
+        if app.outboxes:
+            self._jobs = JobDispatcher(app, log, grace, job_owner=job_owner)
+            self._nursery.start_soon(self._jobs.run)
+        if app.has_timers:
+            tasks.start_soon(run_timers, app, log, gate)
+        else:
+            tasks.start_soon(sweep, app)
+
+    async def start_passive(self) -> None:
+        """Run the start hook and expire entries, but leave all other work to other processes."""
+        tasks: trio.Nursery = await self._nursery.start(self._run_until_stopped)
+        await self._run_start_hook()
+        tasks.start_soon(sweep, self._app)
+
+    def stop(self) -> None:
+        """Cancel the timers and migrations. Running jobs get the grace period to finish."""
+        self._scope.cancel()
+        if self._jobs is not None:
+            self._jobs.stop()
+
+    async def _run_until_stopped(self, task_status: trio.TaskStatus[trio.Nursery]) -> None:
+        with self._scope:
+            async with trio.open_nursery() as tasks:
+                task_status.started(tasks)
+                await trio.sleep_forever()
+
+    async def _run_start_hook(self) -> None:
+        """Call `on init()`, or else `on start()`. An error is logged and startup continues."""
+        cell = served_cell(self._app.spec)
+        if cell is None or (name := start_hook(cell.soma_handlers)) is None:
+            return
+        try:
+            await self._app.invoke(cell.soma_name, name, [])
+        except SomaError as error:
+            self._log(f"error: init: {name} failed: {printable(str(error))}")
+        else:
+            self._log(f"init: {name} executed")
