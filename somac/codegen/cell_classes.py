@@ -22,7 +22,7 @@ from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
 from ..resolve.rule_reads import enforced_rules, rule_reads
-from ..resolve.scale_settings import scale_of, shards_of
+from ..resolve.scale_settings import is_shared, scale_of, shards_of
 from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
 from .code_writer import CodeLine, CodeWriter, Method
@@ -172,6 +172,7 @@ class CellClass(NamedTuple):
     has_streams: bool
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
+    shareable: bool
     runtime: list[RuntimeEntry] | None
     migrations: list[Migration] | None
     slots: list[Slot]
@@ -247,6 +248,7 @@ class CellLowering:
             has_streams=any(stream_calls(self._routines.resolution, cell)),
             loops=self._loops,
             scale=self._scale(),
+            shareable=is_shared(self._routines.program, self._cell),
             runtime=self._runtime_entries(),
             migrations=migrations_of(self._routines, cell),
             slots=list(self._slots()),
@@ -304,7 +306,7 @@ class CellLowering:
             if last[slot.name] is slot:
                 implied = [(name,) for name in self._routines.implied(slot)]
                 program, shared = self._routines.program, self._routines.shares(self._cell, slot)
-                enforced = can_enforce_unique(self._cell, shared)
+                enforced = scale_of(self._cell) is None or can_enforce_unique(self._cell, shared)
                 unique = unique_fields(program, slot) if enforced else ()
                 yield Slot(
                     slot.span,
@@ -343,7 +345,7 @@ class CellLowering:
                     machine.initial,
                     transitions,
                     [*map(_property, machine.properties)],
-                    shared=bool(sections(self._cell, n.Scale)),
+                    shared=is_shared(self._routines.program, self._cell),
                     table=self._former(machine),
                     renamed={one.name: stored_name(one) for one in machine.renamed},
                 )

@@ -13,13 +13,14 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Effect
-from ..frontend.program import Program, sections
+from ..frontend.program import Program
 from ..frontend.slot_operations import WRITES
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.effects import call_effects
 from ..resolve.jobs import is_unique
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
+from ..resolve.scale_settings import is_shared
 from .routines import Routine, Routines
 
 
@@ -146,11 +147,13 @@ class EffectAnalysis:
         """
         if isinstance(node, n.Cancel) or is_unique(node):
             return self.has_scale()
-        return bool(sections(routine.cell, n.Scale))
+        return is_shared(self.routines.program, routine.cell)
 
     def has_scale(self) -> bool:
-        """Return whether any cell of the program has a `scale` section."""
-        return any(sections(cell, n.Scale) for cell in self.routines.program.all_cells)
+        """Return whether any cell of the program has `scale`, or is shared as if it had."""
+        return any(
+            is_shared(self.routines.program, cell) for cell in self.routines.program.all_cells
+        )
 
     def _slot(self, routine: Routine, node: n.Field | n.Method) -> RoutineEffect:
         found = self.routines.slot(routine, node.target)
@@ -212,7 +215,7 @@ class EffectAnalysis:
             return reached._replace(writes=True)
         if effects & Effect.STATE:
             owner = self.routines.resolution.machine_cell(routine.cell)
-            waits = reached.waits or (owner is not None and bool(sections(owner, n.Scale)))
+            waits = reached.waits or (owner is not None and is_shared(self.routines.program, owner))
         elif effects & (Effect.READ_JOBS | Effect.NEXT_ID):  # these may ask a database server
             waits = self.has_scale()
         else:

@@ -106,6 +106,7 @@ CELL_ATTRIBUTES = frozenset(
         "soma_path",
         "soma_runtime",
         "soma_scale",
+        "soma_shareable",
         "soma_slots",
         "soma_timers",
         "soma_invariants",

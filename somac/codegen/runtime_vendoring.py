@@ -96,7 +96,7 @@ FEATURES = (
         ),
     ),
     Feature(
-        markers=("ScaleSpec",),
+        markers=("ScaleSpec", "soma_shareable"),
         backends=("postgres",),
         boundary={
             "node.database_backend": ("DatabaseBackend",),
@@ -110,7 +110,7 @@ FEATURES = (
         ),
     ),
     Feature(
-        markers=("ScaleSpec", "EtcdSpec", "SharedSlot"),
+        markers=("ScaleSpec", "EtcdSpec", "SharedSlot", "soma_shareable"),
         boundary={"txn.async_slot": ("SharedSlot",)},
         error="this package has no shared slots because no cell has a `scale` section",
     ),

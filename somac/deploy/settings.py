@@ -16,7 +16,7 @@ from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
 from ..manifest import Manifest
-from ..resolve.scale_settings import is_replicated, scale_of
+from ..resolve.scale_settings import is_shared, is_shared_slot, scale_of
 
 GRACE_SECONDS = 30
 """The time that in-flight requests get to finish, unless `[serve] grace` is set."""
@@ -150,7 +150,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
 
 def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
     """Return the settings for stateless nodes. Raises ValueError if the program needs a disk."""
-    if all(scale_of(cell) is None for cell in program.all_cells):
+    if not any(is_shared(program, cell) for cell in program.all_cells):
         raise ValueError(
             "only cells with a `scale` section store their memory in PostgreSQL: "
             "add `scale { replicas: 2 }` to a cell"
@@ -159,7 +159,7 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
     for cell in program.all_cells:
         for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
             names = {*(p.name for p in slot.properties), *implied_properties(slot, properties)}
-            if is_replicated(cell, names):
+            if is_shared_slot(program, cell, names):
                 encrypted |= "encrypted" in names
             elif "persistent" in names:
                 remedy = "remove `local`" if "local" in names else "give its cell `scale`"

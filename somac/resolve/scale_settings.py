@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from ..frontend import nodes as n
-from ..frontend.program import sections
+from ..frontend.program import LIVE_KINDS, Program, sections
 
 REFERENCE = "reference"
 """The property of a slot that every database of a sharded deployment holds whole."""
 SINGLE_SHARD = "single_shard"
 """The annotation of a handler that `check` must prove to stay on one shard."""
+_PER_PROCESS = frozenset({"ephemeral", "local"})
 
 
 def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:
@@ -56,4 +57,22 @@ def consistency_of(cell: n.Cell) -> str | None:
 
 def is_replicated(cell: n.Cell, properties: Collection[str]) -> bool:
     """Return whether a slot is replicated. `properties` must include the implied ones."""
-    return scale_of(cell) is not None and not {"ephemeral", "local"}.intersection(properties)
+    return scale_of(cell) is not None and _PER_PROCESS.isdisjoint(properties)
+
+
+def is_shared(program: Program, cell: n.Cell) -> bool:
+    """Return whether all nodes on PostgreSQL share a cell's machines, jobs, timers and ids.
+
+    Since edition 2028 that needs no `scale`. A cell opts out by marking all its slots `local`.
+    """
+    if scale_of(cell) is not None:
+        return True
+    if not program.since("2028") or cell.kind not in LIVE_KINDS:
+        return False
+    slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
+    return not slots or any("local" not in {p.name for p in slot.properties} for slot in slots)
+
+
+def is_shared_slot(program: Program, cell: n.Cell, properties: Collection[str]) -> bool:
+    """Return whether PostgreSQL stores a slot. `properties` must include the implied ones."""
+    return is_shared(program, cell) and _PER_PROCESS.isdisjoint(properties)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..model.migration_spec import MIGRATIONS
+from ..model.program_spec import ScaleSpec
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.job_outbox import ATTEMPTS, OUTBOX
 from ..txn.job_status import STATUSES
@@ -16,7 +17,6 @@ from ..txn.sessions import REVOCATIONS, revokes_sessions
 from .history.history_rows import HISTORY
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ScaleSpec
     from ..txn.cell import Cell
     from ..txn.program import ProgramSpec
 
@@ -83,12 +83,18 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
     return frozenset({*found, ANSWERS, ATTEMPTS, COMMITS, SCHEMA, *everywhere})
 
 
+def database_scale(cell: type[Cell] | Cell) -> ScaleSpec | None:
+    """Return the settings with which PostgreSQL holds a cell, or None if each process has one."""
+    return cell.soma_scale or (ScaleSpec() if cell.soma_shareable else None)
+
+
 def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
     """Return the tables that PostgreSQL holds: all that any consistency level replicates."""
-    found = {ANSWERS, ATTEMPTS, REVOCATIONS, SCHEMA, ADDED_FIELDS, *counters_of(spec)}
+    found = {ANSWERS, ATTEMPTS, REVOCATIONS, SCHEMA, ADDED_FIELDS}
     for cell in spec.all_cells:
-        if cell.soma_scale is not None:
-            found.update(_placements_of(cell, replace(cell.soma_scale, consistency=STRONG)))
+        if (scale := database_scale(cell)) is not None:
+            found.update(cell_counters(cell))
+            found.update(_placements_of(cell, replace(scale, consistency=STRONG)))
             found.add(due_table(cell.soma_path))
     return frozenset(found)
 
@@ -97,8 +103,8 @@ def distribution_of(spec: ProgramSpec) -> dict[str, str]:
     """Return the kinds of the tables that are not only in the first of several databases."""
     found: dict[str, str] = {}
     for cell in spec.all_cells:
-        if cell.soma_scale is not None:
-            found.update(_distribution_of(cell, cell.soma_scale))
+        if (scale := database_scale(cell)) is not None:
+            found.update(_distribution_of(cell, scale))
     if SHARDED not in found.values():
         return {}
     return {**found, ATTEMPTS: SHARDED, REVOCATIONS: REFERENCE, ADDED_FIELDS: REFERENCE}
@@ -168,5 +174,9 @@ def _copies(scale: ScaleSpec) -> int | None:
 def counters_of(spec: ProgramSpec) -> list[str]:
     """Return the tables of the cluster-wide `next_id` counters: those of cells with `scale`."""
     scaled = [cell for cell in spec.all_cells if cell.soma_scale is not None]
-    paths = (path for cell in scaled for path in (cell.soma_path, *cell.soma_counters))
-    return [f"{path}.#next_id" for path in dict.fromkeys(paths)]
+    return list(dict.fromkeys(name for cell in scaled for name in cell_counters(cell)))
+
+
+def cell_counters(cell: type[Cell]) -> list[str]:
+    """Return the tables of the `next_id` counters that a cell's handlers use."""
+    return [f"{path}.#next_id" for path in (cell.soma_path, *cell.soma_counters)]

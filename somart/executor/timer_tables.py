@@ -20,9 +20,8 @@ def create_timer_tables(app: OperatedHost, cell: Cell) -> None:
 
 def timer_tables(app: OperatedHost, cell: Cell) -> dict[str, SlotRules]:
     """Return the names and rules of the tables that a cell's timers need."""
-    scale = type(cell).soma_scale
     # The store decides whether a cell's tables are strong: on PostgreSQL they all are.
-    strong = scale is not None and app.engine.fences and app.operator_actions.tables[cell].strong
+    strong = app.engine.fences and app.operator_actions.tables[cell].strong
     # A run holds values of the cell's slots. etcd rejects encrypted tables, but allows local slots.
     slots = (slot for slot in cell.soma_slots.values() if slot.shared or not strong)
     encrypted = any(rules_of(slot.props).encrypted for slot in slots)

@@ -1,6 +1,6 @@
 """Decides which timers a node on PostgreSQL runs.
 
-The holder of the lease runs those of all cells with `scale`, and the other nodes read nothing for
+The holder of the lease runs those of all shared cells, and the other nodes read nothing for
 them. Each node runs those of the other cells, whose memory is its own.
 """
 
@@ -10,6 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..backends.placement import database_scale
 from .leader_schedule import decide_every
 from .timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 
@@ -27,11 +28,11 @@ class LeasePolicy:
         self._clock = clock
 
     async def wait_for_turn(self, cell: Cell) -> None:
-        if cell.soma_scale is not None:
+        if database_scale(cell) is not None:
             await self._leadership.wait_until_leader()
 
     def judge(self, timer: Timer, hints: Reader) -> TimerDecision:
-        if timer.cell.soma_scale is None:
+        if database_scale(timer.cell) is None:
             return RUN
         lease = self._leadership.held
         if lease is None:
@@ -50,4 +51,4 @@ class LeasePolicy:
         """Do nothing, because the block's own transaction has recorded its run."""
 
     def resumes(self, cell: Cell, node: str) -> bool:
-        return cell.soma_scale is None or self._leadership.held is not None
+        return database_scale(cell) is None or self._leadership.held is not None

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from ..backends.placement import cell_counters, database_scale
 from ..errors import SomaError
 from ..model.slot_properties import rules_of
 
@@ -41,11 +42,48 @@ def local_slots(spec: ProgramSpec) -> list[str]:
     return [f"{cell.soma_path}.{name}" for cell, name, is_local in slots if is_local]
 
 
+def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[str]:
+    """Name what each process has for itself although it does not say `local`.
+
+    `shared` has the names of the tables in the database.
+    """
+    sources = spec.source_map.sources.values()
+    may_draw_ids = not sources or any("next_id" in source for source in sources)
+    for cell in _cells(spec):
+        slots = (slot for slot in cell.soma_slots.values() if slot.table not in shared)
+        own = [f"slot '{one.name}'" for one in slots if "local" not in {p.name for p in one.props}]
+        fixes = ["add `local` to a slot if that is intended"] if own else []
+        if database_scale(cell) is None:
+            own += [f"timer `{timer.title}`" for timer in cell.soma_timers]
+            own += [f"state machine '{name}'" for name in cell.soma_machines]
+            own += ["job queue"] * cell.soma_stores + ["progress streams"] * cell.soma_streams
+            if may_draw_ids and any(name not in shared for name in cell_counters(cell)):
+                own.append("next_id() counter")
+            fixes.insert(0, f"add `{_SCALE}` to share the cell")
+        if own:
+            yield (
+                f"warning: cell {cell.soma_path}: each node and worker has its own "
+                f"{', '.join(own)}; {', or '.join(fixes)}"
+            )
+
+
+def _local_migrations(cell: type[Cell]) -> Iterator[str]:
+    """Yield a problem for each local slot in a migration, which runs once for all nodes."""
+    steps = [step for migration in cell.soma_migrations or () for step in migration.conversions]
+    for name, is_local in _persistent_slots(cell):
+        if is_local and any(name in (step.source, step.target) for step in steps):
+            yield (
+                f"a migration would convert the local slot '{cell.soma_path}.{name}' on one node "
+                "only: move the slot to a cell whose slots are all `local`"
+            )
+
+
 def _problems(spec: ProgramSpec) -> Iterator[str]:
     # State machines and jobs are durable if any slot of the program is.
     durable = any(any(_persistent_slots(cell)) for cell in spec.all_cells)
     for cell in _cells(spec):
-        if cell.soma_scale is not None:
+        if database_scale(cell) is not None:
+            yield from _local_migrations(cell)
             continue
         fix = f"add `{_SCALE}` to cell {cell.soma_path}"
         if slots := [name for name, is_local in _persistent_slots(cell) if not is_local]:

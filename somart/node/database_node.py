@@ -25,7 +25,7 @@ from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..jobs.lease_policy import LeasePolicy
 from ..protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..protocols.wire.messages import EVAL, PURGE_STEPS, Command, Done, Status
-from .database_checks import check_program, local_slots, require_driver
+from .database_checks import check_program, local_slots, per_process_warnings, require_driver
 from .eval_command import evaluate_command
 from .purge import run_purge
 
@@ -121,6 +121,8 @@ class DatabaseNode:
         app.node = leadership.me.name
         self.store.node.loops = leadership.loops = app.loops
         app.loops.is_partial_outage = self.store.has_failed_shard
+        for warning in per_process_warnings(self._spec, self.store.tables):
+            self._log(warning)
         await self.store.local.load()
         if is_member:
             await leadership.beat(self._report())

@@ -167,7 +167,7 @@ def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
         "--database",
         action="append",
         metavar="URL",
-        help="store the memory of cells with `scale` in PostgreSQL; repeat it to spread the slots "
+        help="store the program's shared memory in PostgreSQL; repeat it to spread the slots "
         f"in `shard` over several databases (default ${VARIABLE})",
     )
     add(

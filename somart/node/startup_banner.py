@@ -71,7 +71,9 @@ def _describe_jobs(log: ServerLog, app: App) -> None:
     if switch.role != ALL:
         log.record(INFO, f"role: {switch.role}")
     if switch.role == WEB:
-        for cell in (cell for cell in app.outboxes if cell.soma_scale is None):
+        for cell in (
+            cell for cell, jobs in app.outboxes.items() if not (cell.soma_scale or jobs.remote)
+        ):
             text = f"no node runs the jobs that '{cell.soma_path}' enqueues here: it has no `scale`"
             log.record(WARNING, text)
     elif switch.paused:

@@ -89,6 +89,10 @@ class Judge:
         before, after = (one.tables[difference.table].counters for one in (old, self._schema))
         cells = [self._app.cells.get(path) for path in (*before, *after)]
         is_own = all(
-            cell and cell.soma_scale is None and self._app.is_persistent(cell) for cell in cells
+            cell
+            and cell.soma_scale is None
+            and self._app.is_persistent(cell)
+            and not self._app.counters[cell.soma_path].remote
+            for cell in cells
         )
         return [(new, path) for new in after for path in before if is_own and len(after) == 1]

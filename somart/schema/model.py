@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
+from ..backends.placement import database_scale
 from ..model.program_spec import IN_VALUES
 from ..model.slot_properties import rules_of
 from ..model.stored_types import StoredTypes
@@ -127,7 +128,7 @@ def _scales(cells: list[type[Cell]]) -> Iterator[tuple[str, Scale]]:
 
 def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tuple[str, Table]]:
     path, sources = cell.soma_path, spec.storage.id_sources
-    owner, kept = (path, cell.soma_name), has_disk or cell.soma_scale is not None
+    owner, kept = (path, cell.soma_name), has_disk or database_scale(cell) is not None
     for slot in cell.soma_slots.values():
         rules = rules_of(slot.props)
         table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent or slot.shared)

@@ -199,6 +199,8 @@ class Cell:
     """The path under which the cell is stored, which a rename with `[was]` does not change."""
     soma_kind: ClassVar[str] = "cell"
     soma_scale: ClassVar[ScaleSpec | None] = None
+    soma_shareable: ClassVar[bool] = False
+    """Whether the nodes on PostgreSQL share the cell although it has no `scale`."""
     soma_awaits: ClassVar[tuple[str, ...]] = ()
     soma_stores: ClassVar[bool] = False
     soma_counters: ClassVar[tuple[str, ...]] = ()

@@ -26,9 +26,9 @@ from ...resolve.name_resolution import FoundSlot
 from ...resolve.rule_reads import Read, enforced_rules, rule_reads
 from ...resolve.scale_settings import (
     REFERENCE,
-    is_replicated,
+    is_shared,
+    is_shared_slot,
     reference_conflict,
-    scale_of,
     shards_of,
 )
 from ...resolve.unique_fields import unique_fields
@@ -263,7 +263,7 @@ class _Analysis:
             yield from self._whole_slot(one.slot, one.name)
         elif isinstance(node, n.Later):
             yield from self._job(body.cell, terms, node)
-        elif isinstance(node, n.Each) and scale_of(body.cell) is not None:
+        elif isinstance(node, n.Each) and is_shared(self.program, body.cell):
             yield VARYING if shards_of(body.cell) else FIRST, "because it runs in steps"
         else:
             yield from self._builtin(body.cell, terms, one.effects, one.args)
@@ -286,7 +286,7 @@ class _Analysis:
             storage = self._storage((read.cell, read.member))
         else:
             shared = "sharded" if shards_of(read.cell) else "first"
-            storage = "local" if scale_of(read.cell) is None else shared
+            storage = "local" if not is_shared(self.program, read.cell) else shared
         shard = key if read.rows == "key" else VARYING
         return {"sharded": shard, "first": FIRST, "reference": ANY}.get(storage)
 
@@ -294,7 +294,9 @@ class _Analysis:
         """Return where a slot's rows are: "local", "first", "reference" or "sharded"."""
         cell, slot = found
         written = [prop.name for prop in slot.properties]
-        if not is_replicated(cell, (*written, *implied_properties(slot, self.properties))):
+        if not is_shared_slot(
+            self.program, cell, (*written, *implied_properties(slot, self.properties))
+        ):
             return "local"
         if slot.name in shards_of(cell):
             return "first" if "evict" in written else "sharded"
@@ -350,12 +352,12 @@ class _Analysis:
         self, cell: n.Cell, terms: BodyTerms, effects: Effect, args: tuple[n.Expr, ...]
     ) -> Places:
         owner = self.resolution.machine_cell(cell)
-        if effects & Effect.STATE and args and owner is not None and scale_of(owner) is not None:
+        if effects & Effect.STATE and args and owner is not None and is_shared(self.program, owner):
             yield terms.term(args[0]) if shards_of(owner) else FIRST, ""
             limits = (p.name for m in sections(owner, n.Machine) for p in m.properties)
             if effects & Effect.TRANSITION and shards_of(owner) and "max_instances" in limits:
                 yield EVERY, "to check `max_instances`"
-        elif effects & Effect.STREAM and scale_of(cell) is not None:
+        elif effects & Effect.STREAM and is_shared(self.program, cell):
             yield FIRST, ""
         elif effects & Effect.READ_JOBS:
             yield from self._job_status()
@@ -367,7 +369,7 @@ class _Analysis:
     def _job(self, cell: n.Cell, terms: BodyTerms, node: n.Later) -> Places:
         if isinstance(node, n.Cancel):
             for job in self.jobs:
-                if scale_of(job.caller.cell) is not None:
+                if is_shared(self.program, job.caller.cell):
                     yield EVERY if shards_of(job.caller.cell) else FIRST, "to find the jobs"
             return
         if shards_of(cell) and self._has_key(terms, node):
@@ -376,7 +378,7 @@ class _Analysis:
             yield terms.unknown(
                 node, "the job"
             ), "because its first argument is not known to be an Int or a String"
-        elif scale_of(cell) is not None:
+        elif is_shared(self.program, cell):
             yield FIRST, ""
         if is_unique(node):
             yield from self._job_status()
@@ -387,14 +389,14 @@ class _Analysis:
 
     def _job_status(self) -> Places:
         for job in self.jobs:
-            if is_unique(job.node) and scale_of(job.caller.cell) is not None:
+            if is_unique(job.node) and is_shared(self.program, job.caller.cell):
                 yield FIRST, "for the status of unique jobs"
                 if shards_of(job.caller.cell):
                     yield VARYING, "to look up the unique job"
 
     def _on_entry(self, body: Body) -> Iterator[Access]:
         """Yield what the runtime writes in the transaction that runs a timer or a job."""
-        if body.kind != "handler" and scale_of(body.cell) is not None:
+        if body.kind != "handler" and is_shared(self.program, body.cell):
             is_keyed = body.params and shards_of(body.cell)
             place = Term("param", body.params[0], (), 0) if is_keyed else FIRST
             yield Access(place, "the timer", "for its own state", body.root.span)
@@ -406,7 +408,7 @@ class _Analysis:
 
     def _job_row(self, job: JobCall, body: Body) -> Places:
         cell = job.caller.cell
-        if scale_of(cell) is None:
+        if not is_shared(self.program, cell):
             return
         if not shards_of(cell):
             yield FIRST, ""

@@ -14,6 +14,7 @@ from ...base import limits
 from ...txn.call_metrics import HandlerName, to_wall
 
 if TYPE_CHECKING:
+    from ...txn.cell import Cell
     from ..app import App
 
 TROUBLES = "troubles"
@@ -61,11 +62,16 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
     well = {
         f"{name.cell}.{name.handler}": to_wall(tally.last)
         for name, tally in app.call_metrics.handlers.items()
-        if not tally.ill and is_timer(app, name) and type(app.cells[name.cell]).soma_scale
+        if not tally.ill and is_timer(app, name) and _is_shared(app, app.cells[name.cell])
     }
     return NodeReport(
         build, unready, list(_error_stats(app)), well, tuple(app.operator_actions.queues())
     )
+
+
+def _is_shared(app: App, cell: Cell) -> bool:
+    """Return whether a cell's timers move between nodes."""
+    return cell.soma_scale is not None or app.operator_actions.tables[cell].remote
 
 
 def encode_report(report: NodeReport) -> str:

@@ -53,9 +53,12 @@ class CellMigrations:
         self.version = max(self.migrations, default=0)
         self._lacking = last_lacking(self.migrations.values())
         self.slots: dict[str, Slot] = {}
+        is_replicated = cell.soma_scale is not None or any(
+            getattr(cell, decl.attribute).table.remote for decl in cell.soma_slots.values()
+        )
         for name, decl in cell.soma_slots.items():
             bound = getattr(cell, decl.attribute)
-            if bound.rules.persistent and decl.shared == (cell.soma_scale is not None):
+            if bound.rules.persistent and (decl.shared or not is_replicated):
                 self.slots[name] = bound.local if decl.shared else bound
         self.dropped = {
             number: [table for drop in migration.drops for table in self._tables_of(drop)]

@@ -1,0 +1,124 @@
+"""Edition 2028 shares cells without `scale`, and older programs are told what is per process."""
+
+import pytest
+from node_processes import NodeProcess
+from postgres_server import database_name, wait_until
+from sharded_nodes import compiled
+
+from somac.cli import run_command
+from somart.backends.placement import database_tables_of
+from somart.base import limits
+from somart.base.loop_health import LoopHealth
+from somart.node.database_checks import per_process_warnings
+
+SHOP = """
+cell type Order { item: String }
+cell Shop {
+    memory {
+        orders: Map<String, Order> [persistent, unique(item)]
+        ticks: Map<String, Int> [persistent]
+    }
+    state order { initial: placed  placed -> shipped }
+    on place(item: String) {
+        let id = to_string(Front.number())
+        orders.set(id, { item })
+        later _ship(id)
+        id
+    }
+    on _ship(id: String) { transition(id, "shipped") }
+    on states() { orders.keys |> map(id => get_status(id)) }
+    on tick() { ticks.set("n", ticked() + 1) }
+    on ticked() { ticks.get("n") ?? 0 }
+}
+cell Front {
+    memory { recent: Map<String, Int> [ephemeral] }
+    on number() { recent.set("at", now())  next_id() }
+}
+cell Billing { after 10ms { Shop.tick() } }
+cell Cache {
+    memory { pages: Map<String, Int> [ephemeral, local] }
+    every 1h { pages.set("at", now()) }
+}
+"""
+
+
+def project(folder, source):
+    (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (folder / "app.cell").write_text(source)
+    return folder / "app.cell"
+
+
+def warnings(edition):
+    spec = compiled(SHOP.replace("cell Shop {", "cell Shop { scale { replicas: 1 }"), edition)
+    lines = per_process_warnings(spec, database_tables_of(spec))
+    return {line.split()[2][:-1]: line.partition("its own ")[2].partition(";")[0] for line in lines}
+
+
+@pytest.mark.slow
+def test_the_warning_names_timers_ids_and_slots():
+    cache = "timer `every 3600000ms`, next_id() counter"
+    assert warnings("2027") == {
+        "Front": "slot 'recent', next_id() counter",
+        "Billing": "timer `after 10ms`, next_id() counter",
+        "Cache": cache,
+    }
+    assert warnings("2028") == {"Front": "slot 'recent'", "Cache": cache}
+
+
+@pytest.mark.slow
+def test_a_program_without_scale_is_one_service(tmp_path, shard_urls, monkeypatch):
+    program, (url, restored, _) = project(tmp_path, SHOP), shard_urls
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path / "dist"))
+    assert run_command(["build", "app.cell", "-o", "dist", "--package", "shop"]) == 0
+    with (
+        NodeProcess(tmp_path, "a", url, program=program) as a,
+        NodeProcess(tmp_path, "b", url, "--workers", "2", command=["-m", "shop"]) as b,
+    ):
+        nodes = [a.ready(), b.ready(), b]
+        assert len({one.call("place", item=str(n)) for n, one in enumerate(nodes)}) == 3
+        assert b.request("POST", "/place", {"item": "0"})[0] == 409
+        wait_until(lambda: a.call("states") == ["shipped"] * 3, "the jobs have run")
+        assert wait_until(lambda: b.call("ticked"), "the timer has run") == 1
+        b.stop()
+    assert run_command(["backup", "--database", url, "-o", "backup"]) == 0
+    assert run_command(["restore", "backup", "--database", restored]) == 0
+    with NodeProcess(tmp_path, "c", restored, command=["-m", "shop"]) as c:
+        c.ready().call("place", item="new")
+        wait_until(lambda: c.call("states") == ["shipped"] * 4, "no order is lost")
+
+
+@pytest.mark.slow
+def test_readiness_reports_failing_timers_and_loops(tmp_path, database_url, postgres_server):
+    source = """cell A {
+        memory { m: Map<String, Int> [persistent] }
+        on read() { m.get("k") ?? 0 }
+        every 100ms { m.set("k", 1 % read()) }
+    }"""
+    program, name = tmp_path / "app.cell", database_name(database_url)
+    program.write_text(source.replace("cell A {", "cell A { scale { replicas: 1 }"))
+    with NodeProcess(tmp_path, "a", database_url, program=program) as a:
+        failing = wait_until(lambda: a.ready().get("/__soma/ready").get("failing"), "it is listed")
+        assert failing == ["timer A.every 100ms"]
+        postgres_server.execute("revoke update on soma.lease from soma", name)
+        reason = wait_until(lambda: a.request("GET", "/__soma/ready")[1].get("reason"), "unready")
+        assert reason == "the heartbeat that timers depend on keeps failing"
+        alerts = [one for one in a.get("/__soma/state")["attention"] if one["kind"] == "loop"]
+        assert "permission denied" in alerts[0]["message"]
+        postgres_server.execute("grant update on soma.lease to soma", name)
+        a.ready()
+
+
+def test_a_loop_is_reported_only_while_it_keeps_failing():
+    now = 0.0
+    loops = LoopHealth(lambda: now)
+    for _ in range(10):
+        loops.failed("the loop", "a burst")
+    assert not loops.unready()
+    now += limits.LOOP_FAILING_SECONDS
+    loops.failed("the loop", "a secret")
+    assert loops.unready() == "the loop keeps failing"
+    loops.is_partial_outage = lambda: True
+    assert (loops.unready(), len(loops.failing())) == ("", 1)
+    now += limits.LOOP_QUIET_SECONDS + 1
+    assert not loops.failing()
