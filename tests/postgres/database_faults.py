@@ -15,11 +15,13 @@ from pathlib import Path
 from faulty_proxy import CUTS, Fault, Proxy, before_response
 from history_load import Load
 from history_operations import wrong_with
-from postgres_server import PASSWORD, database_name, url_of, wait_until
+from index_probe import cluster_mismatches, fill_probes, patient_caller, with_probes
+from postgres_server import PASSWORD, PostgresServer, database_name, url_of, wait_until
 from postgres_setups import ReplicatedServer
 from processes import PACKAGE, Cluster, Node, build
 from strong_faults import PROGRAM, killed, others, stopped
 
+from somac.cli import run_command
 from somart.backends.postgres.url import VARIABLE
 
 CALLS = 40
@@ -54,8 +56,10 @@ def build_histories(folder: Path, sharded: bool = False) -> Path:
     source = PROGRAM.read_text("utf-8").replace("\n    on _step(", RANGE_STEP)
     source = source.replace("memory {", "memory {\nitems: Map<String, Map> [persistent]")
     if sharded:
-        source = source.replace("scale {", "scale { shard: registers, accounts, lists, items,")
-    return build(source, folder, MANIFEST)
+        source = source.replace(
+            "scale {", "scale { shard: registers, accounts, lists, items, probes,"
+        )
+    return build(with_probes(source), folder, MANIFEST)
 
 
 def start_nodes(cluster: Cluster, *urls: str) -> list[Node]:
@@ -80,6 +84,10 @@ class Deployment:
     nodes: list[Node]
     proxies: dict[str, list[Proxy]]
     rng: random.Random
+
+    @property
+    def all_urls(self) -> list[str]:
+        return [url_of(self.name, *self.database.ports)]
 
     def _pick(self) -> tuple[Node, Proxy]:
         node = self.rng.choice(self.nodes)
@@ -209,6 +217,7 @@ def deployment(package: Path, folder: Path, seed: int) -> Iterator[Deployment]:
         pairs = [[stack.enter_context(Proxy(port)) for port in database.ports] for _ in range(3)]
         urls = [url_of(name, *(proxy.port for proxy in pair)) for pair in pairs]
         nodes = start_nodes(stack.enter_context(Cluster(package, folder)), *urls)
+        fill_probes(patient_caller(nodes[0]))
         proxies = {node.name: pair for node, pair in zip(nodes, pairs, strict=True)}
         yield Deployment(database, name, nodes, proxies, random.Random(seed))
 
@@ -225,9 +234,29 @@ def record(nodes: Sequence[Node], faults: Sequence[Callable[[Load], None]], seed
 
 
 def violations(load: Load, folder: Path) -> list[str]:
-    """Return the anomalies, unexpected responses and faults in the logs of a recorded run."""
+    """Return a recorded run's anomalies, wrong indexes, unexpected responses and logged faults."""
     found = load.verdict(folder / "histories")
     found += [f"response: {one}" for one in load.refused if one[0] not in (409, 503, 504)]
+    found += cluster_mismatches(load.nodes, random.Random(len(load.told)))
     for node in load.nodes:
         found += [f"{node.name} logged {one}" for one in (PASSWORD, "Traceback") if one in node.log]
     return found
+
+
+def mismatches_after_restore(package: Path, folder: Path, urls: Sequence[str]) -> list[str]:
+    """Restore into as many new databases, and compare indexes with scans on two nodes.
+
+    The nodes build the indexes, so they are compared again after a kill and when they are complete.
+    """
+    backup, rng = str(folder / "backup"), random.Random(1)
+    assert run_command(["backup", "--database", " ".join(urls), "-o", backup]) == 0
+    with PostgresServer() as server, Cluster(package, folder / "restored") as cluster:
+        restored = [server.create_database() for _ in urls]
+        assert run_command(["restore", backup, "--database", " ".join(restored)]) == 0
+        first, second = start_nodes(cluster, *[" ".join(restored)] * 2)
+        with killed(first):
+            found = cluster_mismatches([second], rng)
+        building = "select from soma.tables where complete < jsonb_array_length(indexes)"
+        names = [database_name(url) for url in restored]
+        wait_until(lambda: not any(server.execute(building, n) for n in names), "indexes are built")
+        return found + cluster_mismatches([first, second], rng)

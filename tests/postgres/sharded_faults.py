@@ -17,6 +17,7 @@ from pathlib import Path
 from database_faults import CALLS, record, start_nodes
 from faulty_proxy import Link, Proxy
 from history_load import Load
+from index_probe import fill_probes, patient_caller
 from postgres_server import PostgresServer, database_name, url_of, wait_until
 from processes import Cluster, Node
 from strong_faults import killed, others
@@ -42,6 +43,10 @@ class ShardedDeployment:
     proxies: dict[str, list[Proxy]]
     rng: random.Random
     added: str = ""
+
+    @property
+    def all_urls(self) -> list[str]:
+        return [*self.urls, *filter(None, [self.added])]
 
     def record(self, faults: Sequence[Callable[[ShardedDeployment, Load], None]]) -> Load:
         """Return the calls of a run with these faults, once no transaction is left in doubt."""
@@ -171,5 +176,6 @@ def sharded_deployment(package: Path, folder: Path, seed: int) -> Iterator[Shard
         name = database_name(urls[0])
         proxied = [" ".join(url_of(name, proxy.port) for proxy in row) for row in rows]
         nodes = start_nodes(stack.enter_context(Cluster(package, folder)), *proxied)
+        fill_probes(patient_caller(nodes[0]))
         proxies = {node.name: row for node, row in zip(nodes, rows, strict=True)}
         yield ShardedDeployment(servers, urls, nodes, proxies, random.Random(seed))

@@ -9,10 +9,12 @@ from database_faults import (
     Deployment,
     build_histories,
     deployment,
+    mismatches_after_restore,
     record,
     start_nodes,
     violations,
 )
+from index_probe import fill_probes, patient_caller
 from postgres_server import PostgresServer, database_name, url_of
 from postgres_setups import pgbouncer, require_tls
 from processes import Cluster
@@ -30,6 +32,7 @@ def test_faults_cause_no_anomaly_but_a_planted_bug_does(package, tmp_path):
     quick = [one for one in FAULTS if one not in (Deployment.pause_node, Deployment.silence_node)]
     with deployment(package, tmp_path, seed=1) as deployed:
         assert not violations(deployed.record(quick), tmp_path)
+        assert not mismatches_after_restore(package, tmp_path, deployed.all_urls)
         assert PLANTED_BUGS["ranges are not validated"].find(deployed)
 
 
@@ -42,8 +45,9 @@ def test_pgbouncer_tls_and_another_default_isolation(package, tmp_path):
         with pgbouncer(server) as port:
             pooled = url_of(database_name(url), port)
             nodes = start_nodes(cluster, pooled, pooled, url + tls)
+            fill_probes(patient_caller(nodes[0]))
             load = record(nodes, [lambda _: server.restart()])
-    assert not violations(load, tmp_path)
+            assert not violations(load, tmp_path)
 
 
 @pytest.mark.soak
@@ -54,3 +58,4 @@ def test_faults_on_three_servers_cause_no_anomaly_and_leave_nothing_prepared(tmp
         for first in range(0, len(SHARDED_FAULTS), 4):
             faults = SHARDED_FAULTS[first : first + 4]
             assert not violations(deployed.record(faults), tmp_path), faults
+        assert not mismatches_after_restore(package, tmp_path, deployed.all_urls)

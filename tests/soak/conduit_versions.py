@@ -33,6 +33,18 @@ _ADDITIONS = """
         let said = comments_of(id) |> map(c => show_comment(who, c))
         { article: found, comments: said, hash: Users.hash_of(who), flag: flag_of(0 - id - 1) }
     }
+    on audit(low: Int) [GET "/audit/{low}"] {
+        let ids = range(low, low + 50)
+        let all_comments = comments.values |> map(row => [row.article, row.id])
+        let all_articles = articles.values |> map(row => [row.id, row.slug])
+        let some = all_articles |> filter(pair => contains(ids, pair[0]))
+        {
+            comments: all_comments |> filter(pair => contains(ids, pair[0])),
+            indexed_comments: ids |> map(id => comments_of(id) |> map(row => [id, row.id])),
+            articles: some,
+            indexed_articles: some |> map(pair => [by_slug(pair[1]).id, pair[1]])
+        }
+    }
     on seed(first: Int, last: Int, people: Int) [POST "/seed", public] {
         for n in range(first, last) {
             let who = "u{n % people}"

@@ -4,6 +4,8 @@ The backends are `single`, `raft` and `postgres`. Each change in `conduit_versio
 node by node, with a SIGKILL in the middle. Clients compare every response with what they have
 written, and at the end every row. After a failure, the nodes' logs remain in a directory, and the
 exit code is 1.
+
+Each node compares indexed queries with scans after every step, every kill and a final restore.
 """
 
 from __future__ import annotations
@@ -263,6 +265,36 @@ class Campaign:
     def crash(self, node: Node) -> None:
         node.kill()
         self.start(node, node.package)
+        self.compare_indexes([node])
+
+    def compare_indexes(self, nodes: Sequence[Node]) -> None:
+        """Compare the indexed queries on the migrated slots with scans, in one transaction."""
+        for node in nodes:
+            low = -self.operator.rng.randrange(1, 2 * self.people)
+            auditor = Client(0, [replace(node, patience=PATIENCE)], self.people)
+            audit = auditor.request("GET", f"/audit/{low}")
+            indexed = sorted(itertools.chain.from_iterable(audit["indexed_comments"]))
+            assert indexed == sorted(audit["comments"]) != [], f"{node.name}: {audit}"
+            assert audit["indexed_articles"] == audit["articles"] != [], f"{node.name}: {audit}"
+
+    def restore(self) -> None:
+        """Replace all data by a backup, and kill a node that may be building its indexes."""
+        backup = self.folder / "backup"
+        soma("backup", *self.address[-2:], "-o", backup)
+        for node in self.nodes:
+            node.kill()
+            node.process = None
+            shutil.rmtree(node.data, ignore_errors=True)
+        if self.server is None:
+            soma("restore", backup, "--data", self.nodes[0].data)
+        else:
+            self.url = self.nodes[0].environment["SOMA_DATABASE_URL"] = (
+                self.server.create_database()
+            )
+            soma("restore", backup, "--database", self.url)
+        for node in self.nodes:
+            self.start(node, node.package)
+        self.crash(self.nodes[0])
 
     def interrupted(self, has_begun: Callable[[], Any], *command: object) -> None:
         """Run an operator's command, kill its node meanwhile, and repeat it if it fails."""
@@ -377,11 +409,14 @@ def run(backend: str, folder: Path, built: dict[str, Path], rows: int) -> None:
             campaign.export,
             campaign.erase,
             campaign.finish,
+            campaign.restore,
         ]
         titles = [title.replace("held", "held and rolled back") for title in built]
         titles += ["fix one row", "export for SQL", "erase a user", "every row and job is right"]
+        titles += ["restore a backup"]
         for title, step in zip(titles, steps, strict=True):
             step()
+            campaign.compare_indexes(nodes)
             campaign.wait(lambda: True, "no response is wrong")
             responses = sum(client.responses for client in campaign.clients)
             retries = sum(client.retries for client in campaign.clients)

@@ -4,6 +4,8 @@ The faults are those of `tests/postgres/database_faults.py`. After every few, al
 every node and the histories are checked. At the end, the checks must find each planted bug. After
 a failure, the histories and the nodes' logs remain in a directory, and the exit code is 1.
 
+Each node also compares indexed queries with scans: after every round, and after a restore.
+
 With `--sharded`, there are three or four servers, and the faults of `sharded_faults.py`.
 """
 
@@ -23,7 +25,14 @@ sys.path += [
     for name in ("cluster", "cluster_unit", "postgres", "simulation")
 ]
 
-from database_faults import FAULTS, PLANTED_BUGS, build_histories, deployment, violations
+from database_faults import (
+    FAULTS,
+    PLANTED_BUGS,
+    build_histories,
+    deployment,
+    mismatches_after_restore,
+    violations,
+)
 from sharded_faults import SHARDED_FAULTS, sharded_deployment
 
 FAULTS_OF_A_ROUND = 4
@@ -47,6 +56,7 @@ def main() -> int:
             injected.update(fault.__name__ for fault in faults)
             seconds = time.monotonic() - began
             print(f"{seconds:.0f} s: {dict(calls)}, faults {dict(injected)}", file=out, flush=True)
+        wrong = wrong or mismatches_after_restore(package, folder, deployed.all_urls)
         for name, bug in () if wrong or sharded else PLANTED_BUGS.items():
             found = bug.find(deployed)
             print(f"planted, {name}: {found[0][:100] if found else None!r}", file=out, flush=True)
