@@ -219,13 +219,18 @@ def _next_look(app: App, recovery: Timer, hints: Reader) -> int | None:
     return limits.TIMER_RETRY_MS if shared or recovery.runs.stored(hints) else None
 
 
-async def run_timers(app: App, log: Log, gate: TimerGate | None = None) -> None:
-    """Run the program's timers and sweep expired entries until cancelled."""
+async def run_timers(
+    app: App, log: Log, gate: TimerGate | None = None, plan: Log | None = None
+) -> None:
+    """Run the program's timers and sweep expired entries until cancelled.
+
+    The startup lines that list the timers go to `plan`, if given, and all others to `log`.
+    """
     import trio
 
     schedule = schedule_of(app, log, gate)
     for timer in schedule.timers:
-        log(f"scheduler: {timer.info.title} [{timer.cell.soma_name}]")
+        (plan or log)(f"scheduler: {timer.info.title} [{timer.cell.soma_name}]")
     await begin(app, schedule, trio.current_time, log)
     changed = trio.Event()
 

@@ -83,7 +83,7 @@ async def app_lifespan(
         if timers and app.outboxes:
             _apply_job_switch(app)
         async with trio.open_nursery() as nursery:
-            work = BackgroundWork(app, log_line, nursery)
+            work = BackgroundWork(app, log_line, LOG.error, nursery)
             if timers:
                 await work.start(limits_of(spec.manifest.serve).grace_seconds, policy, LOG.error)
             else:

@@ -271,7 +271,8 @@ class ServerNode:
             async with trio.open_nursery() as servers:
                 async with trio.open_nursery() as clients:  # the backend must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
-                    work, stop_sockets = BackgroundWork(app, self._log.line, clients), _noop_stop
+                    work = BackgroundWork(app, self._log.line, self._log.line, clients)
+                    stop_sockets = _noop_stop
                     if await backend.start(site, servers) and await self._fits(
                         app, serving, stopper
                     ):

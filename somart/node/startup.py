@@ -44,9 +44,13 @@ def create_app(spec: ProgramSpec, store: Store) -> App:
 
 
 class BackgroundWork:
-    """What a program runs besides calls, as tasks of `nursery`. Check the schema first."""
+    """What a program runs besides calls, as tasks of `nursery`. Check the schema first.
 
-    def __init__(self, app: App, log: Log, nursery: trio.Nursery) -> None:
+    The failures of jobs and timers go to `log_failure`, and all other lines to `log`.
+    """
+
+    def __init__(self, app: App, log: Log, log_failure: Log, nursery: trio.Nursery) -> None:
+        self._log_failure = log_failure
         self._app = app
         self._log = log
         self._nursery = nursery
@@ -67,13 +71,14 @@ class BackgroundWork:
         if app.migrations is not None:  # the hook's writes depend on whether older nodes run
             await tasks.start(run_migrations, app, log, on_fenced, is_alone)
         with suppress(SomaError):  # skip the startup event if the disk is full
-            await app.run(app.top_level[0], False, app.news.begin)
+            for cell in app.top_level[:1]:
+                await app.run(cell, False, app.news.begin)
         await self._run_start_hook()
         if app.outboxes:
-            self._jobs = JobDispatcher(app, log, grace, job_owner=job_owner)
+            self._jobs = JobDispatcher(app, self._log_failure, grace, job_owner=job_owner)
             self._nursery.start_soon(self._jobs.run)
         if app.has_timers:
-            tasks.start_soon(run_timers, app, log, gate)
+            tasks.start_soon(run_timers, app, self._log_failure, gate, log)
         else:
             tasks.start_soon(sweep, app)
 

@@ -6,12 +6,12 @@ import pytest
 from migration_programs import NEW, OLD, errors_of, loaded, spec_of, strong
 from module_printer import print_module
 
+from somac.data.migration_check import compare
 from somac.formatter import format_text
 from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.lsp.outline import outline
-from somac.migration_check import compare
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 
 

@@ -12,6 +12,8 @@ from somart.txn.event_hub import GAP, Event, EventHub
 BIDS = """cell Bank {
     scale { replicas: 2, shard: bids }
     memory { bids: Map<String, Int> [persistent] }
+    on announce(lot: String) { publish(lot, 0) }
+    on quote(lot: String) { publish(lot, bids.get(lot)) }
     on bid(lot: String) {
         let price = (bids.get(lot) ?? 0) + 1
         bids.set(lot, price)
@@ -35,7 +37,7 @@ def test_successive_commits_arrive_in_order_and_resume_on_a_new_node(shard_urls,
             await b.app.events.catch_up()
             with b.app.events.subscribe(resumes=True) as events:
                 for one, lot in zip([a, b] * 15, lots, strict=True):
-                    await one("bid", lot)
+                    await one(("bid", "announce", "quote")[int(lot) % 3], lot)
                 seen = await take(events, 30)
         assert [event.name for event in seen] == lots
         async with node(urls, BIDS) as later:

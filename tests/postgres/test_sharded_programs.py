@@ -11,7 +11,7 @@ from node_processes import NodeProcess
 from shard_programs import SHARDED
 from sharded_nodes import node, run, sql
 
-from somac.check.shard_routing import ALL, NONE, ONE, routings
+from somac.check.storage.shard_routing import ALL, NONE, ONE, routings
 from somac.cli import run_command
 from somac.frontend.load import load_text
 from somart.backends.sharded.reader import ShardedReader

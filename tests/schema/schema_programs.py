@@ -4,7 +4,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import cache
 
-from somac.check.former_names import former_name_errors
+from somac.check.storage.former_names import former_name_errors
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest

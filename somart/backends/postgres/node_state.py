@@ -83,6 +83,13 @@ class NodeState:
         self._outcomes[ticket := next(self._tickets)] = outcome
         return ticket
 
+    def take_outcome(self, ticket: int) -> Outcome:
+        """Return the outcome of any ticket, which can then no longer be waited for."""
+        if ticket < DURABLE:
+            return self._outcomes.pop(ticket)
+        (outcome := Outcome(ticket)).decide()
+        return outcome
+
     def failed_ticket(self, failure: SomaError) -> int:
         (outcome := Outcome()).decide(failure)
         return self.ticket(outcome)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -36,7 +37,7 @@ from .ids import IdBlocks
 from .member import Member, Outcome
 from .node_state import NodeState
 from .table import NEW_RECORDS, PostgresTable
-from .transactions import Transactions
+from .transactions import Transactions, commit_with_events
 from .url import DatabaseUrl
 
 _COUNTER = ".#next_id"
@@ -186,7 +187,8 @@ class PostgresStore(DatabaseStore):
         self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
         self.prefetch = admission.prefetch
         self.hints, self.begin = runs.hints, runs.begin
-        self.commit, self.confirm = runs.commit, runs.confirm
+        self.commit = partial(commit_with_events, runs.commit, self.first)
+        self.confirm = runs.confirm
 
     def _new_table(self, name: str, rules: SlotRules, log: bool) -> TableHandle:
         return self.first.tables.setdefault(name, PostgresTable(name, rules, log))
@@ -240,7 +242,7 @@ class PostgresStore(DatabaseStore):
 
 
 class EventCarrier:
-    """Passes on the events of transactions that have written nothing to the database."""
+    """Passes on the events that no commit has added to the feed, as of `[outside]` handlers."""
 
     def __init__(self, hub: EventHub, committer: Callable[[], Committer]) -> None:
         self._hub = hub

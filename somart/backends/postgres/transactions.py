@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
+from ...errors import UNKNOWN, SomaError
 from ...storage.interface import Busy, Commit
 from ...storage.rows import Key, TableEntry
 from ...storage.table_writes import TableWrites
@@ -149,6 +150,40 @@ def add_node_effects(
     if has_writes and transaction.events:
         member.events = [encode_event(event) for event in transaction.events]
         transaction.events_replicated = True
+
+
+def commit_with_events(
+    commit: Callable[[Commit], int], database: Database, transaction: Commit, /
+) -> int:
+    """Commit, and if no write carries the events, let the ticket also wait for their feed row.
+
+    The caller's next request may go to another node, and its events must not overtake these.
+    """
+    ticket = commit(transaction)
+    if not transaction.events or transaction.events_replicated or database.feed.problem:
+        return ticket
+    committed = database.node.take_outcome(ticket)
+    appended, result = Outcome(committed.local_ticket), Outcome(committed.local_ticket)
+    member = Member({}, (), appended, events=[encode_event(one) for one in transaction.events])
+
+    def append() -> None:
+        if committed.failure is None:
+            database.committer.add(member)
+        else:
+            result.decide(committed.failure)
+
+    def finish() -> None:  # the transaction stands either way, and the hub takes unsent events
+        failure = appended.failure
+        is_unsent = isinstance(failure, SomaError) and failure.kind != UNKNOWN
+        transaction.events_replicated = not is_unsent
+        result.decide()
+
+    appended.when_done(finish)
+    if committed.done:
+        append()
+    else:
+        committed.when_done(append)
+    return database.node.ticket(result)
 
 
 def may_be_torn(node: NodeState, reader: PostgresReader) -> bool:

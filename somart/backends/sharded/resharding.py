@@ -215,7 +215,8 @@ class Resharding:
 
     def _claim_added(self, old: Placement) -> tuple[Placement, Names]:
         """Give identities to the new databases. Return the next placement, and their names."""
-        joined, first, added = replace(old, number=old.number + 1), self.databases.first.url, []
+        joined, first = replace(old, number=old.number + 1), self.databases.first.url
+        added: list[str] = []
         # One that an earlier attempt has announced keeps its name, unless later ones have joined.
         last = max(map(int, old.identities))
         announced = {identity: name for name, identity in old.joining.items() if int(name) > last}

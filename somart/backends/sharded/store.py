@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ from ..postgres.committer import Committer
 from ..postgres.connection import Blocking, Pool
 from ..postgres.store import DatabaseStore
 from ..postgres.table import PostgresTable
+from ..postgres.transactions import commit_with_events
 from ..postgres.url import DatabaseUrl
 from .admission import ShardedAdmission
 from .databases import Databases
@@ -52,7 +54,8 @@ class ShardedStore(DatabaseStore):
         )
         self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
         self.prefetch, self.hints, self.begin = admission.prefetch, admission.hints, admission.begin
-        self.commit, self.confirm = self._runs.commit, self._runs.confirm
+        self.commit = partial(commit_with_events, self._runs.commit, self.first)
+        self.confirm = self._runs.confirm
 
     def _new_table(self, name: str, rules: SlotRules, log: bool) -> TableHandle:
         is_placed = name.endswith(OUTBOX) and name in self._kinds

@@ -114,7 +114,8 @@ def failing_work(app: App) -> list[str]:
         and app.call_metrics.handlers[HandlerName(one.cell, one.handler)].ill
         and (one.timer or f"{one.cell}.{one.handler}" in jobs)
     }
-    return [*(one.loop for one in app.loops.failing()), *sorted(handlers)]
+    shards = ["a shard"] if app.loops.is_partial_outage() else []
+    return [*shards, *(one.loop for one in app.loops.failing()), *sorted(handlers)]
 
 
 def _error_stats(app: App) -> Iterator[ErrorStat]:
