@@ -23,7 +23,10 @@ class NodeProcess:
         self.directory = folder / name
         self.directory.mkdir(exist_ok=True)
         self._log = folder / f"{name}.log"
-        self._place = {"cwd": self.directory, "env": os.environ | {"SOMA_DATABASE_URL": url}}
+        self._place = {
+            "cwd": self.directory,
+            "env": os.environ | ({"SOMA_DATABASE_URL": url} if url else {}),
+        }
         command = command or ["-m", "somac", "serve", str(program)]
         with self._log.open("wb") as log:
             self.process = subprocess.Popen(

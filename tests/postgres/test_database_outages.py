@@ -196,7 +196,8 @@ def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_pat
         response = call(site.node, "add", key + "new")
         assert (response.status, response.body["definite"]) == (503, True), response
         assert "Retry-After" in response.headers
-        assert re.search(OUTAGES[outage], response.body["error"])
+        assert response.body["error"] == "the database is unavailable"
+        wait_until(lambda: re.search(OUTAGES[outage], site.node.log), "the reason is logged")
     assert result(site.node, "add", key) == 2
     assert result(site.other, "add", key) == 3
     assert result(site.other, "count", key + "new") == 0
