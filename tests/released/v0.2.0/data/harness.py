@@ -1,6 +1,19 @@
 """A scratch folder, the `soma` command, nodes, PostgreSQL and HTTP calls for `released.py`."""
-import ctypes, glob, json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, threading, time
-import urllib.error, urllib.request
+import ctypes
+import glob
+import json
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import urllib.error
+import urllib.request
 
 SOMA = os.path.abspath(shutil.which(os.environ.get("SOMA", "soma")) or "soma")
 PYTHON = os.path.join(os.path.dirname(SOMA), "python")

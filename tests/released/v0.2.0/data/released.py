@@ -1,8 +1,28 @@
 """Opens one stage of the data of 0.2.0. With that version, `make` records the data again."""
-import glob, json, os, re, shutil, subprocess, sys
+import glob
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 
-from harness import SOMA, TMP, Unable, call, free_port, main, postgres, serve, soma, spawn, stop, until, write
+from harness import (
+    SOMA,
+    TMP,
+    Unable,
+    call,
+    free_port,
+    main,
+    postgres,
+    serve,
+    soma,
+    spawn,
+    stop,
+    until,
+    write,
+)
 
 HERE, WORK = Path(__file__).resolve().parent, Path(TMP)
 KEY = ["--key-file", "data/one/soma.key"]
