@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from somart.backends.postgres.url import DatabaseUrl
     from somart.backends.sharded.resharding import Resharding
 
-_RESUME = "nothing is lost, and the service keeps working: run the same command again to go on"
+_RESUME = "nothing is lost, and the service keeps working: run the same command again to resume"
 
 
 class _Status:

@@ -251,7 +251,7 @@ def _is_heard(app: App, job: Job) -> bool:
 
 def _report(outbox: OutboxSelection, before: Job, after: Job) -> None:
     if after.is_dead:
-        outbox.log(f"[later] {before.cell}.{before.runs} has failed for good: {after.error}")
+        outbox.log(f"[later] {before.cell}.{before.runs} has failed permanently: {after.error}")
 
 
 def _owner(method: Callable[..., Any]) -> Cell:

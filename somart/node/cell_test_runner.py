@@ -82,7 +82,7 @@ def run_tests(
     wanted = [cell.soma_name for cell in program.tests if _selected(cell, only) is not None]
     if not wanted:
         names = ", ".join(cell.soma_name for cell in program.tests)
-        err.write(f"no test cell has '{only}' in its name: there are {names}\n")
+        err.write(f"no test cell has '{only}' in its name; available: {names}\n")
         return None
     if seed is None:
         seed = secrets.randbelow(SEEDS)

@@ -42,7 +42,7 @@ _NO_MEMBERS = (
     "just start and stop them"
 )
 _STORED_SECRET = (
-    "warning: the secret of sessions is stored in the database, so its backups can forge them: "
+    "warning: the session secret is stored in the database, so its backups can forge them: "
     'set [auth] secret = "env:NAME" in soma.toml'
 )
 

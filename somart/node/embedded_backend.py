@@ -230,7 +230,7 @@ class EmbeddedBackend:
             if needed:
                 raise
             return [], f"bus: off, {error}"
-        limited = "" if unsafe is None else " for this machine only: it has neither secret nor TLS"
+        limited = "" if unsafe is None else " loopback only: no secret or TLS is configured"
         return listeners, f"bus: listening on :{port_of(listeners)}{limited}"
 
     def _make_bus(self, app: App) -> Bus:
@@ -291,7 +291,7 @@ class EmbeddedBackend:
         if wanted.name in PURGE_STEPS:
             return await run_purge(app, wanted, self.answers, self._engine, self._member)
         if self._member is None:
-            return Done("this is not a node of a cluster", True)
+            return Done("this node is not part of a cluster", True)
         from ..cluster.quorum_loss_recovery import RECOVER
 
         if wanted.name == RECOVER:
@@ -313,11 +313,13 @@ class EmbeddedBackend:
             pieces = await recovery_backup(self._spec, member, self._log.line)
             await write_recovery_backup(pieces, self._options.data)
         except (SomaError, OSError) as error:
-            return Done(f"nothing is changed: {error}; repeat this, or restart the node", True)
-        self._log.line(f"warning: cluster: told to go on without {lost}, which are gone for good")
+            return Done(f"nothing was changed: {error}; retry, or restart the node", True)
+        self._log.line(f"warning: cluster: recovering without {lost}, which are permanently lost")
         self._begins_anew = True
         member.stop()
-        return Done(f"'{member.id}' begins anew without {lost}; see /__soma/ready and its log")
+        return Done(
+            f"'{member.id}' is restarting the cluster without {lost}; see /__soma/ready and its log"
+        )
 
 
 def _always_false(_table: str) -> bool:

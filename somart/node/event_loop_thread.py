@@ -100,7 +100,7 @@ class LoopPortal(Generic[T]):
                 "was opened before this process was forked: open it afterwards"
             )
         if threading.current_thread() is self._thread:
-            raise self._unavailable_error("was called by itself, which would wait for ever")
+            raise self._unavailable_error("was called from its own thread, which would deadlock")
         call = _PortalCall(body, args)
         self._calls.add(call)
         try:
@@ -122,7 +122,7 @@ class LoopPortal(Generic[T]):
         return self._unavailable_error("is closed")
 
     def _interrupted_error(self) -> SomaError:
-        why = "was closed before a call had ended: what it wrote may be there"
+        why = "was closed during a call, which may or may not have committed"
         return SomaError(f"app '{self._name}' {why}", UNKNOWN)
 
     def _unavailable_error(self, why: str) -> SomaError:

@@ -38,4 +38,4 @@ def set_aside(folder: Path) -> str:
                 path.rename(target / path.name)
     except OSError as error:
         raise SomaError(f"cannot move the data to '{target}': {error.strerror}") from error
-    return f"--fresh: the stored data is set aside in '{target}'"
+    return f"--fresh: the stored data was moved to '{target}'"

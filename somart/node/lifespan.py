@@ -103,7 +103,7 @@ async def _open_app(
         return
     if spec.manifest.etcd is not None and storage.data_dir is not None:
         raise SomaError(
-            "the memory of this program lies in etcd: start it as a node, and call that"
+            "this program stores its data in etcd: start it as a node and call it over HTTP"
         )
     storage.tell = log_line
     with create_app(spec, storage) as app:

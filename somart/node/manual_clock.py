@@ -56,7 +56,7 @@ class TestClock:
         """
         span = timedelta(days=days, hours=hours, minutes=minutes, seconds=seconds)
         if span < timedelta():
-            raise ValueError("time only goes forward: `set` puts the clock back")
+            raise ValueError("the duration must not be negative: use `set` to move the clock back")
         errors: list[str] = []
         end = self._milliseconds + round(span / timedelta(milliseconds=1))
         self._app.portal.call(self._pass, end, errors)

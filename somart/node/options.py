@@ -73,7 +73,9 @@ def _cache(word: str) -> int:
     size = bytes_of(word)
     if size is None or size < limits.CACHE_LEAST:
         least = f"{limits.CACHE_LEAST >> 20}MiB"
-        raise argparse.ArgumentTypeError(f"'{word}' is no size of at least {least}, like {EXAMPLE}")
+        raise argparse.ArgumentTypeError(
+            f"'{word}' is not a valid size of at least {least}, like {EXAMPLE}"
+        )
     return size
 
 
@@ -114,7 +116,7 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
     add(
         "--fresh",
         action="store_true",
-        help="in development: set the stored data aside in a subdirectory, and start without it",
+        help="in development: move the stored data to a subdirectory, and start without it",
     )
     add("--node-id", metavar="ID", help="the name of this node")
     add("--verbose", action="store_true", help="log the arguments and response of each request")
@@ -299,8 +301,8 @@ def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOption
 def _node_id(parser: argparse.ArgumentParser, given: str | None) -> str | None:
     if given is not None and not NODE_ID.fullmatch(given):
         parser.error(
-            f"'{printable(given)}' is no node id: at most 128 of A-Z a-z 0-9 . _ : - , "
-            "and the first one a letter or a digit"
+            f"'{printable(given)}' is not a valid node id: use at most 128 of A-Z a-z 0-9 . _ : - , "
+            "starting with a letter or a digit"
         )
     return given
 

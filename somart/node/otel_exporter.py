@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 _INTERVAL_MS = 60_000
 _LAST_SECONDS = 5.0
 _SCOPE = "soma"
-_MISSING = "warning: OpenTelemetry is asked for, and its SDK is not installed (the extra `otel`)"
+_MISSING = "warning: OpenTelemetry is configured, but its SDK is not installed (the extra `otel`)"
 _UNITS = {"seconds": "s", "bytes": "By"}
 """By the last word of a metric's name. Others have none: Prometheus takes "1" for a ratio."""
 

@@ -51,7 +51,7 @@ ROOM_SECONDS = 1.0
 
 _START_ERRORS = (StartupError, SomaError, MissingSecret, BusSecurityError)
 
-UNVERIFIED_HELP = "start although the package is not what its certificate says"
+UNVERIFIED_HELP = "start even if the package does not match its certificate"
 
 
 def main(
@@ -246,11 +246,11 @@ class ServerNode:
                 if not is_disk_full(error):
                     raise
                 if not told:
-                    self._log.line(f"waiting until there is room: {error}")
+                    self._log.line(f"waiting for disk space: {error}")
                 told = True
             with trio.move_on_after(ROOM_SECONDS):
                 await stopper.wait(1)
-                raise StartupError("stopped before there was room on the disk")
+                raise StartupError("stopped while waiting for disk space")
 
     async def _serve(
         self, app: App, http_listeners: ServerListeners, stopper: ShutdownController

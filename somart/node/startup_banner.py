@@ -60,7 +60,7 @@ def banner(
         [name for name in volatile_machines(app) if name not in stored] if has_machines else []
     )
     if forgotten := " and ".join(f"'{name}'" for name in volatile):
-        text = f"the states of {forgotten} are gone at a restart: no slot is [persistent]"
+        text = f"the states of {forgotten} are lost on restart: no slot is [persistent]"
         log.record(WARNING, text)
     _describe_jobs(log, app)
     line("---")

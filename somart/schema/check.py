@@ -35,7 +35,7 @@ class SchemaMismatch(SomaError):
     def __init__(self, findings: list[Finding]) -> None:
         lines = "".join(f"\n  {finding}" for finding in findings)
         afresh = "nothing was changed; in development, --fresh sets the stored data aside"
-        super().__init__(f"the stored data does not fit this program:{lines}\n{afresh}")
+        super().__init__(f"the stored data is incompatible with this program:{lines}\n{afresh}")
 
 
 class SchemaCheck:
@@ -149,7 +149,7 @@ class SchemaCheck:
         for text in warnings:
             if text not in self._warned:
                 self._warned.add(text)
-                self._log(f"warning: the stored data does not fit this program: {text}")
+                self._log(f"warning: the stored data is incompatible with this program: {text}")
 
     async def _transact(self, body: Callable[[], T]) -> T:
         found: T = await transact(self._app, self._app.top_level[0], partial(fetched, body))

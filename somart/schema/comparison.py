@@ -60,7 +60,7 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         return
     if not after.kept:
         advice = "keep it [persistent]" if after.kind == SLOT else "keep a [persistent] slot"
-        yield Difference(name, ORPHANS, f"{after} would no longer be kept", advice=advice)
+        yield Difference(name, ORPHANS, f"{after} would no longer be stored", advice=advice)
         return
     if before.kind == SLOT:
         yield from _of_slot(TypeChanges(old.types, new.types), name, before, after)
@@ -110,7 +110,7 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     else:
         advice = "keep it until `forget` has deleted its entities, and `soma purge` their history"
     if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
-        text = f"cell '{before.cell_name}' is gone, and with it {before}"
+        text = f"cell '{before.cell_name}' was removed, along with {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
     elif heir is not None and before.kind != JOBS and any(_likeness(before, heir)[:2]):
         former = stored if home == heir.cell else f"{home}.{stored}"

@@ -50,7 +50,7 @@ class _JobComparison:
     def differences(self) -> Iterator[Difference]:
         now = self._new.handlers.get(self._stored)
         if now is None:
-            text = "its handler is gone, so pending jobs would never run"
+            text = "its handler was removed, so pending jobs would never run"
             yield self._difference(ORPHANS, text, self._renaming())
             return
         yield from self._callbacks(now)
@@ -81,7 +81,7 @@ class _JobComparison:
     def _callbacks(self, now: Signature) -> Iterator[Difference]:
         before, after = callbacks(self._old, self._was), callbacks(self._new, now)
         for suffix in (suffix for suffix in before if suffix not in after):
-            text = f"its callback '{now.name}{suffix}' is gone, so pending jobs would never run"
+            text = f"its callback '{now.name}{suffix}' was removed, so pending jobs would never run"
             yield self._difference(ORPHANS, text)
         if self._was.outside and not now.outside and DONE in before and DONE in after:
             text = f"it is no longer [outside], so '{now.name}{DONE}' would not be called"

@@ -75,7 +75,7 @@ class PendingMigrations:
                 if is_running and self._schema.steps[path].get(number) != steps:
                     raise WrongVersion(
                         f"migration {number} of {path} has begun to change the stored data, so its"
-                        f" steps must stay: {', '.join(steps)}. Put them back, and make other"
+                        f" steps must stay: {', '.join(steps)}. Restore them, and make other"
                         " changes in the next migration",
                         UNAVAILABLE,
                     )

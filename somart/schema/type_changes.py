@@ -150,7 +150,7 @@ class TypeChanges:
                 line = f"{added[0].name} [was {was.stored}]" if len(added) == 1 else ""
                 yield TypeChange(f"variant '{was.name}' of '{old}' is gone", line, ORPHANS)
             elif [one.name for one in was.fields] != [one.name for one in now.fields]:
-                yield TypeChange(f"variant '{now.name}' of '{new}' has other fields now")
+                yield TypeChange(f"variant '{now.name}' of '{new}' has different fields")
             else:
                 row = value if value is EVERY_VALUE else _payload(value)
                 yield from self._fields(was, now, row, declarable=False)

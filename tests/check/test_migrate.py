@@ -117,7 +117,7 @@ BREAKS = [
     ),
     (
         ("accounts: Map<String, Int> [persistent]", "accounts: Map<String, Int> [ephemeral]"),
-        "slot 'accounts' of 'Bank' would no longer be kept",
+        "slot 'accounts' of 'Bank' would no longer be stored",
     ),
     (
         ("running -> failed\n        failed -> queued", "running -> queued"),
@@ -129,7 +129,7 @@ BREAKS = [
     ),
     (
         ("cell Bank", "cell Vault"),
-        "cell 'Bank' is gone, and with it slot 'accounts' of 'Bank'",
+        "cell 'Bank' was removed, along with slot 'accounts' of 'Bank'",
     ),
     (
         ("consistency: eventual", "consistency: strong"),

@@ -171,7 +171,7 @@ def test_cache_size_setting(project: Path, capsys: pytest.CaptureFixture[str]) -
     assert options_of(parser, given, manifest=declared).cache == 64_000_000
     with pytest.raises(SystemExit):
         parser.parse_args(["--cache", "much"])
-    assert "'much' is no size of at least 1MiB, like \"256MiB\"" in capsys.readouterr().err
+    assert "'much' is not a valid size of at least 1MiB, like \"256MiB\"" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("given", ['"much"', '"12 KiB"', '""', "256", '"-5MiB"'])

@@ -45,7 +45,7 @@ def test_two_nodes_share_writes_and_membership(cluster: MakeCluster) -> None:
     assert re.search(r"cluster: node 'n1' \(2 nodes, leader: yes\)", one.log)
     state = one.request("GET", "/__soma/state").body
     assert [member["status"] for member in state["nodes"]] == ["alive", "alive"]
-    assert state["verdict"]["text"] == "Calls are answered. All 2 nodes are up."
+    assert state["verdict"]["text"] == "Serving requests. All 2 nodes are up."
 
     shown = somac("cluster", "status", one.bus)
     assert shown.returncode == 0

@@ -114,7 +114,7 @@ def test_a_member_that_finds_its_disk_full_waits_for_space(
             while True:
                 file.write(b"x" * 4096)
         node.start()
-        until(lambda: "waiting until there is room: storage error" in node.log, "a word of it")
+        until(lambda: "waiting for disk space: storage error" in node.log, "a word of it")
         filler.unlink()
         node.wait_ready()
         assert node.request("POST", "/count/all").body == {"result": 2}

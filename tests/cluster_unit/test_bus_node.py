@@ -150,7 +150,7 @@ def test_the_bus_line_follows_the_banner(tmp_path: Path) -> None:
 def test_without_protection_other_machines_do_not_reach_the_bus(tmp_path: Path) -> None:
     with node(tmp_path, "--host", "0.0.0.0") as exposed:
         line = exposed.process.line("bus: listening")
-        assert line.endswith(" for this machine only: it has neither secret nor TLS")
+        assert line.endswith(" loopback only: no secret or TLS is configured")
 
 
 @pytest.mark.usefixtures("own_network")

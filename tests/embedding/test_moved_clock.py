@@ -95,7 +95,7 @@ def test_jobs_run_when_due(tmp_path: Path) -> None:
         due = int((NOON + timedelta(days=14)).timestamp() * 1000)
         assert app.Invoices.lines() == ["a is open", f"a at {due}"]
         app.Invoices.write("bad")
-        with pytest.raises(SomaError, match=r"Invoices.ask has failed for good: no"):
+        with pytest.raises(SomaError, match=r"Invoices.ask has failed permanently: no"):
             app.clock.move()
 
 

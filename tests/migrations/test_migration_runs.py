@@ -103,7 +103,7 @@ def test_new_data_skips_all_migrations(tmp_path):
         assert stored(app, "users") == {"a": {"name": "ann", "zip": "SW1"}}
 
 
-def test_the_previous_version_can_be_put_back_while_a_migration_is_held(data):
+def test_a_held_migration_allows_a_rollback(data):
     with opened(HELD, data) as app:
         call(app, "register", "new", {"name": "ann", "zip": "7"}, "secret")
         call(app, "put", "u01", {"name": "bob", "zip": "8"})

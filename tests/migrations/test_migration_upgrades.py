@@ -124,7 +124,7 @@ def test_both_versions_serve_until_the_last_old_node_has_stopped():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("delay", one_quick(0.5, 0.2, 0.8))
-def test_a_node_waits_although_another_always_sees_the_answers_first(delay):
+def test_a_node_waits_although_another_always_sees_the_acknowledgements_first(delay):
     async def scenario():
         database = RemoteDatabase(wall_clock)
         old, first, second = (Node(s, database, n) for n, s in enumerate((OLD, NEW, NEW)))

@@ -26,7 +26,7 @@ cell Desk {
 
 @pytest.mark.soak
 @pytest.mark.parametrize("backend", ["raft", "postgres"])
-def test_a_computing_leader_keeps_its_office(tmp_path, backend, request):
+def test_a_computing_leader_keeps_its_lease(tmp_path, backend, request):
     url = request.getfixturevalue("database_url") if backend == "postgres" else ""
     (program := tmp_path / "desk.cell").write_text(PROGRAM)
     with ExitStack() as stack:

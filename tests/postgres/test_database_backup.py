@@ -264,7 +264,7 @@ def embedded(tmp_path_factory):
     return folder
 
 
-def test_a_program_grows_up_and_keeps_local_slots_on_one_node(
+def test_a_move_to_postgres_keeps_local_slots_on_one_node(
     embedded, tmp_path, database_url, capsys, monkeypatch
 ):
     monkeypatch.setenv(VARIABLE, database_url)

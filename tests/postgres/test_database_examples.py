@@ -25,7 +25,7 @@ EXAMPLES = sorted(
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_its_own_tests_pass(name, database_url):
+def test_the_example_tests_pass_on_postgres(name, database_url):
     spec, out = program(ROOT / "examples" / name / "app.cell"), io.StringIO()
 
     async def run():
@@ -44,7 +44,7 @@ def test_its_own_tests_pass(name, database_url):
 
 
 @pytest.mark.parametrize("name", ["appointments", pytest.param("jobs", marks=pytest.mark.soak)])
-def test_its_console_session_prints_the_same(name, database_url, tmp_path):
+def test_the_example_session_prints_the_same_on_postgres(name, database_url, tmp_path):
     """These use jobs, timers and a worker process."""
     page = tmp_path / "README.md"
     text = (ROOT / "examples" / name / "README.md").read_text("utf-8")

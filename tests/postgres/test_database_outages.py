@@ -205,7 +205,7 @@ def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_pat
     assert "Traceback" not in site.node.log + site.other.log
 
 
-def test_a_role_that_cannot_create_the_schema_is_told_what_it_needs(site, package, tmp_path):
+def test_a_missing_schema_privilege_is_named(site, package, tmp_path):
     log = start_up_error(package, tmp_path, url_of("postgres", site.server.port))
     assert "the role needs CREATE on the database" in log
 
@@ -230,7 +230,7 @@ def test_a_failed_read_cannot_be_caught(site, key):
 
 
 @pytest.mark.parametrize("cut", CUTS)
-def test_a_cut_commit_has_a_definite_outcome(site, key, cut):
+def test_an_interrupted_commit_has_a_definite_outcome(site, key, cut):
     assert result(site.node, "add_both", key) == 1
     injected = site.proxy.injected
     site.proxy.once(cut, commit_of(key))

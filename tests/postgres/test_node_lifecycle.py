@@ -236,7 +236,7 @@ def test_local_slots_stay_in_the_data_directory(tmp_path, database_url):
     assert (tmp_path / "a" / ".soma_data" / "soma.db").exists()
 
 
-def test_soma_run_says_that_it_ignores_the_database(tmp_path, metronome, monkeypatch, capfd):
+def test_soma_run_warns_that_it_ignores_the_database(tmp_path, metronome, monkeypatch, capfd):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATABASE_URL", closed_url())
     assert run_command(["run", str(metronome), "count", "ticks"]) == 0

@@ -103,7 +103,7 @@ scalars = st.one_of(
 
 
 @given(st.lists(scalars, min_size=4, max_size=4))
-def test_index_keys_sort_as_their_places_do(values):
+def test_encoded_index_keys_keep_their_order(values):
     places = [index_key(value)[0] for value in values]
     left, right = ([(isinstance(p, str), p) for p in pair] for pair in (places[:2], places[2:]))
     one, other = (b"".join(map(encode_place, pair)) for pair in (places[:2], places[2:]))
@@ -367,7 +367,7 @@ def test_nodes_take_turns_at_a_hot_row(database_url, monkeypatch):
     ],
     ids=["slow writer", "count", "report", "outside"],
 )
-def test_a_stream_of_commits_on_all_nodes_starves_nobody(database_url, call, rival):
+def test_continuous_commits_starve_no_node(database_url, call, rival):
     async def stream(one, first):
         for n in range(first, 10**9, 10):
             await one(*rival(n))

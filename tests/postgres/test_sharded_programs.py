@@ -19,7 +19,7 @@ from somart.backends.sharded.reader import ShardedReader
 pytestmark = pytest.mark.slow
 
 
-def test_handlers_use_the_databases_that_the_compiler_says(shard_urls, monkeypatch):
+def test_handlers_use_the_shards_that_the_compiler_predicts(shard_urls, monkeypatch):
     """Only a single shard is a guarantee, but each other verdict has a witness here too."""
     found = routings(load_text(SHARDED, "shop.cell").program)
     verdicts = {one.name: one.scope for one in found if one.cell == "Shop"}

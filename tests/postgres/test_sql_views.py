@@ -191,7 +191,7 @@ def test_a_state_machine_has_its_states_and_history(start, sql):
     assert sql("select max(at) from shop_flow_history") == sql("select max(since) from shop_flow")
 
 
-def test_a_reader_needs_only_its_views_and_nobody_can_write(start, sql, analyst):
+def test_views_are_read_only_and_need_no_other_privilege(start, sql, analyst):
     start(("put", "a", ORDER), ("move", "a", "paid"))
     sql(f"grant usage on schema soma_views to {analyst.role}")
     sql(f"grant select on shop_orders, shop_flow_history to {analyst.role}")

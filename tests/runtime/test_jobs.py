@@ -332,7 +332,7 @@ def test_an_unhandled_outcome_goes_to_the_dead_letter_queue(provider: Provider) 
 
     shop = run(body)
     assert shop.said == [
-        "[later] Shop.charge_done has failed for good: require failed: Odd: constraint violated"
+        "[later] Shop.charge_done has failed permanently: require failed: Odd: constraint violated"
     ]
 
 

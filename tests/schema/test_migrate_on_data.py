@@ -138,7 +138,7 @@ def test_a_directory_in_use_gives_no_verdict(data, migrate):
     assert "give HOST:PORT" in text
 
 
-def test_a_program_that_keeps_nothing_any_more_is_noticed(data, migrate):
+def test_removing_all_persistent_slots_is_detected(data, migrate):
     volatile = changed(OLD, {" [persistent]": ""})
     assert migrate(data, {" [persistent]": ""})[0] == 1
     with (

@@ -53,7 +53,7 @@ BREAKING = [
     ({"remind": "notify"}, "would never run (1 row)", "`on notify(…) [was remind]`"),
     ({"remind(id: Int)": "remind(id: Int, by: Int)"}, "requires `by`", "make new ones optional"),
     ({"later remind(id) [in 1h]": "id"}, "no longer enqueues jobs (1 row)", "keep a `later`"),
-    ({"Item> [persistent]": "Item>"}, "would no longer be kept (3 rows)", "[persistent]"),
+    ({"Item> [persistent]": "Item>"}, "would no longer be stored (3 rows)", "[persistent]"),
     ({"Map<String, Item>": "List<Item>"}, "is List<Item> now (3 rows)", "another name"),
 ]
 
@@ -81,7 +81,7 @@ def test_a_program_that_would_lose_or_misread_rows_does_not_start(tmp_path, chan
         {"remind(id: Int)": "remind(id: Int, by: Int?)"},
     ],
 )
-def test_a_difference_that_affects_no_row_is_none(tmp_path, changes):
+def test_a_difference_that_affects_no_row_is_ignored(tmp_path, changes):
     fill(tmp_path)
     with started(tmp_path, changed(SHOP, changes)) as app:
         assert app.warnings == []
@@ -122,7 +122,7 @@ def test_the_suggested_lines_move_a_cell_into_an_interior(tmp_path):
         assert app.warnings == []
 
 
-def test_without_an_edition_a_warning_is_repeated_until_it_is_dealt_with(tmp_path):
+def test_without_an_edition_the_warning_repeats_until_resolved(tmp_path):
     fill(tmp_path, edition=None)
     renamed = changed(SHOP, {"items": "goods"})
     for text in (renamed, renamed, renamed.replace("spare", "extra")):
@@ -156,7 +156,7 @@ def test_data_without_a_schema_adopts_that_of_the_first_program(tmp_path):
         pass
 
 
-def test_a_version_that_has_run_before_can_be_put_back(tmp_path):
+def test_a_previous_version_can_be_rolled_back_to(tmp_path):
     fill(tmp_path)
     newer = changed(SHOP, {"size: Size": "size: Size, stock: Int = 1"})
     fill(tmp_path, newer)

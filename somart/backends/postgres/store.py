@@ -204,7 +204,7 @@ class PostgresStore(DatabaseStore):
             if is_sharded(connection):
                 raise SomaError(
                     f"the database {self.url} is one of several over which the memory is sharded, "
-                    "and this program has no `shard`: put it back, or first move all data into "
+                    "and this program has no `shard`: restore it, or first move all data into "
                     "the first database with `soma reshard --drain`"
                 )
             self.first.open_for(connection, self._spec, self._key_file, self.tell)

@@ -91,7 +91,7 @@ def restore_databases(
             return load_backup(connection, header, lines(), key_file, lambda _table, _key: True)
     if "distribution" not in header:
         raise SomaError(
-            "the backup does not say which slots are sharded: restore it into one database, start "
+            "the backup does not record which slots are sharded: restore it into one database, start "
             "a program with `shard` on that, and add the others with `soma reshard`"
         )
     require_distinct(url.all)

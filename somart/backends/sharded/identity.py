@@ -144,7 +144,7 @@ def _identity_within(connection: Blocking, url: DatabaseUrl, placement: Placemen
         return identity
     if _is_used(connection) or read_placement_row(connection) is not None:
         raise SomaError(
-            f"the database {url} has other data, and is no shard of this service: correct the "
+            f"the database {url} has other data, and is not a shard of this service: correct the "
             "URL, or give an empty database"
         )
     return ""  # it was the first URL of a start that failed

@@ -148,7 +148,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
         why = unready or "it is starting"
         here = whole - len(away)
         also = f"; {here} of {whole} nodes are up" if whole > 1 else ""
-        return {"level": BAD, "word": "Down", "text": f"This node does not serve: {why}{also}."}
+        return {"level": BAD, "word": "Down", "text": f"This node is not serving: {why}{also}."}
     if away:
         names = " and ".join(away)
         text = f"{names} cannot be reached; the other {whole - len(away)} of {whole} serve."
@@ -159,12 +159,12 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
     worst = sum(item["level"] == BAD for item in attention)
     if worst:
         things = "thing needs" if worst == 1 else "things need"
-        text = f"Calls are answered, and {worst} {things} attention."
+        text = f"Serving requests; {worst} {things} attention."
         return {"level": WARN, "word": "Degraded", "text": text}
     nodes = f" All {whole} nodes are up." if whole > 1 else ""
     things = "thing is" if len(attention) == 1 else "things are"
     look = f" {len(attention)} {things} worth a look." if attention else ""
-    return {"level": OK, "word": "Works", "text": f"Calls are answered.{nodes}{look}"}
+    return {"level": OK, "word": "Works", "text": f"Serving requests.{nodes}{look}"}
 
 
 # --- state machines -------------------------------------------------------------------------------

@@ -154,7 +154,7 @@ function migration(one) {
   return h("section", { "aria-label": name }, h("h2", null, name),
     one.total ? h("progress", { max: one.total, value: one.rows, "aria-label": one.phase }) : null,
     h("p", null, `${text[0].toUpperCase()}${text.slice(1)}. `,
-      dim(one.rollback ? "The previous version can still be put back." : "Earlier versions can no longer run.")));
+      dim(one.rollback ? "A rollback to the previous version is still possible." : "Earlier versions can no longer run.")));
 }
 
 // Draw a state machine, with its states in columns by distance from the initial state.
