@@ -19,7 +19,7 @@ from ..executor.app import App
 from ..executor.job_switch import JobSwitch
 from ..http.log_format import split_level
 from ..schema.startup import check_schema_once
-from .options import database_of, key_file_of, limits_of
+from .options import database_of, key_file_of, limits_of, warn_of_empty_url
 from .startup import BackgroundWork, check_certificate, create_app
 
 if TYPE_CHECKING:
@@ -52,6 +52,7 @@ def storage_of(
             return StandaloneEngine(cache=cache)
         from .embedded_backend import open_data_directory
 
+        warn_of_empty_url(log_line)
         return open_data_directory(data, cache)
     from .database_node import DatabaseNode, DatabaseSettings
 

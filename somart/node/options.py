@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TypeVar
@@ -235,17 +235,21 @@ def database_of(given: str | Sequence[str] | None) -> DatabaseUrl | None:
     """Return the given databases, or else those in the environment. Raises ValueError."""
     if given is not None:  # an empty string is an error: it is usually an unset shell variable
         return DatabaseUrl.of(given)
-    if VARIABLE not in os.environ:
+    if not os.environ.get(VARIABLE):
         return None
-    if not os.environ[VARIABLE].strip():  # usually a missing secret
-        raise ValueError(
-            f"{VARIABLE} is set but empty: set it to the database's URL, or unset it to store "
-            "data on the local disk"
-        )
     try:
         return DatabaseUrl.of(os.environ[VARIABLE])
     except ValueError as error:
         raise ValueError(f"{VARIABLE}: {error}") from None
+
+
+def warn_of_empty_url(log: Callable[[str], None]) -> None:
+    """Warn before using the local disk. Some scripts intend that, but a secret may be missing."""
+    if os.environ.get(VARIABLE) == "":
+        log(
+            f"warning: {VARIABLE} is set but empty, so data is stored on the local disk and not in "
+            "PostgreSQL: set it to the database's URL, or unset it"
+        )
 
 
 def key_file_of(given: str | os.PathLike[str] | None) -> Path | None:

@@ -33,7 +33,7 @@ from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
 from .fresh_start import set_aside
 from .listeners import listen, websocket_port
-from .options import MAX_PORT, ServeOptions, make_parser, options_of
+from .options import MAX_PORT, ServeOptions, make_parser, options_of, warn_of_empty_url
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
 from .startup import BackgroundWork, check_certificate, create_app
@@ -213,6 +213,7 @@ class ServerNode:
     def _make_backend(self, stopper: ShutdownController) -> NodeBackend:
         spec, options, log = self._spec, self._options, self._log
         if options.database is None:
+            warn_of_empty_url(log.line)
             return EmbeddedBackend(spec, options, log, stopper, self.http_port, self._listen)
         from .database_backend import DatabaseBackend  # lazy, for faster standalone startup
 

@@ -7,14 +7,14 @@ import pytest
 import trio
 from node_processes import NodeProcess
 from postgres_server import PASSWORD, PROGRAMS, PostgresServer, database_name, url_of, wait_until
-from sharded_nodes import BANK, eventually, keys_of, node, resharding, run, sql, until
+from sharded_nodes import BANK, compiled, eventually, keys_of, node, resharding, run, sql, until
 
 from somac.cli import run_command
 from somart import SomaError
 from somart.backends.postgres.connection import connect
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
-from somart.node.options import database_of
+from somart.node.lifespan import storage_of
 
 pytestmark = pytest.mark.slow
 
@@ -257,8 +257,9 @@ def test_an_unknown_parameter_is_named(database_url):
         put(f"{database_url}?sslmode=disable&pgbouncer=true", "")
 
 
-@pytest.mark.parametrize("value", ["", " \n"])
-def test_an_empty_variable_is_an_error(monkeypatch, value):
-    monkeypatch.setenv("SOMA_DATABASE_URL", value)
-    with pytest.raises(ValueError, match="SOMA_DATABASE_URL is set but empty"):
-        database_of(None)
+def test_an_empty_variable_causes_a_warning(monkeypatch, tmp_path, caplog):
+    monkeypatch.setenv("SOMA_DATABASE_URL", "")
+    storage_of(compiled(NOTES), tmp_path)
+    assert "SOMA_DATABASE_URL is set but empty" in caplog.text
+    with NodeProcess(tmp_path, "a", "") as server:
+        server.wait_for_log("warning: SOMA_DATABASE_URL is set but empty")
