@@ -140,7 +140,7 @@ class RunningJob:
             error.conceal()  # the arguments may come from an encrypted slot
         if not error.is_concealed:
             return {"error": str(error)}
-        self.outbox.log(f"warning: [later] {job.cell}.{job.runs} failed: {printable(str(error))}")
+        self.outbox.log(f"[later] warning: {job.cell}.{job.runs} failed: {printable(str(error))}")
         return {"error": str(error), "concealed": True}
 
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:

@@ -111,7 +111,7 @@ class TestClock:
             if calls is not None:
                 await calls.run_due_jobs()
         self._milliseconds = end
-        errors += [line for line in self._complaints if not line.startswith("warning: ")]
+        errors += [line for line in self._complaints if not line.startswith("[later] warning: ")]
         self._complaints.clear()
 
     async def _run_timers(self, schedule: TimerSchedule, errors: list[str]) -> None:

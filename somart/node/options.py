@@ -305,7 +305,7 @@ def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOption
 def _node_id(parser: argparse.ArgumentParser, given: str | None) -> str | None:
     if given is not None and not NODE_ID.fullmatch(given):
         parser.error(
-            f"'{printable(given)}' is not a valid node id: use at most 128 of A-Z a-z 0-9 . _ : - , "
+            f"'{printable(given)}' is not a valid node id: at most 128 of A-Z a-z 0-9 . _ : - , "
             "starting with a letter or a digit"
         )
     return given

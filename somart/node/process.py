@@ -364,7 +364,7 @@ class ServerNode:
         if port is None:
             return []
         if port > MAX_PORT:
-            self._log.line(f"websocket: off, {port} is no port")
+            self._log.line(f"websocket: off, {port} is not a valid port")
             return []
         listeners, self.socket_port = await self._open_port(port, websocket=True)
         return listeners

@@ -97,7 +97,7 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     added = [table for key, table in new.tables.items() if key not in old.tables]
     heirs = [table for table in added if table.kind == before.kind]
     heir = max(heirs, key=partial(_likeness, before), default=None)
-    line, text = "", f"{before} is gone"
+    line, text = "", f"{before} was removed"
     if before.kind == JOBS:
         text = f"cell '{before.cell_name}' no longer enqueues jobs"
         advice = (
@@ -188,7 +188,7 @@ def _of_machine(name: str, before: Table, after: Table) -> Iterator[Difference]:
             added = [one for one in added if one != heir]
             line = "" if heir is None else f"{heir} [was {stored}]"
             advice = f"keep '{state}' with a transition out of it until no entity is left there"
-            text = f"{after}: state '{state}' is gone"
+            text = f"{after}: state '{state}' was removed"
             yield Difference(name, ORPHANS, text, line, advice, partial(_is_in, stored))
     old, new = next(iter(before.states)), next(iter(after.states))
     if old != new and (old in after.states or new in before.states):

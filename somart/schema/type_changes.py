@@ -110,7 +110,9 @@ class TypeChanges:
                 heir = _heir(was, added) if declarable else None
                 line = heir and f"{heir.name}: {heir.type} [was {was.stored}]"
                 added = [one for one in added if one is not heir]
-                yield TypeChange(f"field '{was.name}' of '{old.name}' is gone", line or "", ORPHANS)
+                yield TypeChange(
+                    f"field '{was.name}' of '{old.name}' was removed", line or "", ORPHANS
+                )
         heirs = [_heir(was, added) for was in old.fields if was.stored not in after]
         for now in added:
             value = None if row is EVERY_VALUE else row.get(now.stored)
@@ -148,7 +150,7 @@ class TypeChanges:
             now = next((one for one in after.variants if one.stored == was.stored), None)
             if now is None:
                 line = f"{added[0].name} [was {was.stored}]" if len(added) == 1 else ""
-                yield TypeChange(f"variant '{was.name}' of '{old}' is gone", line, ORPHANS)
+                yield TypeChange(f"variant '{was.name}' of '{old}' was removed", line, ORPHANS)
             elif [one.name for one in was.fields] != [one.name for one in now.fields]:
                 yield TypeChange(f"variant '{now.name}' of '{new}' has different fields")
             else:

@@ -113,7 +113,7 @@ BREAKS = [
     ),
     (
         ("notes: Map<String, Level> [persistent]", ""),
-        "slot 'notes' of 'Jobs' is gone",
+        "slot 'notes' of 'Jobs' was removed",
     ),
     (
         ("accounts: Map<String, Int> [persistent]", "accounts: Map<String, Int> [ephemeral]"),
@@ -121,11 +121,11 @@ BREAKS = [
     ),
     (
         ("running -> failed\n        failed -> queued", "running -> queued"),
-        "machine 'life' of 'Jobs': state 'failed' is gone",
+        "machine 'life' of 'Jobs': state 'failed' was removed",
     ),
     (
         ("state life", "state course"),
-        "machine 'life' of 'Jobs' is gone",
+        "machine 'life' of 'Jobs' was removed",
     ),
     (
         ("cell Bank", "cell Vault"),
@@ -145,7 +145,7 @@ BREAKS = [
     ),
     (
         ("High(Int)", "Top(Int)"),
-        "slot 'notes' of 'Jobs': variant 'High' of 'Level' is gone",
+        "slot 'notes' of 'Jobs': variant 'High' of 'Level' was removed",
     ),
     (
         ("initial: queued", "initial: running"),
@@ -229,7 +229,7 @@ def test_migrate_text_output(tmp_path: Path, capsys: pytest.CaptureFixture[str])
     words = files(tmp_path, ("accounts:", "balances:"))
     assert run_command(words) == 1
     assert capsys.readouterr().out.splitlines() == [
-        "breaks: slot 'accounts' of 'Bank' is gone",
+        "breaks: slot 'accounts' of 'Bank' was removed",
         "  = hint: write `balances: Map<String, Int> […, was accounts]`, "
         "or delete its rows by `migrate N { drop accounts }`",
         "adds: slot 'balances' of 'Bank' is new",

@@ -40,9 +40,9 @@ def findings(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("changes", "weight", "text"),
     [
-        ({"charge": "bill"}, "breaks", "job 'charge' of 'Shop': its handler is gone"),
-        ({"deliver": "post"}, "breaks", "job 'deliver' of 'Shop.Mail': its handler is gone"),
-        ({"charge_done": "charged"}, "breaks", "its callback 'charge_done' is gone"),
+        ({"charge": "bill"}, "breaks", "job 'charge' of 'Shop': its handler was removed"),
+        ({"deliver": "post"}, "breaks", "job 'deliver' of 'Shop.Mail': its handler was removed"),
+        ({"charge_done": "charged"}, "breaks", "its callback 'charge_done' was removed"),
         ({" [outside]": ""}, "breaks", "'charge_done' would not be called"),
         ({", 5": "", ", cents: Int": "", "{ cents }": "{ 1 }"}, "breaks", "no parameter `cents`"),
         ({"5": "5, 1", "cents: Int": "cents: Int, fee: Int"}, "breaks", "requires `fee`"),

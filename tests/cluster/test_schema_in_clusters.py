@@ -42,7 +42,7 @@ def test_a_rename_is_rejected_until_it_is_declared(level, tmp_path, capsys):
         assert last.stop() == 0
         for source in (first.bus, last.data):
             assert run_command(["migrate", str(source), str(renamed.parent / "nodes.cell")]) == 1
-            assert "'bio' of 'User' is gone (1 row)" in capsys.readouterr().out
+            assert "'bio' of 'User' was removed (1 row)" in capsys.readouterr().out
         last.package = renamed
         last.start()
         assert last.process.wait(60) == 1

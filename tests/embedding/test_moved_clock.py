@@ -137,7 +137,7 @@ def test_timer_failures_are_reported_after_all_timers_run() -> None:
 def test_the_clock_requires_a_zone_and_cannot_go_back(offers: TestApp) -> None:
     with pytest.raises(ValueError, match="needs a time zone"):
         offers.clock.set(datetime(2030, 1, 31))
-    with pytest.raises(ValueError, match="only goes forward"):
+    with pytest.raises(ValueError, match="must not be negative"):
         offers.clock.move(seconds=-1)
 
 

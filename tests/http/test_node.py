@@ -290,12 +290,12 @@ def test_a_program_without_handlers_is_an_error(capsys: pytest.CaptureFixture[st
         (["--discard-local"], "--discard-local applies only when joining a cluster: add --join"),
         (["--dead-after", "0"], "'0' is not a positive number of seconds"),
         (["--dead-after", "inf"], "'inf' is not a positive number of seconds"),
-        (["--node-id", "a b"], "'a b' is no node id"),
+        (["--node-id", "a b"], "'a b' is not a valid node id"),
         (
             ["--node-id", ".."],
             "'..' is not a valid node id: use at most 128 of A-Z a-z 0-9 . _ : - , and the first",
         ),
-        (["--node-id", "a\nb"], r"'a\nb' is no node id"),
+        (["--node-id", "a\nb"], r"'a\nb' is not a valid node id"),
         (["--quiet", "--log-requests"], "not allowed with"),
     ],
 )

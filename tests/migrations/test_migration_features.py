@@ -214,7 +214,7 @@ def test_a_second_migration_follows_the_first_without_a_start_in_between(tmp_pat
     with pytest.raises(SomaError, match="still needs migration 1"):
         start("String", "migrate 1 {}")
     assert start("String", first) == "1"
-    with pytest.raises(SomaError, match="does not fit"):
+    with pytest.raises(SomaError, match="is incompatible"):
         start("Bool", "migrate 1 {}")
     assert start("List<String>", first, second) == ["1"]
     assert start("List<String>", "migrate 2 {}") == ["1"]

@@ -228,7 +228,7 @@ def test_a_corrected_migration_must_fit_the_rows_that_are_already_converted(tmp_
         assert "#migration" in stored(app, "users")["new"]
     edited = NEW.replace("zip: String }", "code: String }").replace("zip: to_", "code: to_")
     rows = "2 rows" if steps else "1 row"
-    with pytest.raises(SomaError, match=rf"'zip' of 'User' is gone \({rows}\).*\[was zip\]"):
+    with pytest.raises(SomaError, match=rf"'zip' of 'User' was removed \({rows}\).*\[was zip\]"):
         started(edited, tmp_path, "one", "new")
     fixed = edited.replace("code: String }", "code: String [was zip] }")
     assert started(fixed, tmp_path, "one", "new") == {"name": "ann", "code": "SW1"}

@@ -38,7 +38,9 @@ def opened(text, url):
 def test_renames_are_refused_until_they_are_declared(database_url):
     with opened(OLD, database_url) as old:
         old.People.put("a")
-        with pytest.raises(SomaError, match=r"(?s)'users'.*\(1 row\).*'flagged' is gone \(1 row"):
+        with pytest.raises(
+            SomaError, match=r"(?s)'users'.*\(1 row\).*'flagged' was removed \(1 row"
+        ):
             opened(RENAMED, database_url)
         with opened(DECLARED, database_url) as new:
             new.People.put("b")
@@ -62,7 +64,7 @@ def test_rows_are_counted_in_all_shards(shard_urls):
     with opened(old, url) as app:
         for number in range(12):
             app.People.put(str(number))
-    with pytest.raises(SomaError, match=r"'users' of 'People' is gone \(12 rows\)"):
+    with pytest.raises(SomaError, match=r"'users' of 'People' was removed \(12 rows\)"):
         opened(new, url)
-    with pytest.raises(SomaError, match=r"'bio' of 'User' is gone \(12 rows\)"):
+    with pytest.raises(SomaError, match=r"'bio' of 'User' was removed \(12 rows\)"):
         opened(old.replace("bio", "about"), url)

@@ -118,8 +118,8 @@ def test_a_dry_run_converts_a_copy_and_then_checks_it(data, migrate, tmp_path, a
     [
         ({}, "compatible: the stored data fits"),
         ({"mail": "email"}, "is Map<String, User> now (5 rows)"),
-        ({"users": "members"}, "slot 'users' of 'People' is gone (5 rows)"),
-        ({"flagged": "reported"}, "state 'flagged' is gone (1 row)"),
+        ({"users": "members"}, "slot 'users' of 'People' was removed (5 rows)"),
+        ({"flagged": "reported"}, "state 'flagged' was removed (1 row)"),
         ({"greet": "hail"}, "pending jobs would never run"),
     ],
 )

@@ -39,16 +39,20 @@ def fill(folder, text=SHOP, edition="2027"):
 
 
 BREAKING = [
-    ({"items": "goods"}, "slot 'items' of 'Shop' is gone (3 rows)", "[…, was items]"),
-    ({"cell Shop": "cell Store"}, "cell 'Shop' is gone", "`cell Store [was Shop]`"),
-    ({"title:": "name:"}, "field 'title' of 'Item' is gone (3 rows)", "name: String [was title]"),
+    ({"items": "goods"}, "slot 'items' of 'Shop' was removed (3 rows)", "[…, was items]"),
+    ({"cell Shop": "cell Store"}, "cell 'Shop' was removed", "`cell Store [was Shop]`"),
+    (
+        {"title:": "name:"},
+        "field 'title' of 'Item' was removed (3 rows)",
+        "name: String [was title]",
+    ),
     ({"price: Int": "price: String"}, "Int is String now (3 rows)", "convert items(old: OldItem)"),
     ({"note: String?": "note: String"}, "String? is String now (3 rows)", "migrate N"),
     ({"size: Size": "size: Size, stock: Int"}, "has no default (3 rows)", "`stock: Int = 0`"),
     ({"Item": "Good"}, "type 'Item' is 'Good' now (3 rows)", "`cell type Good [was Item]`"),
-    ({"Large": "Big"}, "variant 'Large' of 'Size' is gone (3 rows)", "`Big [was Large]`"),
-    ({"flagged": "reported"}, "state 'flagged' is gone (1 row)", "`reported [was flagged]`"),
-    ({"state review": "state check"}, "'review' of 'Shop' is gone", "state check [was review]"),
+    ({"Large": "Big"}, "variant 'Large' of 'Size' was removed (3 rows)", "`Big [was Large]`"),
+    ({"flagged": "reported"}, "state 'flagged' was removed (1 row)", "`reported [was flagged]`"),
+    ({"state review": "state check"}, "'review' of 'Shop' was removed", "state check [was review]"),
     ({"{ fresh": "{ new -> fresh  fresh"}, "not in 'new' (2 rows)", "`initial: fresh`"),
     ({"remind": "notify"}, "would never run (1 row)", "`on notify(…) [was remind]`"),
     ({"remind(id: Int)": "remind(id: Int, by: Int)"}, "requires `by`", "make new ones optional"),
@@ -129,7 +133,7 @@ def test_without_an_edition_the_warning_repeats_until_resolved(tmp_path):
         with started(tmp_path, text, None) as app:
             (warning,) = app.warnings
             assert warning.startswith("warning: ")
-            assert "'items' of 'Shop' is gone (3 rows)" in warning
+            assert "'items' of 'Shop' was removed (3 rows)" in warning
     with pytest.raises(SchemaMismatch), started(tmp_path, renamed):
         pass
     with started(tmp_path, renamed.replace("Item> [", "Item> [was items, "), None) as app:
@@ -162,7 +166,7 @@ def test_a_previous_version_can_be_rolled_back_to(tmp_path):
     fill(tmp_path, newer)
     with started(tmp_path, SHOP) as app:
         (warning,) = app.warnings
-        assert "field 'stock' of 'Item' is gone (3 rows)" in warning
+        assert "field 'stock' of 'Item' was removed (3 rows)" in warning
     with started(tmp_path, newer) as app:
         assert app.warnings == []
 

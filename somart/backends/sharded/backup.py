@@ -91,8 +91,8 @@ def restore_databases(
             return load_backup(connection, header, lines(), key_file, lambda _table, _key: True)
     if "distribution" not in header:
         raise SomaError(
-            "the backup does not record which slots are sharded: restore it into one database, start "
-            "a program with `shard` on that, and add the others with `soma reshard`"
+            "the backup does not record which slots are sharded: restore it into one database, "
+            "start a program with `shard` on that, and add the others with `soma reshard`"
         )
     require_distinct(url.all)
     placement = first_placement(new_identity(), url.all, header["distribution"])

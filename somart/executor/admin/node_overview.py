@@ -164,7 +164,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
     nodes = f" All {whole} nodes are up." if whole > 1 else ""
     things = "thing is" if len(attention) == 1 else "things are"
     look = f" {len(attention)} {things} worth a look." if attention else ""
-    return {"level": OK, "word": "Works", "text": f"Serving requests.{nodes}{look}"}
+    return {"level": OK, "word": "Healthy", "text": f"Serving requests.{nodes}{look}"}
 
 
 # --- state machines -------------------------------------------------------------------------------
