@@ -98,7 +98,7 @@ def test_cluster_replicates_but_rejects_postgres(build, tmp_path):
 
 @pytest.mark.parametrize(("edition", "replicas"), [("2027", 2), ("2028", 0)])
 def test_postgres_is_small_and_requires_a_database(
-    build, cell, tmp_path, database_url, edition, replicas
+    build, soma, cell, tmp_path, database_url, edition, replicas
 ):
     cell(f'[package]\nname = "app"\nedition = "{edition}"\n', "soma.toml")
     assert build("postgres", replicas).code == 0
@@ -108,7 +108,7 @@ def test_postgres_is_small_and_requires_a_database(
         server = start(tmp_path, "--database", database_url, "--workers", str(workers))
         try:
             assert server.call("/bump", {"key": "a"}) == {"result": workers}
-            assert server.call("/__soma/cluster")["members"]
+            assert soma("top", server.url.removeprefix("http://")).code == 0
         finally:
             assert server.stop() == 0
     assert "needs a database" in failure(tmp_path, "-m", "app", "-p", "0", "--data", "local")
