@@ -195,6 +195,23 @@ FEATURES = (
         error="this package has no progress streams because its program uses none",
     ),
     Feature(
+        markers=("ws",),
+        boundary={
+            "http.websocket": ("SocketServer",),
+            "asgi.websocket_session": ("AsgiSocketSession",),
+        },
+        error="this package has no WebSocket server because its program has no `on ws`",
+    ),
+    Feature(
+        markers=("std.sse", "_sse", "call_python", "soma_streams", "ws"),
+        boundary={
+            "http.sse": ("EventStream",),
+            "http.event_access": ("AccessCheck", "EventAccess", "EventFilter"),
+            "asgi.stream_relay": ("StreamRelay",),
+        },
+        error="this package has no event streams because its program returns none",
+    ),
+    Feature(
         markers=("http_route",),
         boundary={"http.route_table": ("Endpoint", "RouteMatch", "RouteTable")},
         error="this package has no route table because its program declares no routes",
@@ -240,6 +257,11 @@ FEATURES = (
             "txn.eviction_cursor": ("EvictionCursor",),
         },
         error="this package cannot evict entries because no slot of its program does",
+    ),
+    Feature(
+        markers=("auth",),
+        boundary={"http.auth.api_keys": ("ApiKeyStore", "keys_in_file", "parse_keys")},
+        error="this package has no API keys because its soma.toml configures none",
     ),
     Feature(
         markers=("webhooks",),
@@ -397,6 +419,8 @@ def _identifiers(source: str) -> Iterator[str]:
                 yield name
             case ast.Call(func=ast.Name(id="Prop"), args=[ast.Constant(value=str(name)), *_]):
                 yield name
+            case ast.Constant(value="ws" | "_sse" as name):  # a handler, and a hand-built stream
+                yield str(name)
 
 
 def _library_features(root: Path) -> Iterator[Feature]:

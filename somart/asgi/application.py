@@ -102,6 +102,9 @@ class AsgiApp:
             from .request_handler import AsgiExchange
 
             await AsgiExchange(self._site, portal, scope, send).run(receive)
+        elif scope["type"] == "websocket" and not self._site.has_socket:
+            await receive()  # websocket.connect
+            await send({"type": "websocket.close"})  # the server responds with 403
         elif scope["type"] == "websocket":
             from .websocket_session import AsgiSocketSession
 

@@ -41,7 +41,7 @@ class AsgiSocketSession:
         await receive()  # websocket.connect
         host = header(self._scope, b"host") or ""
         allowed = self._site.origins.allows(header(self._scope, b"origin"), host)
-        if not (allowed and self._site.has_socket):
+        if not allowed:
             await self._close(GOING_AWAY)  # not accepted yet, so the server responds with 403
             return
         if not await self._portal.acall(self._talk.goes_on):

@@ -6,6 +6,7 @@ import json
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from inspect import isawaitable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -168,7 +169,6 @@ class Site:
             for name in c.soma_handlers
         }
         self._contracts = dispatcher.contracts
-        self._events = EventAccess(app.spec.exposure, self._handlers)
         self.disclosure = Disclosure(app.spec, log)
         endpoints = [
             Endpoint(info.route, cell, self._contracts.of(info))
@@ -375,6 +375,10 @@ class Site:
         if response.stream is not None and info.access is not None:
             response.lasts = self._access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
+
+    @cached_property
+    def _events(self) -> EventAccess:
+        return EventAccess(self.app.spec.exposure, self._handlers)
 
     def event_filter(
         self, chooser: tuple[str, str] | None, request: Request, sender: str

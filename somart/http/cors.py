@@ -81,7 +81,7 @@ class CorsPolicy:
         """
         if (request.method in _SAFE and not changes) or not self.is_cross_origin(request):
             return
-        page = request.headers.get(b"origin", b"elsewhere").decode("latin-1")
+        page = request.headers.get(b"origin", b"(unknown)").decode("latin-1")
         if request.method in _SAFE:
             reason = f"origin {page} may not call '{changes}', which has side effects"
         else:

@@ -219,7 +219,7 @@ class EmbeddedBackend:
         cluster, needed = self._options.cluster, self._member is not None
         port = 0 if self._options.port == 0 else self._http_port + BUS_OFFSET
         if port > MAX_PORT:
-            return [], f"bus: off, {port} is no port"
+            return [], f"bus: off, {port} is not a valid port"
         host, secured = self._options.host, cluster.tls is not None
         unsafe = check_bus_security(host, cluster.secret, secured, cluster.insecure)
         if unsafe is not None and needed:

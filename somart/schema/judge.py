@@ -62,7 +62,7 @@ class Judge:
         return verdict
 
     def _is_in(self, difference: Difference, shared: bool | None) -> bool:
-        """Return whether a difference belongs to a record. One that was removed counts as shared."""
+        """Return whether a difference belongs to a record. A removed one counts as shared."""
         tables = self._survey.tables.get(difference.table)
         return shared is None or shared == (tables is None or is_shared(tables[0]))
 

@@ -242,7 +242,7 @@ def test_one_of_several_senders_suffices(shop: Served) -> None:
     [
         ({**ENVIRONMENT, "KEYS": KEYS, "STRIPE": ""}, r"\[webhooks\.stripe\] secret .* STRIPE"),
         ({**ENVIRONMENT, "KEYS": KEYS, "SESSIONS": "short"}, "SESSIONS has 5 bytes"),
-        ({**ENVIRONMENT, "KEYS": f"ann - {CLERK}"}, "line 1: no key"),
+        ({**ENVIRONMENT, "KEYS": f"ann - {CLERK}"}, "line 1: invalid key"),
         ({**ENVIRONMENT}, r"\[auth\] keys .* KEYS"),
     ],
 )

@@ -30,7 +30,7 @@ def test_cross_origin_get_cannot_call_mutating_handlers(
     for target in (*WRITING, "/leave"):
         answer = shop.ask(method, target, headers=headers)
         assert answer.status == 403, target
-        assert "changes something" in answer.json["error"]
+        assert "has side effects" in answer.json["error"]
     assert shop.ask(method, "/count", headers=headers).json == {"result": 0}
 
 
