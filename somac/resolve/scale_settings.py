@@ -11,6 +11,7 @@ REFERENCE = "reference"
 """The property of a slot that every database of a sharded deployment holds whole."""
 SINGLE_SHARD = "single_shard"
 """The annotation of a handler that `check` must prove to stay on one shard."""
+_DURABLE = frozenset({"persistent", "retain", "replicated"})
 _PER_PROCESS = frozenset({"ephemeral", "local"})
 
 
@@ -63,14 +64,18 @@ def is_replicated(cell: n.Cell, properties: Collection[str]) -> bool:
 def is_shared(program: Program, cell: n.Cell) -> bool:
     """Return whether all nodes on PostgreSQL share a cell's machines, jobs, timers and ids.
 
-    Since edition 2028 that needs no `scale`. A cell opts out by marking all its slots `local`.
+    Since edition 2028 that needs no `scale`. A cell opts out by marking all its persistent slots
+    `local`, or all its slots if none is persistent. Its ids and states then stay on the disk that
+    has its rows, as they did in older editions.
     """
     if scale_of(cell) is not None:
         return True
     if not program.since("2028") or cell.kind not in LIVE_KINDS:
         return False
     slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
-    return not slots or any("local" not in {p.name for p in slot.properties} for slot in slots)
+    declared = [{prop.name for prop in slot.properties} for slot in slots]
+    deciding = [names for names in declared if names & _DURABLE] or declared
+    return not slots or any("local" not in names for names in deciding)
 
 
 def is_shared_slot(program: Program, cell: n.Cell, properties: Collection[str]) -> bool:

@@ -95,6 +95,11 @@ class ServerLog:
         for one in text.split("\n"):
             self.record(*split_level(one))
 
+    def error(self, text: str) -> None:
+        """Write each line of `text` as an error."""
+        for one in text.split("\n"):
+            self.record(ERROR, one)
+
     def record(self, level: str, text: str, fields: Fields | None = None) -> None:
         """Write one line, dropping it if the write fails, since the next one may succeed.
 

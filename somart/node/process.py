@@ -272,7 +272,7 @@ class ServerNode:
             async with trio.open_nursery() as servers:
                 async with trio.open_nursery() as clients:  # the backend must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
-                    work = BackgroundWork(app, self._log.line, self._log.line, clients)
+                    work = BackgroundWork(app, self._log.line, self._log.error, clients)
                     stop_sockets = _noop_stop
                     if await backend.start(site, servers) and await self._fits(
                         app, serving, stopper

@@ -13,6 +13,7 @@ from somac.cli import run_command
 from somart import SomaError
 from somart.backends.postgres.connection import connect
 from somart.backends.postgres.url import DatabaseUrl
+from somart.backends.sharded.backup import database_snapshot
 from somart.base import limits
 from somart.node.lifespan import storage_of
 
@@ -177,6 +178,8 @@ def test_a_stale_shard_is_unused_until_it_is_accepted(shard_urls, stale):
             assert any("older than the other shards" in line for line in bank.log)
             with pytest.raises(SomaError, match="--accept-stale"):
                 await resharding(moved).run()
+            with pytest.raises(SomaError, match="--accept-stale"):
+                database_snapshot(DatabaseUrl.of(moved), None).__enter__()
             await resharding(moved).run(accepted=[copy])
             assert await eventually(bank, "total") == [2999 if stale else 3001, 30]
 

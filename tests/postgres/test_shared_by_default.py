@@ -1,14 +1,19 @@
 """Edition 2028 shares cells without `scale`, and older programs are told what is per process."""
 
 import pytest
+import trio
 from node_processes import NodeProcess
 from postgres_server import database_name, wait_until
 from sharded_nodes import compiled
+from trio.testing import MockClock
 
 from somac.cli import run_command
+from somart import App, StandaloneEngine
 from somart.backends.placement import database_tables_of
 from somart.base import limits
 from somart.base.loop_health import LoopHealth
+from somart.errors import CONFLICT, SomaError
+from somart.jobs.transactions import commit
 from somart.node.database_checks import per_process_warnings
 
 SHOP = """
@@ -122,3 +127,25 @@ def test_a_loop_is_reported_only_while_it_keeps_failing():
     assert (loops.unready(), len(loops.failing())) == ("", 1)
     now += limits.LOOP_QUIET_SECONDS + 1
     assert not loops.failing()
+
+
+def test_an_edition_upgrade_leaves_the_ids_of_local_rows_on_their_disk():
+    source = """cell Log {
+        memory { lines: Map<String, Int> [persistent, local]  seen: Map<String, Int> }
+        on add() { lines.set(next_id(), 1) }
+    }"""
+    old, new = (database_tables_of(compiled(source, edition)) for edition in ("2027", "2028"))
+    assert old == new
+    assert "Log.#next_id" in database_tables_of(compiled(source.replace(", local", ""), "2028"))
+
+
+def test_a_job_whose_commit_is_always_rejected_fails():
+    app, runs = App(compiled("cell A { on f() { 1 } }", "2028"), StandaloneEngine(None)), []
+
+    def rejected():
+        runs.append(1)
+        raise SomaError("the data kept changing", CONFLICT)
+
+    with pytest.raises(SomaError, match="kept changing"):
+        trio.run(commit, app, app.top_level[0], rejected, rejected, clock=MockClock(0, 0))
+    assert len(runs) == limits.JOB_COMMIT_ATTEMPTS + 1

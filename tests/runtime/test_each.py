@@ -230,7 +230,7 @@ def test_a_batched_handler_rejects_an_idempotency_key(start: Start) -> None:
     app = start(program(), durable=False)
     answer = ask(app, "/load", {"ids": [1, 2], "size": 1}, key="one")
     assert answer.status == 400
-    assert b"an Idempotency-Key holds for one transaction" in answer.body
+    assert b"an Idempotency-Key covers one transaction" in answer.body
     assert app.call("Shop", "count") == 0
 
 

@@ -28,6 +28,7 @@ from .identity import (
     write_identity,
 )
 from .layout import Layout, Placement
+from .positions import require_current
 
 _PAUSE = "select soma.lock(array[%s | id], array[true]) from soma.tables where name = %s"
 
@@ -61,6 +62,7 @@ def _common_snapshot(
     """Begin a snapshot in each database while the commits of all pause."""
     with ExitStack() as snapshots:
         readers = {name: snapshots.enter_context(connect(url)) for name, url in urls.items()}
+        require_current(readers, urls)  # a restore of the backup would hide the loss
         with ExitStack() as pause:
             pausers = [pause.enter_context(connect(url)) for url in urls.values()]
             for connection in pausers:

@@ -7,11 +7,12 @@ the rows `position NAME` of soma.meta.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from ...errors import SomaError
-from ..postgres.connection import BEGIN, COMMIT, GUARD, Statement
+from ..postgres.connection import BEGIN, COMMIT, GUARD, Blocking, Statement
+from ..postgres.url import DatabaseUrl
 from .participants import Shard
 
 _READ = Statement(
@@ -31,6 +32,18 @@ _STALE = (
     "cross-shard transactions may be half applied; restore all shards from one `soma backup`, or "
     "accept the loss with `soma reshard --accept-stale {name}`"
 )
+
+
+def require_current(connections: Mapping[str, Blocking], urls: Mapping[str, DatabaseUrl]) -> None:
+    """Raise SomaError if a shard is stale. The connections must not hold snapshots."""
+
+    def read(name: str) -> dict[str, int]:
+        return dict(connections[name].execute(_READ.sql.encode()).fetchall())
+
+    copies = [read(name) for name in connections]
+    for name in connections:
+        if read(name).get(name, 0) < max(copy.get(name, 0) for copy in copies):
+            raise SomaError(_STALE.format(url=urls[name], name=name))
 
 
 class Positions:
