@@ -146,8 +146,8 @@ FEATURES = (
     Feature(
         markers=("soma_migrations",),
         boundary={
-            "executor.migrations.coordinator": ("Migrations",),
-            "jobs.migration_runner": ("run_migrations",),
+            "migrations.coordinator": ("Migrations",),
+            "migrations.runner": ("run_migrations",),
             "schema.migrated": ("PendingMigrations",),
         },
         error="this package cannot run migrations because its program has no edition",

@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING, Any
 
 from somart.errors import FAILURES, SomaError, as_soma_error
 from somart.executor.job_binding import missing_for
-from somart.executor.migrations.row_types import RowTypes, as_read
-from somart.jobs.hints import pages
-from somart.jobs.migration_runner import run_pending
+from somart.migrations.row_types import RowTypes, as_read
+from somart.migrations.runner import run_pending
 from somart.model.stored_types import ANY, parse_type
 from somart.schema.check import SchemaCheck
 from somart.schema.judge import Judge
 from somart.schema.model import JOBS, MACHINE, SLOT, Schema, Table, schema_of
 from somart.schema.record import KEY, SchemaRecord, decode_record
 from somart.schema.survey import Survey
+from somart.storage.hints import pages
 from somart.txn.job_outbox import decode_job
 from somart.txn.transaction import CURRENT, drive
 from somart.values import text

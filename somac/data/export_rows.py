@@ -12,8 +12,8 @@ from somart.backends.backup_machines import machine_of, transitions_of
 from somart.backends.placement import SCHEMA
 from somart.backends.sqlite.encryption import SEALED, Cipher, check_key, load_key
 from somart.base import limits
-from somart.executor.migrations.row_types import as_read
-from somart.jobs.migration_steps import PROGRESS
+from somart.migrations.row_types import as_read
+from somart.migrations.steps import PROGRESS
 from somart.model.migration_spec import FENCE, MIGRATIONS
 from somart.model.stored_types import parse_type
 from somart.schema.model import Schema, digest_of, schema_of

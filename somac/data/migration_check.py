@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
-from somart.executor.migrations.cell_migrations import last_lacking
+from somart.migrations.cell_migrations import last_lacking
 from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
 from somart.schema.comparison import REUSES_IDS, Difference, conversion_line, differences, drop_line
 from somart.schema.job_changes import callbacks, positions

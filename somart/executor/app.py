@@ -22,6 +22,7 @@ from ..base import limits
 from ..base.loop_health import LoopHealth
 from ..context.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..errors import SomaError, no_handler
+from ..migrations.coordinator import Migrations
 from ..model.program_spec import HandlerInfo
 from ..model.slot_properties import SlotRules, rules_of
 from ..storage.interface import DURABLE, Conflict, Reader, RunPlan, Store, TableHandle
@@ -39,7 +40,6 @@ from ..values import Value
 from ..values.each_steps import Steps
 from .each_runner import run_batches
 from .job_switch import JobSwitch
-from .migrations.coordinator import Migrations
 from .node_events import NodeEvents
 from .operator_actions import OperatorActions
 from .progress_streams import ProgressStreams

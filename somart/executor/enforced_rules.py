@@ -17,11 +17,11 @@ from ..errors import FAILURES, REQUIRE_FAILED, TYPE, as_soma_error, invalid_valu
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, is_reserved_key
 from ..txn.cell import Cell
+from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, drive, fetched
 from ..values import Value, text
 from ..values.slot_keys import unescaped
 from .app import App
-from .loop_extension import LoopExtension, Stage
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -38,9 +38,9 @@ from ..context.job_context import ATTEMPT
 from ..errors import SomaError
 from ..storage.interface import RunPlan
 from ..txn import preempt
+from ..txn.loop_extension import Execution, LoopExtension, Stage
 from ..txn.transaction import Preempted, Transaction
 from ..values import Value
-from .loop_extension import Execution, LoopExtension, Stage
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell

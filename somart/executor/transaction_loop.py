@@ -29,6 +29,7 @@ from ..storage.interface import (
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, handler_info
 from ..txn.host import Host
+from ..txn.loop_extension import Execution, LoopExtension
 from ..txn.transaction import (
     CURRENT,
     NeedsTask,
@@ -40,7 +41,6 @@ from ..txn.transaction import (
 )
 from ..values import Value
 from .cell_locks import CellLocks
-from .loop_extension import Execution, LoopExtension
 from .reentrant_calls import ReentrantCalls
 from .row_queues import RowQueues, RowTurn
 

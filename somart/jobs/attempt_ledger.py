@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
 from ..base.key_digest import key_digest
+from ..storage.hints import hinted, read_changed
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
 from ..txn.job_outbox import ATTEMPT, RETRY, Job, decode_job, ledger_key
 from ..txn.transaction import CURRENT
-from .hints import hinted, read_changed
 from .outbox_feed import JobRef
 from .rate_window import RateWindow
 

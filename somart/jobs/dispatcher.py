@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 from ..base import limits
 from ..errors import SomaError
 from ..executor.operator_actions import NODE
+from ..storage.hints import Pacer, give_way
 from ..txn.job_outbox import ATTEMPT
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
 from .due_queue import JobQueue
-from .hints import Pacer, give_way
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
 from .ledger_keeper import Duty, LedgerKeeper

@@ -14,11 +14,11 @@ from ..context.call_context import OPERATOR
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
+from ..storage.hints import first_rows, give_way, hinted, pages
 from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_entry, job_id_of
 from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT
 from ..values import text
-from .hints import first_rows, give_way, hinted, pages
 from .outbox_feed import JobRef
 from .transactions import transact
 

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
 from ..executor.job_binding import is_outside
-from ..txn.transaction import CURRENT
+from ..txn.transaction import CURRENT, prefetch
 from .attempt_ledger import AttemptRecord
-from .transactions import commit, prefetch
+from .transactions import commit
 
 if TYPE_CHECKING:
     from ..executor.app import App

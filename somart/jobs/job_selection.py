@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Protocol
 from ..errors import SomaError
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import NODE, QUEUE
+from ..storage.hints import hinted
 from ..txn.job_outbox import Job, decode_job
 from .due_queue import JobSchedule
-from .hints import hinted
 from .job_rows import JobRows, merged
 from .outbox_feed import JobRef
 

@@ -11,12 +11,12 @@ from typing import NamedTuple, Protocol
 
 from ..base import limits
 from ..model.query import EQUAL, QueryCondition
+from ..storage.hints import checkpoint, first_rows, give_way, hinted, read_changed, scan_page
 from ..storage.interface import Query, Store, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import Job
 from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of
 from .due_queue import JobQueue, JobSchedule
-from .hints import checkpoint, first_rows, give_way, hinted, read_changed, scan_page
 from .job_window import JobWindow, Lane, Overflow
 
 

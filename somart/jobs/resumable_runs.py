@@ -22,15 +22,15 @@ from ..context.call_context import CAUSE, timer_scope
 from ..errors import DEPOSED, SomaError
 from ..executor.each_runner import run_batches
 from ..executor.operator_actions import TIMER
-from ..storage.interface import KeyRange
+from ..storage.hints import hinted
+from ..storage.interface import TRANSIENT, KeyRange
 from ..storage.rows import TableEntry
 from ..storage.value_codec import decode, encode
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value, Variant
 from ..values.each_steps import Steps, continuations_of
 from ..values.response_marker import as_data
-from .hints import hinted
-from .transactions import TRANSIENT, resolved, transact, waiting_like
+from .transactions import resolved, transact, waiting_like
 
 if TYPE_CHECKING:
     import trio

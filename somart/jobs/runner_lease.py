@@ -16,8 +16,9 @@ from zlib import crc32
 from ..base import limits
 from ..executor.transaction_loop import lock_free
 from ..txn.job_outbox import ATTEMPT
+from ..txn.transaction import prefetch
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, RunnerRecord
-from .transactions import commit, prefetch
+from .transactions import commit
 
 if TYPE_CHECKING:
     from ..executor.app import App

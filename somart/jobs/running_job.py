@@ -21,17 +21,17 @@ from ..executor.job_binding import arguments_for, find_handler
 from ..model.retry_policy import DEFAULT, FAILED
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, error_of, job_id_of
 from ..txn.job_status import record_end, status_row
-from ..txn.transaction import CURRENT, fetched
+from ..txn.transaction import CURRENT, fetched, prefetch
 from ..values import Value
-from .transactions import commit, prefetch, resolved
+from .transactions import commit, resolved
 
 if TYPE_CHECKING:
     from random import Random
 
     from ..executor.app import App
+    from ..storage.hints import Pacer
     from ..txn.cell import Cell, Handler
     from .attempt_ledger import AttemptRecord
-    from .hints import Pacer
     from .job_claims import Claim
     from .job_selection import OutboxSelection
     from .outbox_feed import JobRef

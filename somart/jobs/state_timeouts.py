@@ -15,12 +15,12 @@ from ..base import limits
 from ..context.call_context import timer_scope
 from ..errors import SomaError
 from ..model.query import QueryCondition
+from ..storage.hints import checkpoint, first_rows, hinted, pages, read_changed
 from ..storage.interface import KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.arrivals import arrival_key, entity_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
-from .hints import checkpoint, first_rows, hinted, pages, read_changed
 from .resumable_runs import UNFINISHED, Block, ResumableRuns
 from .transactions import resolved, transact
 

@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import DEPOSED, SomaError
+from ..storage.hints import hinted
+from ..storage.interface import TRANSIENT
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
-from .hints import hinted
-from .transactions import TRANSIENT, transact
+from .transactions import transact
 
 if TYPE_CHECKING:
     from ..executor.app import App

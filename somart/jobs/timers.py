@@ -19,16 +19,17 @@ from ..executor.operator_actions import TIMER as PAUSABLE
 from ..executor.timer_tables import runs_table, timer_tables
 from ..model.error_location import locate
 from ..model.program_spec import TimerInfo
+from ..storage.hints import hinted
+from ..storage.interface import TRANSIENT
 from ..txn.transaction import fetched
 from ..values import Value
 from ..values.each_steps import Steps
-from .hints import hinted
 from .maintenance import sweep
 from .resumable_runs import Block, ResumableRuns
 from .served_ticks import ServedTicks
 from .state_timeouts import StateTimeout
 from .timer_state import TimerDueTimes
-from .transactions import TRANSIENT, resolved, transact
+from .transactions import resolved, transact
 
 if TYPE_CHECKING:
     from ..executor.app import App

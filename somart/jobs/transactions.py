@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from functools import partial
 from inspect import isawaitable, iscoroutinefunction
 from typing import TYPE_CHECKING
 
 from ..base import limits
-from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN, SomaError
+from ..errors import CONFLICT, STORAGE, SomaError
 from ..executor.transaction_loop import (
     Body,
     awaits_only_memory,
@@ -16,18 +14,12 @@ from ..executor.transaction_loop import (
     lock_free,
     memory_only,
 )
-from ..storage.fetching import fetch_all
-from ..storage.interface import NotFetched, TableHandle
-from ..storage.rows import Key
-from ..txn.transaction import CURRENT
+from ..storage.interface import TRANSIENT
 from ..values import Value
 
 if TYPE_CHECKING:
     from ..executor.app import App
     from ..txn.cell import Cell
-
-TRANSIENT = frozenset({CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN, STORAGE})
-"""Error kinds that come from the store, not from the program. The work is to be tried again."""
 
 _JOB_LOOP = "the job dispatcher"
 
@@ -90,15 +82,3 @@ async def commit(app: App, owner: Cell, body: Body, calls: Body | None = None) -
 def _is_rejection(app: App, error: SomaError) -> bool:
     """Return whether the store works. On a local disk, a storage error means that it is full."""
     return error.kind == CONFLICT or (error.kind == STORAGE and app.engine.has_remote_tables)
-
-
-def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:
-    """Read rows in the current transaction, so that remote ones take one round trip together."""
-    transaction, missing = CURRENT.get(), []
-    for table, key in rows:
-        try:
-            transaction.get(table, key)
-        except NotFetched as absent:
-            missing.append(absent.with_traceback(None))
-    if missing:
-        raise NotFetched(partial(fetch_all, missing))

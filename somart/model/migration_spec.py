@@ -13,7 +13,7 @@ MIGRATIONS = "#migrations"
 FENCE = "state"
 """The key of the fence."""
 STAMP = "#migration"
-"""The field and variant type that mark a converted row, see `executor/migrations/stamps.py`."""
+"""The field and variant type that mark a converted row, see `migrations/stamps.py`."""
 
 
 class WrongVersion(SomaError):

@@ -14,8 +14,8 @@ from ..errors import SomaError
 from ..executor.app import App
 from ..jobs.dispatcher import JobDispatcher, JobOwnership
 from ..jobs.maintenance import sweep
-from ..jobs.migration_runner import run_migrations
 from ..jobs.timers import TimerGate, run_timers
+from ..migrations.runner import run_migrations
 from ..txn.program import served_cell
 from ..validation.handler_signature import start_hook
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ..errors import UNAVAILABLE
-from ..executor.migrations.cell_migrations import Fence
-from ..executor.migrations.stamps import unstamped
+from ..migrations.cell_migrations import Fence
+from ..migrations.stamps import unstamped
 from ..model.migration_spec import MigrationSpec, WrongVersion
 from ..model.stored_types import parse_type
 from ..storage.rows import Key

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..backends.placement import SCHEMA
 from ..backends.sqlite.closed_directory import closed_directory
 from ..errors import SomaError
-from ..jobs.hints import hinted, pages
+from ..storage.hints import hinted, pages
 from ..storage.interface import Reader, TableHandle
 from ..storage.rows import Item
 from .comparison import MOVES_ENTITIES, Difference, differences

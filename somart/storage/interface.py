@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
+from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
 from ..model.query import CONTAINS, Columns, QueryCondition
 from ..model.slot_properties import SlotRules
 from .rows import Event, Item, Key, TableEntry
@@ -24,6 +25,9 @@ if TYPE_CHECKING:
 
 DURABLE = 0
 """The ticket of a commit that has nothing to wait for."""
+
+TRANSIENT = frozenset({CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN, STORAGE})
+"""Error kinds that come from the store, not from the program. The work is to be tried again."""
 
 
 class Conflict(Exception):

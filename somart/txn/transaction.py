@@ -6,14 +6,16 @@ transaction's own writes, and the store applies the writes atomically after the 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
+from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
+from ..storage.fetching import fetch_all
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.overlay import Overlay
 from ..storage.rows import Key, TableEntry
@@ -302,3 +304,15 @@ class ReadOnlyTransaction(Transaction):
     def sign(self, entry: TableEntry | None) -> None:
         """Raise SomaError, because `[outside]` handlers cannot sign users in or out."""
         raise type_error(_NO_WRITES)
+
+
+def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:
+    """Read rows in the current transaction, so that remote ones take one round trip together."""
+    transaction, missing = CURRENT.get(), []
+    for table, key in rows:
+        try:
+            transaction.get(table, key)
+        except NotFetched as absent:
+            missing.append(absent.with_traceback(None))
+    if missing:
+        raise NotFetched(partial(fetch_all, missing))

@@ -13,8 +13,8 @@ from test_migration_runs import call, finish, opened, step, stored
 from somac.cli import run_command
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.jobs.migration_runner import run_pending
 from somart.jobs.transactions import commit
+from somart.migrations.runner import run_pending
 from somart.schema.startup import check_schema_blocking
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT

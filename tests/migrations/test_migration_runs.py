@@ -12,7 +12,7 @@ from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.jobs.migration_runner import CellRunner, run_migrations, run_pending
+from somart.migrations.runner import CellRunner, run_migrations, run_pending
 from somart.schema.startup import check_schema_blocking
 
 ROWS = 30

@@ -19,8 +19,8 @@ from somart import App, SomaError
 from somart.backends.sqlite.engine import wall_clock
 from somart.base import limits
 from somart.executor.admin.node_overview import state_of
-from somart.jobs.migration_runner import CellRunner, run_migrations, run_pending
 from somart.jobs.transactions import commit
+from somart.migrations.runner import CellRunner, run_migrations, run_pending
 from somart.sim.trio_scheduler import deterministic_scheduling
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT

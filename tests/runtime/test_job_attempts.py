@@ -24,9 +24,9 @@ from somart.base import limits
 from somart.context.job_context import ATTEMPT
 from somart.executor.admin.node_overview import state_of
 from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.hints import hinted
 from somart.jobs.job_admin import list_jobs
 from somart.sim.trio_scheduler import deterministic_scheduling
+from somart.storage.hints import hinted
 from somart.storage.interface import ALL
 
 PROGRAM = """

@@ -17,10 +17,10 @@ from somart.base import limits
 from somart.executor.admin.node_overview import state_of
 from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.hints import hinted
 from somart.jobs.job_admin import drop, list_jobs
 from somart.jobs.timers import run_timers
 from somart.sim.trio_scheduler import deterministic_scheduling
+from somart.storage.hints import hinted
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
-from ...base import limits
-from ...model.query import STATE, STATE_OF
-from ...storage.interface import ALL, KeyRange, Query, QueryResult, Reader
-from ...storage.rows import Item, Key, TableEntry
+from ..base import limits
+from ..model.query import STATE, STATE_OF
+from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader
+from ..storage.rows import Item, Key, TableEntry
 from .cell_migrations import CellMigrations, Entries, Fence, values_of
 from .converter import Pending, RowFailure
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
-from ...model.migration_spec import WrongVersion
-from ...storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
-from ...storage.rows import Item, Key, TableEntry
-from ...storage.table_writes import TableWrites
+from ..model.migration_spec import WrongVersion
+from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
+from ..storage.rows import Item, Key, TableEntry
+from ..storage.table_writes import TableWrites
 from .cell_migrations import CellMigrations, Fence
 from .converted_slot import ConvertedSlot
 

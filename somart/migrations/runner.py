@@ -6,31 +6,34 @@ import math
 from collections.abc import Callable
 from functools import partial
 from time import thread_time
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 import trio
 
 from ..base import limits
 from ..errors import SomaError
-from ..executor.migrations.cell_migrations import CellMigrations, Fence
-from ..executor.migrations.coordinator import Migrations
 from ..model.migration_spec import FENCE, WrongVersion
-from ..storage.interface import Reader
+from ..storage.hints import give_way, hinted
+from ..storage.interface import TRANSIENT, Reader
 from ..storage.rows import TableEntry
+from ..txn.host import Host
 from ..txn.transaction import CURRENT, Transaction
-from .hints import give_way, hinted
-from .migration_constraints import Constraints
-from .migration_steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, tables_of
-from .transactions import TRANSIENT, transact
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+from .cell_migrations import CellMigrations, Fence
+from .constraints import Constraints
+from .coordinator import Migrations
+from .steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, tables_of
 
 Log = Callable[[str], None]
 
 _CALL = "call "
 """The key prefix of the roll call for a version."""
 _UNKNOWN = "older nodes may be running"
+
+
+class MigrationHost(Host, Protocol):
+    """An app with its migrations."""
+
+    migrations: Migrations | None
 
 
 class RollCall(NamedTuple):
@@ -41,7 +44,7 @@ class RollCall(NamedTuple):
     node: str
 
 
-async def run_pending(app: App, log: Log) -> None:
+async def run_pending(app: MigrationHost, log: Log) -> None:
     """Run all pending migrations to their end, held ones too, on data that no node serves.
 
     Raises SomaError if a row fails.
@@ -53,7 +56,7 @@ async def run_pending(app: App, log: Log) -> None:
 
 
 async def run_migrations(
-    app: App,
+    app: MigrationHost,
     log: Log,
     on_fenced: Callable[[SomaError], None],
     is_alone: Callable[[], bool] = lambda: False,
@@ -89,7 +92,7 @@ async def run_migrations(
             nursery.start_soon(until_fenced, runner.work)
 
 
-def _runners(app: App, log: Log) -> list[CellRunner]:
+def _runners(app: MigrationHost, log: Log) -> list[CellRunner]:
     migrations = app.migrations
     return [CellRunner(app, migrations, one, log) for one in migrations.cells] if migrations else []
 
@@ -97,7 +100,9 @@ def _runners(app: App, log: Log) -> list[CellRunner]:
 class CellRunner:
     """Runs the migrations of one cell. Any node may make a step, but they avoid competing."""
 
-    def __init__(self, app: App, migrations: Migrations, cell: CellMigrations, log: Log) -> None:
+    def __init__(
+        self, app: MigrationHost, migrations: Migrations, cell: CellMigrations, log: Log
+    ) -> None:
         self._app = app
         self._migrations = migrations
         self._cell = cell
@@ -127,7 +132,7 @@ class CellRunner:
             CURRENT.get().unchecked = True  # it sees rows in their stored form
             return [body(CURRENT.get())]
 
-        return (await transact(self._app, self._cell.cell, unwrapped))[0]
+        return (await self._app.run(self._cell.cell, False, unwrapped))[0]
 
     # --- watching ---------------------------------------------------------------------------------
 

@@ -8,8 +8,8 @@ from typing import Any
 
 from ..errors import SomaError
 from ..storage.interface import RunPlan
-from ..txn.transaction import Transaction
 from ..values import Value
+from .transaction import Transaction
 
 Execution = Coroutine[Any, Any, Value]
 

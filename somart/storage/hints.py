@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ..base import limits
 from ..errors import SomaError
 from ..model.query import QueryCondition
-from ..storage.interface import KeyRange, NotFetched, Query, Reader, Store, TableHandle
-from ..storage.rows import Item, Key, TableEntry
+from .interface import KeyRange, NotFetched, Query, Reader, Store, TableHandle
+from .rows import Item, Key, TableEntry
 
 if TYPE_CHECKING:
     import trio

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from ..executor.migrations.cell_migrations import CellMigrations, Fence, values_of
-from ..executor.migrations.converter import RowFailure
-from ..executor.migrations.stamps import unstamped
 from ..model.migration_spec import FENCE
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.transaction import Transaction
-from .migration_constraints import Constraints
-from .transactions import prefetch
+from ..txn.transaction import Transaction, prefetch
+from .cell_migrations import CellMigrations, Fence, values_of
+from .constraints import Constraints
+from .converter import RowFailure
+from .stamps import unstamped
 
 PROGRESS = "progress"
 """The key of the progress row."""

@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from functools import partial
 from hashlib import blake2b
 
-from ..executor.migrations.cell_migrations import CellMigrations
-from ..executor.migrations.coordinator import Migrations
 from ..model.program_spec import InvariantInfo
 from ..model.query import Columns
 from ..storage.fetching import fetch_all
@@ -19,6 +17,8 @@ from ..txn.transaction import CURRENT, drive
 from ..values import Value, equal
 from ..values.json_codec import to_json
 from ..values.string_format import excerpt
+from .cell_migrations import CellMigrations
+from .coordinator import Migrations
 
 _KEY = re.compile(r"\b_key\b")
 

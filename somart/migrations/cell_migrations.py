@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
-from ...errors import UNAVAILABLE
-from ...model.migration_spec import FENCE, MIGRATIONS, DropSpec, MigrationSpec, WrongVersion
-from ...model.slot_properties import SlotRules, rules_of
-from ...storage.interface import KeyRange, Reader, TableHandle
-from ...storage.rows import Key, TableEntry, is_reserved_key
-from ...txn.cell import Cell
-from ...txn.slot import Slot
+from ..errors import UNAVAILABLE
+from ..model.migration_spec import FENCE, MIGRATIONS, DropSpec, MigrationSpec, WrongVersion
+from ..model.slot_properties import SlotRules, rules_of
+from ..storage.interface import KeyRange, Reader, TableHandle
+from ..storage.rows import Key, TableEntry, is_reserved_key
+from ..txn.cell import Cell
+from ..txn.slot import Slot
 from .converter import Converter, Rows
 from .row_types import RowTypes
 

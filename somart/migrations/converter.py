@@ -11,15 +11,15 @@ from contextlib import suppress
 from itertools import product
 from typing import NamedTuple
 
-from ...errors import FAILURES, SomaError, as_soma_error
-from ...model.migration_spec import ConversionSpec, MigrationSpec
-from ...storage.rows import Key
-from ...storage.value_codec import storable
-from ...txn.cell import Cell
-from ...txn.slot import Slot
-from ...txn.transaction import CURRENT, Transaction, drive
-from ...values import Value
-from ...values.string_format import excerpt
+from ..errors import FAILURES, SomaError, as_soma_error
+from ..model.migration_spec import ConversionSpec, MigrationSpec
+from ..storage.rows import Key
+from ..storage.value_codec import storable
+from ..txn.cell import Cell
+from ..txn.slot import Slot
+from ..txn.transaction import CURRENT, Transaction, drive
+from ..values import Value
+from ..values.string_format import excerpt
 from .row_types import RowTypes, as_read
 from .stamps import stamped, unstamped
 

@@ -6,8 +6,8 @@ indexes of the other fields stay valid. Any other value is wrapped in it.
 
 from __future__ import annotations
 
-from ...model.migration_spec import STAMP
-from ...values import Value, Variant
+from ..model.migration_spec import STAMP
+from ..values import Value, Variant
 
 
 def stamped(value: Value, number: int) -> Value:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from ...errors import SomaError
-from ...model.migration_spec import ConversionSpec
-from ...model.stored_types import parse_type
-from ...txn.program import ProgramSpec
-from ...txn.translation import Translator
-from ...validation.declared_types import RECORD_MARK
-from ...validation.slot_types import SlotTypes
-from ...values import Value, equal, text
-from ...values.json_codec import looks_like_json
+from ..errors import SomaError
+from ..model.migration_spec import ConversionSpec
+from ..model.stored_types import parse_type
+from ..txn.program import ProgramSpec
+from ..txn.translation import Translator
+from ..validation.declared_types import RECORD_MARK
+from ..validation.slot_types import SlotTypes
+from ..values import Value, equal, text
+from ..values.json_codec import looks_like_json
 
 
 class RowTypes:

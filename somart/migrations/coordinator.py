@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, cast
 
-from ...errors import UNAVAILABLE, SomaError
-from ...model.migration_spec import FENCE, WrongVersion
-from ...storage.interface import Reader, TableHandle
-from ...storage.rows import Key, TableEntry
-from ...txn.cell import Cell
-from ...txn.host import Host
-from ...txn.transaction import Transaction, fetched
-from ..loop_extension import LoopExtension, Stage
+from ..errors import UNAVAILABLE, SomaError
+from ..model.migration_spec import FENCE, WrongVersion
+from ..storage.interface import Reader, TableHandle
+from ..storage.rows import Key, TableEntry
+from ..txn.cell import Cell
+from ..txn.host import Host
+from ..txn.loop_extension import LoopExtension, Stage
+from ..txn.transaction import Transaction, fetched
 from .cell_migrations import CellMigrations, Entries, Fence, values_of
 from .converter import RowFailure, Rows
 from .reader import MigratingReader

@@ -1,0 +1,1 @@
+"""Numbered migrations: conversion of rows, the background runner and the fence (decision 067)."""
