@@ -96,7 +96,7 @@ def test_a_node_without_a_cluster_is_its_only_member(
         assert run_command(["cluster", "status", address]) == 0
         assert f"{address}  ready" in capsys.readouterr().out
         assert run_command(["cluster", "leave", address]) == 1
-        assert "not a node of a cluster" in capsys.readouterr().err
+        assert "not part of a cluster" in capsys.readouterr().err
     finally:
         node.terminate()
         node.wait(timeout=60)

@@ -166,7 +166,7 @@ def test_a_call_from_the_thread_of_the_app_is_rejected(orders: ProgramSpec) -> N
                 said.append(str(caught.value))
 
         app.portal.call(inside)
-        assert "was called by itself" in said[0]
+        assert "from its own thread" in said[0]
         assert "cannot be closed by one of its own handlers" in said[1]
         assert app.Orders.add("n") == 1
 

@@ -14,6 +14,7 @@ from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.migrations.runner import CellRunner, run_migrations, run_pending
 from somart.schema.startup import check_schema_blocking
+from somart.values.slot_keys import escaped
 
 ROWS = 30
 HELD = NEW.replace("migrate 1", "migrate 1 [hold]")
@@ -149,15 +150,16 @@ PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
 
 @pytest.mark.slow
 @pytest.mark.parametrize("steps", one_quick(4, 0, 2, 6, 8))
-def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps):
-    with opened(counters(), tmp_path) as app:
+@pytest.mark.parametrize("hides", ["", 'on tail() { cents.get("__tail") }'])
+def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps, hides):
+    with opened(counters(hides), tmp_path) as app:
         for key in ("a", "b", "c", "__hidden"):
             call(app, "put", key, 2)
-    with opened(counters(TIMES), tmp_path) as app:
+    with opened(counters(hides, TIMES), tmp_path) as app:
         for _ in range(steps):
             step(app, size=2)
         call(app, "put", "b", 5)
-    with opened(counters(TIMES, PLUS), tmp_path) as app:
+    with opened(counters(hides, TIMES, PLUS), tmp_path) as app:
         call(app, "put", "c", 7)
         call(app, "put", "__new", 9)
         remains = True
@@ -165,7 +167,8 @@ def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_
             remains = step(app, size=2)
             found = [call(app, "one", key) for key in ("a", "b", "c", "__hidden", "__new")]
             assert found == [201, 6, 7, 208, 9]
-        assert stored(app, "cents") == {"a": 201, "b": 6, "c": 7}
+        listed = {} if hides else {escaped("__hidden"): 208, escaped("__new"): 9}
+        assert stored(app, "cents") == {"a": 201, "b": 6, "c": 7, **listed}
 
 
 @pytest.mark.parametrize("kept", [PLUS, "migrate 1 {}", f"migrate 1 {{}} {PLUS}"])

@@ -142,7 +142,7 @@ def test_removing_all_persistent_slots_is_detected(data, migrate):
     volatile = changed(OLD, {" [persistent]": ""})
     assert migrate(data, {" [persistent]": ""})[0] == 1
     with (
-        pytest.raises(SchemaMismatch, match=r"no longer be kept \(5 rows"),
+        pytest.raises(SchemaMismatch, match=r"no longer be stored \(5 rows"),
         started(data, volatile),
     ):
         pass
