@@ -24,7 +24,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from decimal import Decimal
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from somart.backends.exploration import (
     ExplorationStore,
@@ -36,7 +36,9 @@ from somart.backends.exploration import (
 from somart.errors import FINAL, INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
 from somart.executor.enforced_rules import checked
+from somart.storage.interface import TransactionReader
 from somart.storage.rows import Key, TableEntry, is_reserved_key
+from somart.storage.table_writes import TableWrites
 from somart.txn.transaction import CURRENT, Transaction, drive
 from somart.values import Variant
 from somart.values.each_steps import Steps, within_async
@@ -237,14 +239,14 @@ class ModelWorld:
         number = self.number
         return [
             ((table, key), None if entry is None else number(table, key, entry))
-            for table, pending in transaction.writes.items()
+            for table, pending in _writes(transaction).items()
             for key, entry in pending.data.items()
         ]
 
     @property
     def written(self) -> Iterator[tuple[Location, TableEntry | None]]:
         """The writes of the last successful call."""
-        for table, pending in self.transaction.writes.items() if self.transaction else ():
+        for table, pending in _writes(self.transaction).items() if self.transaction else ():
             for key, entry in pending.data.items():
                 yield (table, key), entry
 
@@ -333,7 +335,7 @@ class ModelWorld:
             line = self._lines.entry(table.name)
             set_eviction_order(table, () if line is None else line.value)
         reader = self._store.trial_reader(memory is not None)
-        transaction = Transaction(self.app, reader)
+        transaction = Transaction(self.app, cast("TransactionReader", reader))
         transaction.trial = True
         token = CURRENT.set(transaction)
         self.watchdog.begun += 1
@@ -419,3 +421,8 @@ def _id_in(table: StateTable, key: Key) -> tuple[str, bool]:
 def is_bookkeeping(table: StateTable) -> bool:
     """Return whether a table holds bookkeeping (counters, jobs, timestamps), not entities."""
     return table.name.endswith(_BOOKKEEPING)
+
+
+def _writes(transaction: Transaction) -> dict[StateTable, TableWrites]:
+    """Return the writes of a transaction on an `ExplorationStore`."""
+    return cast("dict[StateTable, TableWrites]", transaction.writes)

@@ -12,17 +12,18 @@ delegates the methods of `Store` to the layers.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
-from functools import partial
+from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
 from ..base import limits
+from ..model.query import Columns
 from ..model.slot_properties import SlotRules
 from ..protocols.wire.clocks import Clock, SystemClock
 from ..protocols.wire.cluster_config import ClusterConfig
 from ..storage.entities import MachineLayout
-from ..storage.interface import DURABLE, Commit, Reader
+from ..storage.interface import DURABLE, Commit, RunPlan, StoreOf
+from ..storage.rows import Key
 from ..txn.program import ProgramSpec
 from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
 from .eventual.replicated_memory import IdSource, ReplicatedStore
@@ -39,6 +40,7 @@ from .strong.transactions import StrongCommitter
 from .tables.reader import TableReader
 from .tables.table import Table
 
+NodeCommit = Commit[Table, NodeReader]
 Wait = Callable[[int], Coroutine[Any, Any, None]]
 """Returns when a ticket is durable."""
 
@@ -53,14 +55,14 @@ class Coordinator(Sequencer, IdSource, Protocol):
 class CommitObserver(Protocol):
     """A wrapper around each commit, which the simulator uses to record a history."""
 
-    def commit(self, commit: Callable[[Commit], int], transaction: Commit) -> int:
+    def commit(self, commit: Callable[[NodeCommit], int], transaction: NodeCommit) -> int:
         """Call `commit` and return its ticket."""
 
     async def wait_durable(self, wait: Wait, ticket: int) -> None:
         """Await `wait`."""
 
 
-class ClusterEngine:
+class ClusterEngine(StoreOf[Table, NodeReader]):
     """The `Store` of one cluster node. With a `coordinator`, the Raft log is never started."""
 
     fences = True
@@ -95,21 +97,8 @@ class ClusterEngine:
         self.strong = StrongCommitter(self.order, self.shared, self.local, shell, clocks, waiter)
         self.log.before_poll, self.log.on_turn = self.strong.poll, self.strong.on_turn
         self.has_remote_tables = self.shared.has_sharded_tables
-        self._bind_delegates(witness)
-
-    def _bind_delegates(self, witness: CommitObserver | None) -> None:
-        """Use the methods of the layers as the engine's own, so that a call takes no detour."""
-        local, strong, admission = self.local, self.strong, self.strong.admission
-        self.commit: Callable[[Commit], int] = strong.commit
-        self.wait_durable: Wait = strong.wait_durable
-        if witness is not None:
-            self.commit = partial(witness.commit, strong.commit)
-            self.wait_durable = partial(witness.wait_durable, strong.wait_durable)
-        self.begin, self.record_key = strong.begin, self.shared.record_key
-        self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
-        self.when_decided, self.id_after = strong.tickets.when_decided, self.shared.id_after
-        self.clock, self.index, self.watch = local.clock, local.index, local.watch
-        self.index_some, self.close = local.index_some, local.close
+        self.admission, self.clock = self.strong.admission, self.local.clock
+        self._witness = witness
 
     def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
         """See `Store.table`. Raises SomaError for a strong table that cannot be kept."""
@@ -121,6 +110,15 @@ class ClusterEngine:
                 table = self.local.table(name, rules, log)
             self.shared.add(table)
         return table
+
+    def index(
+        self,
+        table: Table,
+        indexes: Sequence[Columns],
+        machine: Table | None = None,
+        initial: str = "",
+    ) -> None:
+        self.local.index(table, indexes, machine, initial)
 
     def entities(self, table: Table, layout: MachineLayout) -> EntityRecords:
         """See `Store.entities`."""
@@ -144,15 +142,44 @@ class ClusterEngine:
         if mixed is not None:
             self.strong.halves.open(*mixed)
 
-    def hints(self) -> Reader:
+    def close(self) -> None:
+        self.local.close()
+
+    def id_after(self, table: Table, last: int) -> int:
+        return self.shared.id_after(table, last)
+
+    def record_key(self, table: Table) -> Key:
+        return self.shared.record_key(table)
+
+    def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
+        self.local.watch(table, listener)
+
+    def hints(self) -> TableReader:
         """See `Store.hints`."""
         return self.shared.reader()
+
+    def begin(self, plan: RunPlan) -> NodeReader:
+        return self.strong.begin(plan)
+
+    def commit(self, transaction: NodeCommit, /) -> int:
+        if self._witness is None:
+            return self.strong.commit(transaction)
+        return self._witness.commit(self.strong.commit, transaction)
 
     def confirm(self, reader: NodeReader | TableReader) -> int:
         """See `Store.confirm`. Hints are not confirmed by other nodes."""
         if isinstance(reader, NodeReader):
             return self.strong.confirm(reader)
         return self.local.confirm(reader)
+
+    async def wait_durable(self, ticket: int, /) -> None:
+        if self._witness is None:
+            await self.strong.wait_durable(ticket)
+        else:
+            await self._witness.wait_durable(self.strong.wait_durable, ticket)
+
+    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+        return self.strong.tickets.when_decided(ticket, tell)
 
     def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
         """See `Store.flush`. It is never fast enough, because other nodes must be listened to."""
@@ -173,6 +200,9 @@ class ClusterEngine:
     async def maintain(self) -> None:
         """See `Store.maintain`."""
         await maintain(self)
+
+    def index_some(self) -> bool:
+        return self.local.index_some()
 
     def sweep(self) -> None:
         """Delete the expired rows that are not strong, and some time later their versions."""

@@ -25,7 +25,15 @@ from ..errors import SomaError, no_handler
 from ..migrations.coordinator import Migrations
 from ..model.program_spec import HandlerInfo
 from ..model.slot_properties import SlotRules, rules_of
-from ..storage.interface import DURABLE, Conflict, Reader, RunPlan, Store, TableHandle
+from ..storage.interface import (
+    DURABLE,
+    AnyStore,
+    Conflict,
+    RunPlan,
+    Store,
+    TableHandle,
+    TransactionReader,
+)
 from ..storage.rows import Key
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
@@ -84,9 +92,10 @@ class App:
     Raises SomaError if the data directory cannot be used.
     """
 
-    def __init__(self, spec: ProgramSpec, engine: Store | None = None) -> None:
+    def __init__(self, spec: ProgramSpec, engine: AnyStore | None = None) -> None:
         self.spec = spec
-        self.engine: Store = StandaloneEngine() if engine is None else engine
+        backend: AnyStore = StandaloneEngine() if engine is None else engine
+        self.engine: Store = backend
         self.events = EventHub()
         self.loops = LoopHealth()
         self.call_metrics = CallMetrics(self.engine.clock, spec.source_map)
@@ -191,7 +200,7 @@ class App:
                 self.close()
                 raise
 
-    def hints(self) -> Reader:
+    def hints(self) -> TransactionReader:
         """Return `Store.hints` with rows in the form that the program declares."""
         hints, migrations = self.engine.hints(), self.migrations
         return migrations.reader(hints) if migrations and migrations.guarded else hints
@@ -408,7 +417,9 @@ class App:
         loop = self.loop
         if not (at_once or loop.local_runs.get(method, 0) >= limits.NEAR_RUNS):
             return None
-        if not loop.locks.free(owner) or self.calls.caller() or not self.engine.admits(plan):
+        if not loop.locks.free(owner) or self.calls.caller():
+            return None
+        if loop.admission is not None and not loop.admission.admits(plan):
             return None
         return loop.inline(plan, method, args, CallContext(owner.soma_path, info.name, by))
 

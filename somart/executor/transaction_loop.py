@@ -24,7 +24,9 @@ from ..storage.interface import (
     NotFetched,
     Prefetching,
     RunPlan,
-    Store,
+    TableHandle,
+    Transactional,
+    TransactionReader,
 )
 from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, handler_info
@@ -82,7 +84,11 @@ class TransactionLoop:
     """Runs the transactions of one app."""
 
     def __init__(
-        self, app: Host, store: Store, metrics: CallMetrics, calls: ReentrantCalls
+        self,
+        app: Host,
+        store: Transactional[TableHandle, TransactionReader],
+        metrics: CallMetrics,
+        calls: ReentrantCalls,
     ) -> None:
         self._app = app
         self._store = store
@@ -92,7 +98,8 @@ class TransactionLoop:
         self._rows = RowQueues()
         self.local_runs: dict[Body, int] = {}
         """How often each handler has run, of those that have never needed remote data."""
-        self.prefetcher = store if isinstance(store, Prefetching) else None
+        self.admission = store.admission
+        self.prefetcher = self.admission if isinstance(self.admission, Prefetching) else None
         self._extensions: list[LoopExtension] = []
 
     def attach(self, extension: E) -> E:
@@ -330,7 +337,7 @@ class TransactionLoop:
         retryable: bool,
     ) -> Ended:
         """Wait for admission and the locks, and run up to the commit. Raises Conflict."""
-        store, conflict = self._store, plan.conflict
+        conflict = plan.conflict
         await turn.take(conflict.row if isinstance(conflict, Busy) and not plan.nested else None)
         try:
             if not plan.exclusive:
@@ -347,11 +354,13 @@ class TransactionLoop:
                 finally:
                     plan.read_only = not transaction.has_writes
         finally:
-            store.leave(plan)
+            if self.admission is not None:
+                self.admission.leave(plan)
 
     async def _admit(self, plan: RunPlan, turn: RowTurn) -> None:
         try:
-            await self._store.admit(plan)
+            if self.admission is not None:
+                await self.admission.admit(plan)
         except SomaError as error:
             if error.kind == NO_QUORUM:  # otherwise each waiter would wait for its own timeout
                 turn.fail_others(error)

@@ -18,7 +18,7 @@ from ..base import limits
 from ..errors import SomaError
 
 if TYPE_CHECKING:
-    from ..storage.interface import Store
+    from ..storage.interface import Durability
     from .connection import HttpConnection
 
 
@@ -29,7 +29,7 @@ class CommitWaiter:
     without another event loop iteration.
     """
 
-    def __init__(self, engine: Store) -> None:
+    def __init__(self, engine: Durability) -> None:
         self._engine = engine
         self._waiting: deque[tuple[int, HttpConnection]] = deque()
         self._task: trio.lowlevel.Task | None = None

@@ -32,7 +32,7 @@ from .message import JSON_TYPE, Request, RequestRejected, Response
 from .response_builder import reply
 
 if TYPE_CHECKING:
-    from ..storage.interface import Store
+    from ..storage.interface import AnyStore, Store
     from ..txn.program import ProgramSpec
 
 HEADER = b"idempotency-key"
@@ -117,7 +117,7 @@ class IdempotencyStore:
     def __init__(
         self,
         spec: ProgramSpec,
-        engine: Store,
+        engine: AnyStore,
         upgrading: Callable[[], bool] | None = None,
         shared: bool = False,
     ) -> None:
@@ -128,9 +128,9 @@ class IdempotencyStore:
         slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
         persistent = any(rules_of(slot.props).persistent for slot in slots)
         rules = SlotRules(persistent=persistent, ttl=KEPT_MS)
-        self._engine = engine
+        self._engine: Store = engine
         self._strong_names = strong_tables_of(spec)
-        self._near = engine.table(ANSWERS if shared else NEAR, rules)
+        self._near = self._engine.table(ANSWERS if shared else NEAR, rules)
         self._strong: TableHandle | None = None
         if ANSWERS in self._strong_names and not shared:
             self._strong = engine.table(ANSWERS, rules)

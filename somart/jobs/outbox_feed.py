@@ -12,7 +12,7 @@ from typing import NamedTuple, Protocol
 from ..base import limits
 from ..model.query import EQUAL, QueryCondition
 from ..storage.hints import checkpoint, first_rows, give_way, hinted, read_changed, scan_page
-from ..storage.interface import Query, Store, TableHandle
+from ..storage.interface import HintSource, Query, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import Job
 from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of
@@ -61,7 +61,7 @@ class OutboxFeed:
     """Keeps the first jobs of each lane of `table` in `queue`."""
 
     def __init__(
-        self, store: Store, table: TableHandle, queue: JobQueue[JobRef], policy: JobPolicy
+        self, store: HintSource, table: TableHandle, queue: JobQueue[JobRef], policy: JobPolicy
     ) -> None:
         self._store = store
         self._table = table

@@ -159,7 +159,7 @@ class TimerDueTimes:
 
     def _stored(self, timer: Timer, hints: Reader) -> int:
         """Return the stored due time, or 0 if there is none."""
-        if not self.keeps(timer):
+        if self._table is None or not self.keeps(timer):
             return 0
         entry = hints.get(self._table, timer.key)
         return 0 if entry is None else int(entry.value)

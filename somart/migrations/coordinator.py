@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, cast
+from typing import Any
 
 from ..errors import UNAVAILABLE, SomaError
 from ..model.migration_spec import FENCE, WrongVersion
-from ..storage.interface import Reader, TableHandle
+from ..storage.interface import Reader, TableHandle, TransactionReader
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
 from ..txn.host import Host
@@ -50,10 +50,10 @@ class Migrations(LoopExtension):
             if not cell.is_shared:
                 cell.fence(self._app.engine.hints())
 
-    def reader(self, raw: Reader, validated: bool = False) -> Reader:
+    def reader(self, raw: TransactionReader, validated: bool = False) -> TransactionReader:
         """Return a reader that shows the rows of `raw` in the form that the program declares."""
         self.transactions += validated
-        return cast("Reader", MigratingReader(raw, self.guarded, validated))
+        return MigratingReader(raw, self.guarded, validated)
 
     def begin(self, transaction: Transaction) -> None:
         transaction.base = self.reader(transaction.base, validated=True)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
 from ..model.migration_spec import WrongVersion
-from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
+from ..storage.interface import ALL, KeyRange, Query, QueryResult, TableHandle, TransactionReader
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.table_writes import TableWrites
 from .cell_migrations import CellMigrations, Fence
@@ -24,7 +24,7 @@ class MigratingReader:
 
     __slots__ = ("_guarded", "_validated", "fences", "raw", "rejection")
 
-    def __init__(self, raw: Reader, guarded: Guarded, validated: bool) -> None:
+    def __init__(self, raw: TransactionReader, guarded: Guarded, validated: bool) -> None:
         self.raw = raw
         self._guarded = guarded
         self._validated = validated
@@ -64,48 +64,48 @@ class MigratingReader:
             pending = pending._replace(derived=later is not None and later.derived)
         return pending and ConvertedSlot(self.raw, cell, slot, fence, pending)
 
-    def get(self, table: Any, key: Key) -> TableEntry | None:
+    def get(self, table: TableHandle, key: Key) -> TableEntry | None:
         slot = self._converted(table, key)
         return self.raw.get(table, key) if slot is None else slot.get(key)
 
-    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+    def keys(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Key]:
         slot = self._converted(table, wanted)
         if slot is None or not slot.derived:
             return self.raw.keys(table, wanted)
         return [key for key, _ in slot.scan(wanted)]
 
-    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+    def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
         slot = self._converted(table, wanted)
         return self.raw.scan(table, wanted) if slot is None else slot.scan(wanted)
 
-    def stream(self, table: Any) -> Iterable[Item]:
+    def stream(self, table: TableHandle) -> Iterable[Item]:
         slot = self._converted(table)
         return self.raw.stream(table) if slot is None else slot.stream()
 
-    def query(self, table: Any, query: Query) -> QueryResult | None:
+    def query(self, table: TableHandle, query: Query) -> QueryResult | None:
         slot = self._converted(table)
         return self.raw.query(table, query) if slot is None else slot.query(query)
 
-    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
+    def tally(self, table: TableHandle, column: str) -> list[tuple[str, int]] | None:
         slot = self._converted(table)
         return self.raw.tally(table, column) if slot is None or slot.is_indexed(column) else None
 
-    def count(self, table: Any, local: bool = False) -> int:
+    def count(self, table: TableHandle, local: bool = False) -> int:
         slot = self._converted(table)
         if slot is None or not slot.derived:
             return self.raw.count(table, local)
         return len(slot.scan(ALL))
 
-    def has(self, table: Any, key: Key, local: bool = False) -> bool:
+    def has(self, table: TableHandle, key: Key, local: bool = False) -> bool:
         slot = self._converted(table, key)
         if slot is None or not slot.derived:
             return self.raw.has(table, key, local)
         return slot.get(key) is not None
 
-    def key_version(self, table: Any, local: bool = False) -> Hashable:
+    def key_version(self, table: TableHandle, local: bool = False) -> Hashable:
         slot = self._converted(table)
         return self.raw.key_version(table, local) if slot is None or not slot.derived else object()
 
-    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+    def tolerate(self, writes: Mapping[TableHandle, TableWrites]) -> Callable[[], None]:
         self.fences.clear()  # the nested call may have started a migration
         return self.raw.tolerate(writes)

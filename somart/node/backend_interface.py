@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from ..http.idempotency import IdempotencyStore
     from ..jobs.dispatcher import JobOwnership
     from ..jobs.timers import TimerGate
-    from ..storage.interface import Store
+    from ..storage.interface import AnyStore
     from .options import ServeOptions
 
 Listeners = list[trio.SocketListener]
@@ -31,7 +31,7 @@ class NodeBackend(Protocol):
     """The embedded engine with its bus, or PostgreSQL. Methods are listed in the order of use."""
 
     @property
-    def store(self) -> Store: ...
+    def store(self) -> AnyStore: ...
 
     @property
     def answers(self) -> IdempotencyStore: ...

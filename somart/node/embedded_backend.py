@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from ..http.dashboard.routes import Dashboard
     from ..jobs.dispatcher import JobOwnership
     from ..jobs.timers import TimerGate
-    from ..storage.interface import Store
+    from ..storage.interface import AnyStore
     from ..txn.program import ProgramSpec
     from .shutdown_signals import ShutdownController
 
@@ -87,7 +87,7 @@ class EmbeddedBackend:
         self._dashboard: Dashboard
         self._ask_member: Ask
         member = self._member = self._join()
-        self.store: Store
+        self.store: AnyStore
         if member is None:
             self.store = self._engine = open_data_directory(options.data, options.cache)
         else:

@@ -28,7 +28,7 @@ from ..protocols.wire.transport_security import (
 )
 from ..schema.check import SchemaMismatch
 from ..schema.startup import check_schema
-from ..storage.interface import Store
+from ..storage.interface import AnyStore
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
 from .fresh_start import set_aside
@@ -237,7 +237,7 @@ class ServerNode:
             for listener in http_listeners:
                 await listener.aclose()
 
-    async def _open_app(self, engine: Store, stopper: ShutdownController) -> App:
+    async def _open_app(self, engine: AnyStore, stopper: ShutdownController) -> App:
         """Create the app. If that needs a write and the disk is full, wait for free space."""
         told = False
         while True:

@@ -20,7 +20,7 @@ from ..txn.program import served_cell
 from ..validation.handler_signature import start_hook
 
 if TYPE_CHECKING:
-    from ..storage.interface import Store
+    from ..storage.interface import AnyStore
     from ..txn.program import ProgramSpec
 
 Log = Callable[[str], None]
@@ -36,7 +36,7 @@ def check_certificate(spec: ProgramSpec, unverified: bool, override: str, log: L
         log(f"warning: {problem}; its proofs may not hold")
 
 
-def create_app(spec: ProgramSpec, store: Store) -> App:
+def create_app(spec: ProgramSpec, store: AnyStore) -> App:
     """Open a program on a store, for use in an event loop. Raises SomaError."""
     app: App = (spec.app_class or App)(spec, store)
     app.enable_time_slicing()

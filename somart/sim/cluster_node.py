@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from ..backends.cluster_engine import ClusterEngine
+from ..backends.cluster_engine import ClusterEngine, NodeCommit
 from ..backends.eventual.replicated_memory import ReplicatedStore
 from ..base import limits
 from ..cluster.membership.member_table import Change
@@ -24,7 +24,7 @@ from ..protocols.replica.key_versions import ABSENT
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import Output
 from ..protocols.wire.messages import Message
-from ..storage.interface import Commit, Conflict
+from ..storage.interface import Conflict
 from ..txn.program import ProgramSpec
 from .client_operations import RUNNING, RecordedWrite
 from .disk_adapter import SimulatedDrive
@@ -43,7 +43,7 @@ class WriteRecorder:
     def __init__(self, shared: Callable[[], ReplicatedStore]) -> None:
         self._shared = shared
 
-    def commit(self, commit: Callable[[Commit], int], transaction: Any) -> int:
+    def commit(self, commit: Callable[[NodeCommit], int], transaction: Any) -> int:
         operation = RUNNING.get()
         if operation is None:
             return commit(transaction)

@@ -71,10 +71,10 @@ class Entities(Protocol):
     def loading(self) -> bool:
         """Whether asking for statistics would block, because the node is still starting."""
 
-    def entry(self, transaction: Overlay, move: Move) -> TableEntry:
+    def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         """Return the entry whose commit stores a transition and adds it to the history."""
 
-    def forget(self, transaction: Overlay, entity: str) -> None:
+    def forget(self, transaction: Overlay[TableHandle], entity: str) -> None:
         """Delete an entity's history, in the transaction that deletes its state."""
 
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:

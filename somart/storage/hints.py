@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ..base import limits
 from ..errors import SomaError
 from ..model.query import QueryCondition
-from .interface import KeyRange, NotFetched, Query, Reader, Store, TableHandle
+from .interface import HintSource, KeyRange, NotFetched, Query, Reader, TableHandle
 from .rows import Item, Key, TableEntry
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ T = TypeVar("T")
 _COMPARISONS = {"==": operator.eq, "<": operator.lt, ">": operator.gt, ">=": operator.ge}
 
 
-async def hinted(store: Store, read: Callable[[Reader], T]) -> T:
+async def hinted(store: HintSource, read: Callable[[Reader], T]) -> T:
     """Return the result of `read`, repeating it until it has all data. Raises SomaError."""
     return await _read(store.hints(), read)
 
@@ -36,7 +36,7 @@ async def _read(reader: Reader, read: Callable[[Reader], T]) -> T:
 
 
 async def read_changed(
-    store: Store,
+    store: HintSource,
     table: TableHandle,
     changed: dict[Key, None],
     take: Callable[[Key, TableEntry | None], Awaitable[object]],
@@ -64,7 +64,7 @@ async def read_changed(
             raise
 
 
-async def _prefetched(store: Store, table: TableHandle, keys: Sequence[Key]) -> Reader:
+async def _prefetched(store: HintSource, table: TableHandle, keys: Sequence[Key]) -> Reader:
     """Return a reader that has fetched keys concurrently. Reading one reports its error."""
     import trio
 
@@ -80,13 +80,13 @@ async def _prefetched(store: Store, table: TableHandle, keys: Sequence[Key]) -> 
     return reader
 
 
-async def scan_page(store: Store, table: TableHandle, after: Key | None) -> list[Item]:
+async def scan_page(store: HintSource, table: TableHandle, after: Key | None) -> list[Item]:
     """Return the page of rows that follows a key. Raises SomaError."""
     wanted = KeyRange(after, limit=limits.HINTS_PER_TURN)
     return await hinted(store, lambda reader: reader.scan(table, wanted))
 
 
-async def pages(store: Store, table: TableHandle) -> AsyncIterator[list[Item]]:
+async def pages(store: HintSource, table: TableHandle) -> AsyncIterator[list[Item]]:
     """Yield all rows of a table, letting other tasks run between pages. Raises SomaError."""
     page = await scan_page(store, table, None)
     yield page
@@ -97,7 +97,7 @@ async def pages(store: Store, table: TableHandle) -> AsyncIterator[list[Item]]:
 
 
 async def first_rows(
-    store: Store,
+    store: HintSource,
     table: TableHandle,
     conditions: list[QueryCondition],
     order: str,

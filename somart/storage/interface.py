@@ -7,12 +7,15 @@ to anyone once the ticket is durable.
 Reads are synchronous. A backend that does not have the data at hand raises `NotFetched`; the caller
 waits for the fetch and repeats the read. `tests/backends/test_store_conformance.py` is the
 specification.
+
+A backend inherits `StoreOf` with its own table and reader classes. Other code uses the aliases at
+the end of this module, in which a table is only a `TableHandle`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, runtime_checkable
 
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
 from ..model.query import CONTAINS, Columns, QueryCondition
@@ -22,6 +25,12 @@ from .table_writes import TableWrites
 
 if TYPE_CHECKING:
     from .entities import Entities, MachineLayout
+
+# `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
+T = TypeVar("T")
+T_contra = TypeVar("T_contra", contravariant=True)
+R = TypeVar("R", bound="TransactionReaderOf[Any]")
+R_co = TypeVar("R_co", covariant=True)
 
 DURABLE = 0
 """The ticket of a commit that has nothing to wait for."""
@@ -139,72 +148,75 @@ class QueryResult(NamedTuple):
     sorts: int = 0
 
 
-class Reader(Protocol):
-    """A view of the store that records its reads, for validation at commit.
+class ReaderOf(Protocol[T_contra]):
+    """A view of the rows of a store's tables.
 
     Expired rows are invisible, and only `get` finds reserved keys. Results belong to the caller.
-    Each method may raise SomaError, and `NotFetched` for a `remote` table. `table` is a handle from
-    the same store.
+    Each method may raise SomaError, and `NotFetched` for a `remote` table.
     """
 
-    @property
-    def has_reads(self) -> bool:
-        """Whether it has recorded a read that a concurrent commit could invalidate."""
-
-    def get(self, table: Any, key: Key) -> TableEntry | None:
+    def get(self, table: T_contra, key: Key) -> TableEntry | None:
         """Return the entry of a key, or None."""
 
-    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+    def keys(self, table: T_contra, wanted: KeyRange = ALL) -> list[Key]:
         """Return the keys in a range, in ascending order."""
 
-    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+    def scan(self, table: T_contra, wanted: KeyRange = ALL) -> list[Item]:
         """Return the keys in a range with their entries, in ascending order."""
 
-    def stream(self, table: Any) -> Iterable[Item]:
+    def stream(self, table: T_contra) -> Iterable[Item]:
         """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
 
-    def query(self, table: Any, query: Query) -> QueryResult | None:
+    def query(self, table: T_contra, query: Query) -> QueryResult | None:
         """Answer a query by an index, or return None if the caller has to scan the table."""
 
-    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
+    def tally(self, table: T_contra, column: str) -> list[tuple[str, int]] | None:
         """Count the rows per string value of an indexed field, ordered by each value's first key.
 
         Returns None if the caller has to scan the table.
         """
 
-    def count(self, table: Any, local: bool = False) -> int:
+    def count(self, table: T_contra, local: bool = False) -> int:
         """Return the number of keys. With `local`, a sharded table counts this node's share."""
 
-    def has(self, table: Any, key: Key, local: bool = False) -> bool:
-        """Return whether `count` has counted a key. This records no further read."""
-
-    def key_version(self, table: Any, local: bool = False) -> Hashable:
-        """Return a value that changes whenever the result of `has` does for some key."""
-
-    def estimate(self, table: Any) -> int:
+    def estimate(self, table: T_contra) -> int:
         """Return the approximate number of keys, without waiting and without recording a read."""
 
-    def touch(self, table: Any, key: Key) -> None:
+
+class TransactionReaderOf(ReaderOf[T], Protocol[T]):
+    """A reader as its transaction sees it. It records its reads, for validation at commit."""
+
+    @property
+    def has_reads(self) -> bool:
+        """Whether it has recorded a read that a concurrent commit could invalidate."""
+
+    def has(self, table: T, key: Key, local: bool = False) -> bool:
+        """Return whether `count` has counted a key. This records no further read."""
+
+    def key_version(self, table: T, local: bool = False) -> Hashable:
+        """Return a value that changes whenever the result of `has` does for some key."""
+
+    def touch(self, table: T, key: Key) -> None:
         """Record a use of a row, for its table's eviction policy."""
 
-    def victims(self, table: Any) -> Iterator[Key]:
+    def victims(self, table: T) -> Iterator[Key]:
         """Return the keys in the order in which the table's policy evicts them."""
 
-    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+    def tolerate(self, writes: Mapping[T, TableWrites]) -> Callable[[], None]:
         """Keep the reads valid across the commit of `writes`; call the result right after it."""
 
     def abort(self) -> None:
         """Undo the effect of `touch`, because the transaction will not commit."""
 
 
-class Commit(Protocol):
+class Commit(Protocol[T, R_co]):
     """A finished transaction: the reader that `Store.begin` returned, and its effects."""
 
     @property
-    def base(self) -> Any: ...
+    def base(self) -> R_co: ...
 
     @property
-    def writes(self) -> Mapping[Any, TableWrites]: ...
+    def writes(self) -> Mapping[T, TableWrites]: ...
 
     @property
     def events(self) -> Sequence[Event]: ...
@@ -226,7 +238,7 @@ class RunPlan:
     * `exclusive`: no other transaction of this node begins until it has committed.
     * `runs`: how often it has run. `conflicts` counts those that ended in a `Conflict` other than
       `Busy`, and `conflict` is the last of either kind.
-    * `admission`: for the store's own use between `admit` and `leave`.
+    * `admission`: the state of `AdmissionControl` between `admit` and `leave`.
     """
 
     __slots__ = (
@@ -258,9 +270,22 @@ class RunPlan:
         self.admission: Any = None
 
 
+class AdmissionControl(Protocol):
+    """Decides when a run begins, to avoid conflicts. Its commit is validated all the same."""
+
+    def admits(self, plan: RunPlan) -> bool:
+        """Return whether a first run may begin without `admit`."""
+
+    async def admit(self, plan: RunPlan) -> None:
+        """Wait until a run is unlikely to conflict. Raises SomaError if the store is down."""
+
+    def leave(self, plan: RunPlan) -> None:
+        """End what `admit` began, after `commit` or `confirm` and whatever their outcome."""
+
+
 @runtime_checkable
-class Prefetching(Protocol):
-    """A `Store` that can get a call's data ready, so that the call runs inline without waiting."""
+class Prefetching(AdmissionControl, Protocol):
+    """Admission that can get a call's data ready, so that the call runs inline without waiting."""
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
         """Fetch what a call is likely to read, or return False if there is nothing to fetch.
@@ -269,85 +294,43 @@ class Prefetching(Protocol):
         """
 
 
-class Store(Protocol):
-    """A storage backend, as one node sees it. It is not thread-safe."""
+class Catalog(Protocol[T]):
+    """The declarations of a store's tables."""
 
-    @property
-    def fences(self) -> bool:
-        """Whether consensus manages the due times of strong cells."""
-
-    @property
-    def has_remote_tables(self) -> bool:
-        """Whether any table is `remote`."""
-
-    # --- schema and lifetime ----------------------------------------------------------------------
-
-    def table(self, name: str, rules: SlotRules, log: bool = False) -> TableHandle:
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> T:
         """Declare a table; the same name gives the same handle."""
 
     def index(
-        self, table: Any, indexes: Sequence[Columns], machine: Any = None, initial: str = ""
+        self, table: T, indexes: Sequence[Columns], machine: T | None = None, initial: str = ""
     ) -> None:
         """Declare the indexes of a table. See `Query` for `machine` and `initial`."""
 
-    def entities(self, table: Any, layout: MachineLayout) -> Entities:
+    def entities(self, table: T, layout: MachineLayout) -> Entities:
         """Declare that a table holds the states of a state machine's entities."""
 
     async def stored_rows(self, name: str) -> int:
         """Count the rows that are stored under a name, also if the program lacks that table."""
 
-    def open(self) -> None:
-        """Make the declared tables usable. Raises SomaError if the data cannot be used."""
 
-    async def maintain(self) -> None:
-        """Delete expired rows and build indexes in the background, until cancelled."""
+class HintSourceOf(Protocol[T]):
+    """What background work can observe of a store outside a transaction."""
 
-    def close(self) -> None:
-        """Make all commits durable and release the storage."""
+    clock: Callable[[], int]
+    """Returns the time by which rows expire and work is due, in Unix milliseconds."""
 
-    # --- time, ids and changes --------------------------------------------------------------------
+    def hints(self) -> TransactionReaderOf[T]:
+        """Return a reader of this node's latest data. Its reads are never validated."""
 
-    def clock(self) -> int:
-        """Return the time by which rows expire and work is due, in Unix milliseconds."""
-
-    def id_after(self, table: Any, last: int) -> int:
-        """Return the id that follows `last` in a counter. Raises SomaError if none is left."""
-
-    def record_key(self, table: Any) -> Key:
-        """Return a key for a new record of a log, greater than those of earlier records.
-
-        The commit may replace it, so that records are in the order of their commits.
-        """
-
-    def watch(self, table: Any, listener: Callable[[Any, Key | None], None]) -> None:
+    def watch(self, table: T, listener: Callable[[TableHandle, Key | None], None]) -> None:
         """Call `listener` with the table and each key that changes, or None if any may have.
 
         A notification is a hint: the change may not be durable yet, and stored rows that are
         loaded are not reported. The listener must not block or commit.
         """
 
-    def hints(self) -> Reader:
-        """Return a reader of this node's latest data. Its reads are never validated."""
 
-    # --- transactions -----------------------------------------------------------------------------
-
-    def admits(self, plan: RunPlan) -> bool:
-        """Return whether a first run may begin without `admit`."""
-
-    async def admit(self, plan: RunPlan) -> None:
-        """Wait until a run is unlikely to conflict. Raises SomaError if the store is down."""
-
-    def begin(self, plan: RunPlan) -> Reader:
-        """Return the reader for one run of a transaction."""
-
-    def commit(self, transaction: Commit, /) -> int:
-        """Validate and apply a transaction, and return a ticket. Raises Conflict or SomaError."""
-
-    def confirm(self, reader: Any) -> int:
-        """Return a ticket for the reads of a run that writes nothing. Raises Conflict."""
-
-    def leave(self, plan: RunPlan) -> None:
-        """End what `admit` began, after `commit` or `confirm` and whatever their outcome."""
+class Durability(Protocol):
+    """The ways to wait for the ticket of a commit."""
 
     async def wait_durable(self, ticket: int, /) -> None:
         """Wait until a ticket is durable. Raises Conflict, or SomaError if the commit failed."""
@@ -363,3 +346,58 @@ class Store(Protocol):
 
         Raises SomaError if the commit of `ticket` failed.
         """
+
+
+class Transactional(Durability, Protocol[T, R]):
+    """What the transaction loop needs of a store."""
+
+    admission: AdmissionControl | None
+    """None if the cell locks are all that the store needs."""
+    has_remote_tables: bool
+    """Whether any table is `remote`."""
+
+    def begin(self, plan: RunPlan) -> R:
+        """Return the reader for one run of a transaction."""
+
+    def commit(self, transaction: Commit[T, R], /) -> int:
+        """Validate and apply a transaction, and return a ticket. Raises Conflict or SomaError."""
+
+    def confirm(self, reader: R) -> int:
+        """Return a ticket for the reads of a run that writes nothing. Raises Conflict."""
+
+
+class StoreOf(Catalog[T], HintSourceOf[T], Transactional[T, R], Protocol[T, R]):
+    """A storage backend with tables `T` and readers `R`, as one node sees it. Not thread-safe."""
+
+    fences: bool
+    """Whether consensus manages the due times of strong cells."""
+
+    def open(self) -> None:
+        """Make the declared tables usable. Raises SomaError if the data cannot be used."""
+
+    async def maintain(self) -> None:
+        """Delete expired rows and build indexes in the background, until cancelled."""
+
+    def close(self) -> None:
+        """Make all commits durable and release the storage."""
+
+    def id_after(self, table: T, last: int) -> int:
+        """Return the id that follows `last` in a counter. Raises SomaError if none is left."""
+
+    def record_key(self, table: T) -> Key:
+        """Return a key for a new record of a log, greater than those of earlier records.
+
+        The commit may replace it, so that records are in the order of their commits.
+        """
+
+
+Reader = ReaderOf[TableHandle]
+TransactionReader = TransactionReaderOf[TableHandle]
+HintSource = HintSourceOf[TableHandle]
+Store = StoreOf[TableHandle, TransactionReader]
+
+AnyStore = StoreOf[Any, Any]
+"""A backend on its way to `App`, which keeps it as a `Store`.
+
+That is safe because an app has one store, which gets back only its own tables and readers.
+"""

@@ -9,27 +9,29 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from heapq import merge
 from operator import itemgetter
-from typing import Any
+from typing import Any, Generic, TypeVar, cast
 
 from ..model.query import EQUAL, QueryCondition, is_state
 from .index_keys import comparable, index_key, may_satisfy, sort_key, sortable
-from .interface import ALL, KeyRange, Query, QueryResult, Reader
+from .interface import ALL, KeyRange, Query, QueryResult, TransactionReaderOf
 from .rows import Item, Key, TableEntry, is_reserved_key
 from .table_writes import Changed, TableWrites
+
+T = TypeVar("T")
 
 _MISSING: Any = object()
 
 
-class Overlay:
+class Overlay(Generic[T]):
     """Reads `writes` where they apply, and `base` otherwise."""
 
     __slots__ = ("base", "writes")
 
-    def __init__(self, base: Reader, writes: dict[Any, TableWrites]) -> None:
+    def __init__(self, base: TransactionReaderOf[T], writes: dict[T, TableWrites]) -> None:
         self.base = base
         self.writes = writes
 
-    def get(self, table: Any, key: Key) -> TableEntry | None:
+    def get(self, table: T, key: Key) -> TableEntry | None:
         pending = self.writes.get(table)
         if pending is not None:
             own: TableEntry | None = pending.data.get(key, _MISSING)
@@ -37,34 +39,34 @@ class Overlay:
                 return own
         return self.base.get(table, key)
 
-    def write(self, table: Any, key: Key, entry: TableEntry | None) -> None:
+    def write(self, table: T, key: Key, entry: TableEntry | None) -> None:
         """Add a write, or a deletion if `entry` is None."""
         pending = self.writes.get(table)
         if pending is None:
             pending = self.writes[table] = TableWrites()
         pending.put(key, entry)
 
-    def _changed(self, table: Any) -> Changed:
+    def _changed(self, table: T) -> Changed:
         pending = self.writes.get(table)
         return {} if pending is None else pending.data
 
     # --- key ranges -------------------------------------------------------------------------------
 
-    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+    def keys(self, table: T, wanted: KeyRange = ALL) -> list[Key]:
         if not (own := self._changed(table)):
             return self.base.keys(table, wanted)
         found = [key for key in self.base.keys(table, _widened(wanted, own)) if key not in own]
         found += [key for key, _ in _present(own, wanted)]
         return first_of_range(sorted(found), wanted)
 
-    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+    def scan(self, table: T, wanted: KeyRange = ALL) -> list[Item]:
         if not (own := self._changed(table)):
             return self.base.scan(table, wanted)
         found = [one for one in self.base.scan(table, _widened(wanted, own)) if one[0] not in own]
         found += _present(own, wanted)
         return first_of_range(sorted(found, key=itemgetter(0)), wanted)
 
-    def stream(self, table: Any) -> Iterable[Item]:
+    def stream(self, table: T) -> Iterable[Item]:
         found = self.base.stream(table)
         if not (own := dict(self._changed(table))):
             return found
@@ -73,7 +75,7 @@ class Overlay:
 
     # --- indexes ----------------------------------------------------------------------------------
 
-    def query(self, table: Any, query: Query) -> QueryResult | None:
+    def query(self, table: T, query: Query) -> QueryResult | None:
         pending = self._unindexed(table, query)
         if pending is None or not (own := pending.data):
             return self.base.query(table, query)
@@ -96,9 +98,9 @@ class Overlay:
             return QueryResult(found.rows, sorts)
         return QueryResult(first_of_query(found.rows + matching, query), sorts)
 
-    def _unindexed(self, table: Any, query: Query) -> TableWrites | None:
+    def _unindexed(self, table: T, query: Query) -> TableWrites | None:
         """Return the rows whose value or state differs from what the indexes of `base` hold."""
-        if query.machine is None or not (moved := self._changed(query.machine)):
+        if query.machine is None or not (moved := self._changed(cast("T", query.machine))):
             return self.writes.get(table)
         found = TableWrites()
         for key in (*self._changed(table), *moved):
@@ -128,15 +130,15 @@ class Overlay:
         return rows if query.accept is None else [one for one in rows if query.accept(*one)]
 
     def _state(self, query: Query, key: Key) -> str:
-        found = self.get(query.machine, key)
+        found = self.get(cast("T", query.machine), key)
         return query.initial if found is None else str(found.value)
 
-    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
+    def tally(self, table: T, column: str) -> list[tuple[str, int]] | None:
         return None if self._changed(table) else self.base.tally(table, column)
 
     # --- counts -----------------------------------------------------------------------------------
 
-    def count(self, table: Any, local: bool = False) -> int:
+    def count(self, table: T, local: bool = False) -> int:
         base, pending = self.base, self.writes.get(table)
         number = base.count(table, local)
         if pending is None:
@@ -144,11 +146,11 @@ class Overlay:
         version = local, base.key_version(table, local)
         return number + pending.growth(version, lambda key: base.has(table, key, local))
 
-    def has(self, table: Any, key: Key, local: bool = False) -> bool:
+    def has(self, table: T, key: Key, local: bool = False) -> bool:
         own = self._changed(table).get(key, _MISSING)
         return self.base.has(table, key, local) if own is _MISSING else own is not None
 
-    def key_version(self, table: Any, local: bool = False) -> Hashable:
+    def key_version(self, table: T, local: bool = False) -> Hashable:
         """Return the version of `base`. It holds as long as `writes` does not change `has`."""
         return self.base.key_version(table, local)
 
@@ -158,16 +160,16 @@ class Overlay:
     def has_reads(self) -> bool:
         return self.base.has_reads
 
-    def estimate(self, table: Any) -> int:
+    def estimate(self, table: T) -> int:
         return self.base.estimate(table)
 
-    def touch(self, table: Any, key: Key) -> None:
+    def touch(self, table: T, key: Key) -> None:
         self.base.touch(table, key)
 
-    def victims(self, table: Any) -> Iterator[Key]:
+    def victims(self, table: T) -> Iterator[Key]:
         return self.base.victims(table)
 
-    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+    def tolerate(self, writes: Mapping[T, TableWrites]) -> Callable[[], None]:
         return self.base.tolerate(writes)
 
     def abort(self) -> None:

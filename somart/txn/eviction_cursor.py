@@ -17,7 +17,7 @@ class EvictionCursor:
     first. A write therefore examines only the entries that it evicts.
     """
 
-    def __init__(self, transaction: Overlay, table: TableHandle) -> None:
+    def __init__(self, transaction: Overlay[TableHandle], table: TableHandle) -> None:
         self._table = table
         pending = transaction.writes.get(table)
         own = () if pending is None else pending.data.items()
@@ -33,7 +33,9 @@ class EvictionCursor:
         self._added[key] = None
         self._added.move_to_end(key)
 
-    def take(self, transaction: Overlay, retained: Callable[[TableEntry], bool]) -> Key | None:
+    def take(
+        self, transaction: Overlay[TableHandle], retained: Callable[[TableEntry], bool]
+    ) -> Key | None:
         """Return the next key to evict, or None."""
         try:
             for key in self._victims:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
 from ..base.key_digest import key_digest
-from ..storage.interface import KeyRange, Reader, Store, TableHandle
+from ..storage.interface import HintSource, KeyRange, Reader, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..values import Value
 from ..values.json_codec import to_json
@@ -65,7 +65,7 @@ def stream_of(key: Key) -> str:
 class ProgressLog:
     """The streams of one cell. `segment` is the one to append to: "" unless commits are merged."""
 
-    def __init__(self, store: Store, table: TableHandle) -> None:
+    def __init__(self, store: HintSource, table: TableHandle) -> None:
         self._store = store
         self.table = table
         self.segment = ""

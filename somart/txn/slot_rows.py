@@ -10,7 +10,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, cast
 
-from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
+from ..storage.interface import (
+    ALL,
+    KeyRange,
+    Query,
+    QueryResult,
+    Reader,
+    TableHandle,
+    TransactionReader,
+)
 from ..storage.rows import Item, Key
 from ..values import Value
 from .async_slot import SharedSlot
@@ -31,7 +39,7 @@ class SlotRows:
         """Remember the rows of the slot that the transaction reads in this context."""
         transaction = CURRENT.get()
         base = transaction.base
-        transaction.base = cast("Reader", _RowRecorder(base, self._table, self._seen))
+        transaction.base = cast("TransactionReader", _RowRecorder(base, self._table, self._seen))
         try:
             yield
         finally:

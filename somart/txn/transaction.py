@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
 from ..storage.fetching import fetch_all
-from ..storage.interface import NotFetched, Reader, TableHandle
+from ..storage.interface import NotFetched, TableHandle, TransactionReader
 from ..storage.overlay import Overlay
 from ..storage.rows import Key, TableEntry
 from ..storage.table_writes import TableWrites
@@ -52,7 +52,7 @@ class TransactionHost(Protocol):
     @property
     def slicer(self) -> Slicer | None: ...
 
-    def hints(self) -> Reader: ...
+    def hints(self) -> TransactionReader: ...
 
     def unlocked(self) -> AbstractAsyncContextManager[None]: ...
 
@@ -134,7 +134,7 @@ def check_final(name: str) -> None:
         raise SomaError(f"{name}(): {reason}", FINAL)
 
 
-class Transaction(Overlay):
+class Transaction(Overlay[TableHandle]):
     """One run of a call. Without a reader (`base`), its reads are hints and it cannot commit.
 
     * `caller`: the call under whose lock it runs (see `executor/reentrant_calls.py`).
@@ -179,7 +179,7 @@ class Transaction(Overlay):
     def __init__(
         self,
         app: TransactionHost,
-        base: Reader | None = None,
+        base: TransactionReader | None = None,
         caller: Transaction | None = None,
         cause: CallContext | None = None,
     ) -> None:

@@ -11,7 +11,7 @@ from typing import Any, cast
 from ..model.query import EQUAL, Columns, QueryCondition, is_state
 from ..model.query import STATE_OF as _STATE_OF
 from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
-from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader
+from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import decode
 from ..values import Value, Variant, equal
@@ -200,35 +200,35 @@ class TranslatedRows:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._source, name)
 
-    def get(self, table: Any, key: Key) -> TableEntry | None:
+    def get(self, table: TableHandle, key: Key) -> TableEntry | None:
         entry = self._source.get(table, key)
         return None if entry is None else self._translation.entry(entry)
 
-    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+    def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
         return self._rows(table, self._source.scan(table, wanted))
 
-    def stream(self, table: Any) -> Iterable[Item]:
+    def stream(self, table: TableHandle) -> Iterable[Item]:
         rows = self._source.stream(table)
         if isinstance(rows, list):
             return self._rows(table, rows)
         return (self._rows(table, [row])[0] for row in rows)
 
-    def query(self, table: Any, query: Query) -> QueryResult | None:
+    def query(self, table: TableHandle, query: Query) -> QueryResult | None:
         stored = self._translation.query(query)
         found = None if stored is None else self._source.query(table, stored)
         return None if found is None else QueryResult(self._rows(table, found.rows), found.sorts)
 
-    def tally(self, table: Any, column: str) -> Any:
+    def tally(self, table: TableHandle, column: str) -> Any:
         if not self._translation.is_indexed(column):
             return None
         return self._source.tally(table, self._translation.column(column))
 
-    def write(self, table: Any, key: Key, entry: TableEntry | None) -> None:
+    def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         if entry is not None and (value := self._translation.store(entry.value)) is not entry.value:
             entry = TableEntry(value, entry.written, entry.expires)
         self._source.write(table, key, entry)
 
-    def _rows(self, table: Any, rows: list[Item]) -> list[Item]:
+    def _rows(self, table: TableHandle, rows: list[Item]) -> list[Item]:
         found = [(key, self._translation.entry(entry)) for key, entry in rows]
         # An `each` finds the keys of its rows by the identity of their values (`slot_rows.py`).
         record = getattr(getattr(self._source, "base", None), "record_rows", None)

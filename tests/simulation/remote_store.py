@@ -24,6 +24,7 @@ from somart.storage.entities import HistoryRecord, MachineLayout, OverdueEntitie
 from somart.storage.interface import (
     ALL,
     DURABLE,
+    AdmissionControl,
     Busy,
     Commit,
     KeyRange,
@@ -32,6 +33,8 @@ from somart.storage.interface import (
     QueryResult,
     Reader,
     RunPlan,
+    StoreOf,
+    TableHandle,
 )
 from somart.storage.overlay import Overlay
 from somart.storage.rows import Item, Key, Move, TableEntry, TransitionEntry
@@ -181,13 +184,13 @@ class RemoteEntities:
         self._layout = layout
         self.loading = False
 
-    def entry(self, transaction: Overlay, move: Move) -> TableEntry:
+    def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         pending = transaction.writes.get(self._table)
         own = None if pending is None else pending.data.get(move[0])
         earlier = own.news if isinstance(own, TransitionEntry) else ()
         return TransitionEntry(move[1], move[2], (*earlier, move))
 
-    def forget(self, transaction: Overlay, entity: str) -> None:
+    def forget(self, transaction: Overlay[TableHandle], entity: str) -> None:
         """Do nothing: the database deletes a history together with its state."""
 
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
@@ -221,7 +224,7 @@ class RemoteEntities:
         return [] if state in self._layout.final else sorted(found, key=lambda one: one[1])
 
 
-class RemoteStore:
+class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
     """One node's connection to a `RemoteDatabase`. All its tables are remote and strong."""
 
     fences = False
@@ -231,6 +234,7 @@ class RemoteStore:
         self.database = database
         self.network = network
         self.clock = database.clock
+        self.admission = self
         self._tables: dict[str, RemoteTable] = {}
         self._listeners: dict[str, list[Callable[[Any, Key | None], None]]] = {}
         self._commits: dict[int, Callable[[], None]] = {}
@@ -241,7 +245,11 @@ class RemoteStore:
         return self._tables.setdefault(name, RemoteTable(name, rules, log))
 
     def index(
-        self, table: Any, indexes: Sequence[Columns], machine: Any = None, initial: str = ""
+        self,
+        table: RemoteTable,
+        indexes: Sequence[Columns],
+        machine: RemoteTable | None = None,
+        initial: str = "",
     ) -> None:
         """Do nothing: the database answers any query by a scan."""
 
@@ -293,8 +301,8 @@ class RemoteStore:
     def leave(self, plan: RunPlan) -> None:
         """Do nothing: `admit` holds nothing."""
 
-    def commit(self, transaction: Commit, /) -> int:
-        reader: RemoteReader = transaction.base
+    def commit(self, transaction: Commit[RemoteTable, RemoteReader], /) -> int:
+        reader = transaction.base
         writes = {table: one for table, one in transaction.writes.items() if one.data}
         if not (writes or reader.uses):
             return self.confirm(reader)

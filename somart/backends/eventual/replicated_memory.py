@@ -332,7 +332,7 @@ class ReplicatedStore:
 
     # --- commits ---------------------------------------------------------------------------------
 
-    def commit(self, transaction: Commit) -> int:
+    def commit(self, transaction: Commit[Table, TableReader]) -> int:
         """Apply a validated transaction in memory, notify the core, and return its ticket."""
         ticket = self._commit(transaction)
         for table, pending in transaction.writes.items():
@@ -345,7 +345,7 @@ class ReplicatedStore:
                     self._id_source.used(table.name, int(entry.value))
         return ticket
 
-    def _commit(self, transaction: Commit) -> int:
+    def _commit(self, transaction: Commit[Table, TableReader]) -> int:
         if not any(table in self._versions for table in transaction.writes):
             return self._local.commit(transaction)
         reader: TableReader = transaction.base
@@ -368,7 +368,7 @@ class ReplicatedStore:
         ticket = max(ticket, reader.wait_for)
         return ticket if ticket > self._commits.settled or self._commits.failed else DURABLE
 
-    def _plan(self, transaction: Commit) -> list[KeyChange]:
+    def _plan(self, transaction: Commit[Table, TableReader]) -> list[KeyChange]:
         """Return the transaction's writes to replicated tables, versioned with one timestamp."""
         found: list[tuple[Table, VersionTable, TableWrites, Key, Version | None]] = []
         latest = BEGINNING

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 from ...context.call_context import BY_HAND
 from ...model.slot_properties import SlotRules
 from ...storage.entities import HistoryRecord, parse_history_row, parse_record
+from ...storage.interface import TableHandle
 from ...storage.overlay import Overlay
 from ...storage.rows import Move, TableEntry, TransitionEntry
 from ..tables.table import Table
@@ -43,7 +44,7 @@ class EntityHistory:
         if not states.rows_only:
             states.beside = self._backlog
 
-    def entry(self, transaction: Overlay, move: Move) -> TableEntry:
+    def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         """Return the entry to write for an entity's transition.
 
         The history record is either attached to the entry or written to the transaction here.
@@ -61,7 +62,7 @@ class EntityHistory:
             return TransitionEntry(state, now, (self._backlog.ending(instance), move))
         return TransitionEntry(state, now, (move,))
 
-    def forget(self, transaction: Overlay, instance: str) -> None:
+    def forget(self, transaction: Overlay[TableHandle], instance: str) -> None:
         """Delete an entity's row. Its lines are ended by the commit that deletes its state."""
         self._backlog.ready()
         self._rows.delete(transaction, instance)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import cast
 
 from ...storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
-from ...storage.interface import Reader
+from ...storage.interface import Reader, TableHandle
 from ...storage.overlay import Overlay
 from ...storage.rows import Move, TableEntry
 from ..tables.table import Table
@@ -35,10 +35,10 @@ class EntityRecords:
     def loading(self) -> bool:
         return self._table.loading or self.past.table.loading
 
-    def entry(self, transaction: Overlay, move: Move) -> TableEntry:
+    def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         return self.past.entry(transaction, move)
 
-    def forget(self, transaction: Overlay, entity: str) -> None:
+    def forget(self, transaction: Overlay[TableHandle], entity: str) -> None:
         self.past.forget(transaction, entity)
 
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:

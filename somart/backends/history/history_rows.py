@@ -56,7 +56,7 @@ class HistoryRows:
         rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)
         self.table = declare(states.name + HISTORY, rules)
 
-    def append(self, transaction: Overlay, move: Move) -> TableEntry:
+    def append(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         """Add a transition to its entity's row, and return the entry of the new state."""
         instance, state, now, cause, node = move
         if self.keep >= 1:
@@ -68,7 +68,7 @@ class HistoryRows:
             transaction.write(self.table, instance, TableEntry(kept, now, end))
         return TableEntry(state, now)
 
-    def delete(self, transaction: Overlay, instance: str) -> None:
+    def delete(self, transaction: Overlay[TableHandle], instance: str) -> None:
         """Delete an entity's row, if it has one."""
         if transaction.get(self.table, instance) is not None:
             transaction.write(self.table, instance, None)

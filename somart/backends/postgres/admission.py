@@ -15,7 +15,7 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...base import limits
-from ...storage.interface import Busy, RunPlan
+from ...storage.interface import Busy, Prefetching, RunPlan
 from .cache import RISK, RowId
 from .fetcher import Fetch
 from .local_writes import LocalBusy
@@ -74,7 +74,7 @@ class Grant:
         return self.turn is not None and self.turn.alone and not self.turn.is_over
 
 
-class Admission:
+class Admission(Prefetching):
     """Admits a node's runs to one database. `RunPlan.admission` has a grant for each admission."""
 
     def __init__(self, database: DatabaseServices) -> None:
@@ -126,11 +126,11 @@ class Admission:
         self._large[plan.name] = monotonic() + limits.POSTGRES_CONTENDED_SECONDS
 
     def admits(self, plan: RunPlan) -> bool:
-        """See `Store.admits`."""
+        """See `AdmissionControl.admits`."""
         return not (self.is_large(plan) if plan.read_only else self._contended_tables(plan))
 
     async def admit(self, plan: RunPlan) -> None:
-        """See `Store.admit`."""
+        """See `AdmissionControl.admit`."""
         await self.recover(plan)
         local_commits = self._local.applied  # from before anything is read
         snapshot = await self._snapshots.share() if self.wants_snapshot(plan) else None
@@ -248,7 +248,7 @@ class Admission:
             turn.leave()
 
     def leave(self, plan: RunPlan) -> None:
-        """See `Store.leave`."""
+        """See `AdmissionControl.leave`."""
         grant = self.grant_of(plan)
         if grant is None:
             return

@@ -6,16 +6,14 @@ They are cached for so long that a node's queries occupy one connection a twenti
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
-from typing import Protocol
+from typing import Any, Protocol
 
 import trio
 
 from ...base import limits
 from ...errors import SomaError
-from ...model.query import Columns
-from ...model.slot_properties import SlotRules
 from ...storage.entities import (
     HistoryRecord,
     MachineLayout,
@@ -24,7 +22,7 @@ from ...storage.entities import (
     parse_history_row,
 )
 from ...storage.index_keys import index_key
-from ...storage.interface import NotFetched, Reader, TableHandle
+from ...storage.interface import Catalog, HintSourceOf, NotFetched, Reader, TableHandle
 from ...storage.overlay import Overlay
 from ...storage.rows import Key, Move, TableEntry
 from ...txn.transaction import fetched
@@ -42,18 +40,10 @@ _BY_INDEX = Statement(
 )
 
 
-class EntityStore(Protocol):
+class EntityStore(Catalog[Any], HintSourceOf[Any], Protocol):
     """The parts of a `DatabaseStore` that a state machine uses."""
 
-    hints: Callable[[], Reader]
-
-    def clock(self) -> int: ...
-
-    def table(self, name: str, rules: SlotRules, log: bool = False) -> TableHandle: ...
-
-    def index(self, table: TableHandle, indexes: Sequence[Columns]) -> None: ...
-
-    def parts(self, table: TableHandle) -> Sequence[tuple[Pool, PostgresTable]]: ...
+    def parts(self, table: Any) -> Sequence[tuple[Pool, PostgresTable]]: ...
 
 
 class PostgresEntities:
@@ -77,10 +67,10 @@ class PostgresEntities:
     def loading(self) -> bool:
         return trio.current_time() >= self._fresh_until
 
-    def entry(self, transaction: Overlay, move: Move) -> TableEntry:
+    def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         return self._rows.append(transaction, move)
 
-    def forget(self, transaction: Overlay, entity: str) -> None:
+    def forget(self, transaction: Overlay[TableHandle], entity: str) -> None:
         self._rows.delete(transaction, entity)
 
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:

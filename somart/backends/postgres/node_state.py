@@ -112,9 +112,3 @@ class NodeState:
             return False
         outcome.when_done(tell)
         return True
-
-    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
-        """See `Store.flush`. Only an event loop can wait for the database."""
-        if ticket < DURABLE and not if_fast:
-            raise SomaError("a commit on PostgreSQL needs an event loop: call `invoke`, not `call`")
-        return not if_fast and self.local.flush(ticket)

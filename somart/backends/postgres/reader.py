@@ -21,6 +21,7 @@ from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
 from ...txn.transaction import CURRENT, ReadOnlyTransaction
 from ..tables.reader import TableReader
+from ..tables.table import Table
 from .cache import Cache, RowId, observe, version_of
 from .fetcher import Fetch, Fetcher
 from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
@@ -28,6 +29,8 @@ from .table import NEW_RECORDS, PostgresTable
 
 T = TypeVar("T")
 R = TypeVar("R", bound=RangeRead)
+NodeTable = PostgresTable | Table
+"""A table in the database, or one of the node's own."""
 Ranges = dict[Hashable, RangeRead]
 
 _MISSING: Any = object()
@@ -156,8 +159,8 @@ class PostgresReader:
 
     # --- single rows ------------------------------------------------------------------------------
 
-    def get(self, table: Any, key: Key) -> TableEntry | None:
-        if not table.remote:
+    def get(self, table: NodeTable, key: Key) -> TableEntry | None:
+        if not isinstance(table, PostgresTable):
             return self.local.get(table, key)
         row = table, key
         entry: TableEntry | None = self.reads.get(row, _MISSING)
@@ -207,7 +210,9 @@ class PostgresReader:
         self._now = self._now or self.local.clock()
         return self._now
 
-    def _range(self, name: Hashable, make: Callable[[], R], shapes: Any = None) -> R:
+    def _range(
+        self, name: Hashable, make: Callable[[], R], shapes: PostgresTable | None = None
+    ) -> R:
         """Return a fetched range. `shapes` is a table whose shapes are to be fetched with it."""
         found = self.fetched_ranges.get(name)
         if found is None:
@@ -225,28 +230,28 @@ class PostgresReader:
         make = partial(KeyRead, table, wanted, values, self._time())
         return self._recorded((table, wanted, values), make)
 
-    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
-        if not table.remote:
+    def keys(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Key]:
+        if not isinstance(table, PostgresTable):
             return self.local.keys(table, wanted)
         keys = self._keys(table, wanted, values=False).keys
         self._listed[table] = keys, self._listed.get(table, ((), 1))[1]
         return list(keys)
 
-    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
-        if not table.remote:
+    def scan(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Item]:
+        if not isinstance(table, PostgresTable):
             return self.local.scan(table, wanted)
         return list(self._keys(table, wanted, values=True).rows)
 
-    def stream(self, table: Any) -> Iterable[Item]:
-        return self.scan(table) if table.remote else self.local.stream(table)
+    def stream(self, table: NodeTable) -> Iterable[Item]:
+        return self.scan(table) if isinstance(table, PostgresTable) else self.local.stream(table)
 
-    def count(self, table: Any, local: bool = False) -> int:
-        if not table.remote:
+    def count(self, table: NodeTable, local: bool = False) -> int:
+        if not isinstance(table, PostgresTable):
             return self.local.count(table)
         return self._recorded((table, "count"), partial(CountRead, table, self._time())).count
 
-    def has(self, table: Any, key: Key, local: bool = False) -> bool:
-        if not table.remote:
+    def has(self, table: NodeTable, key: Key, local: bool = False) -> bool:
+        if not isinstance(table, PostgresTable):
             return self.local.has(table, key)
         if table.log and key >= NEW_RECORDS:
             return False
@@ -254,22 +259,22 @@ class PostgresReader:
         entry = self.reads[table, key]
         return entry is not None and not 0 < entry.expires <= self._time()
 
-    def key_version(self, table: Any, local: bool = False) -> Hashable:
-        return None if table.remote else self.local.key_version(table)
+    def key_version(self, table: NodeTable, local: bool = False) -> Hashable:
+        return None if isinstance(table, PostgresTable) else self.local.key_version(table)
 
-    def estimate(self, table: Any) -> int:
-        return int(table.estimate) if table.remote else self.local.estimate(table)
+    def estimate(self, table: NodeTable) -> int:
+        return table.estimate if isinstance(table, PostgresTable) else self.local.estimate(table)
 
-    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
-        return None if table.remote else self.local.tally(table, column)
+    def tally(self, table: NodeTable, column: str) -> list[tuple[str, int]] | None:
+        return None if isinstance(table, PostgresTable) else self.local.tally(table, column)
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def query(self, table: Any, query: Query) -> QueryResult | None:
+    def query(self, table: NodeTable, query: Query) -> QueryResult | None:
         has_states = any(is_state(condition.column) for condition in query.conditions)
         if has_states and (query.machine is None or query.machine.remote != table.remote):
             return None
-        if not table.remote:
+        if not isinstance(table, PostgresTable):
             return self.local.query(table, query)
         try:
             columns = _index_for(table, query)
@@ -304,14 +309,14 @@ class PostgresReader:
 
     # --- eviction ---------------------------------------------------------------------------------
 
-    def touch(self, table: Any, key: Key) -> None:
-        if not table.remote:
+    def touch(self, table: NodeTable, key: Key) -> None:
+        if not isinstance(table, PostgresTable):
             self.local.touch(table, key)
         elif table.rules.evict in ("lru", "lfu"):
             self.uses.append((table, key))
 
-    def victims(self, table: Any) -> Iterator[Key]:
-        if not table.remote:
+    def victims(self, table: NodeTable) -> Iterator[Key]:
+        if not isinstance(table, PostgresTable):
             return self.local.victims(table)
         return self._random_victims(table) if table.rules.evict == "random" else self._ranked(table)
 
@@ -347,10 +352,17 @@ class PostgresReader:
 
     # --- the end of a transaction -----------------------------------------------------------------
 
-    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+    def tolerate(self, writes: Mapping[NodeTable, TableWrites]) -> Callable[[], None]:
         """See `Reader.tolerate`. The commit has given each entry its version when this is done."""
-        refresh = self.local.tolerate({t: one for t, one in writes.items() if not t.remote})
-        rows = [(t, key) for t, one in writes.items() if t.remote for key in one.data]
+        refresh = self.local.tolerate(
+            {t: one for t, one in writes.items() if not isinstance(t, PostgresTable)}
+        )
+        rows = [
+            (t, key)
+            for t, one in writes.items()
+            if isinstance(t, PostgresTable)
+            for key in one.data
+        ]
 
         def refresh_all() -> None:
             refresh()

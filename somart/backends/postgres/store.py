@@ -6,13 +6,12 @@ tables, opens the database and starts the background tasks; `transactions.py` ha
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
-from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import trio
 
@@ -21,7 +20,14 @@ from ...errors import SomaError
 from ...model.query import Columns, field_columns
 from ...model.slot_properties import SlotRules
 from ...storage.entities import Entities, MachineLayout
-from ...storage.interface import Reader, TableHandle
+from ...storage.interface import (
+    DURABLE,
+    Commit,
+    RunPlan,
+    StoreOf,
+    TableHandle,
+    TransactionReaderOf,
+)
 from ...storage.rows import Key
 from ...txn.event_hub import Event, EventHub
 from ...txn.program import ProgramSpec
@@ -36,14 +42,18 @@ from .event_order import encode_event
 from .ids import IdBlocks
 from .member import Member, Outcome
 from .node_state import NodeState
-from .table import NEW_RECORDS, PostgresTable
+from .reader import NodeTable, PostgresReader
+from .table import NEW_RECORDS, PostgresTable, RemoteTable
 from .transactions import Transactions, commit_with_events
 from .url import DatabaseUrl
+
+S = TypeVar("S", bound=RemoteTable)
+R = TypeVar("R", bound=TransactionReaderOf[Any])
 
 _COUNTER = ".#next_id"
 
 
-class DatabaseStore(ABC):
+class DatabaseStore(StoreOf[S | NodeTable, R]):
     """What the stores on one and on several databases share: declarations and local tables.
 
     `data` is the directory of persistent local tables, `key_file` has the key of encrypted ones in
@@ -53,7 +63,6 @@ class DatabaseStore(ABC):
 
     fences = False
     has_remote_tables = True
-    hints: Callable[[], Reader]
     first: Database
 
     def __init__(
@@ -66,11 +75,10 @@ class DatabaseStore(ABC):
     ) -> None:
         self.url = url
         self.tell: Callable[[str], None] = lambda _line: None
-        self.tables: dict[str, Any] = {}
+        self.tables: dict[str, S | PostgresTable] = {}
         self.node = node = NodeState(data, cache)
-        self.clock, self.local = node.clock, node.local
-        self.wait_durable, self.when_decided = node.wait_durable, node.when_decided
-        self.flush = node.flush
+        self.clock: Callable[[], int] = node.clock
+        self.local = node.local
         self._spec = spec
         self._program = spec.manifest.name or spec.name
         self._key_file = key_file
@@ -83,14 +91,14 @@ class DatabaseStore(ABC):
         return self.first.pool
 
     @abstractmethod
-    def _new_table(self, name: str, rules: SlotRules, log: bool) -> TableHandle:
+    def _new_table(self, name: str, rules: SlotRules, log: bool) -> S:
         """Return the handle of a table whose rows are in the databases."""
 
     @abstractmethod
-    def parts(self, table: Any) -> Sequence[tuple[Pool, PostgresTable]]:
+    def parts(self, table: S) -> Sequence[tuple[Pool, PostgresTable]]:
         """Return where a table's rows are. Raises SomaError if a database is unavailable."""
 
-    def table(self, name: str, rules: SlotRules, log: bool = False) -> TableHandle:
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> S | NodeTable:
         """See `Store.table`. Without a data directory, ids stay unique through the database."""
         is_counter = name.endswith(_COUNTER)
         is_homeless = is_counter and rules.persistent and self.local.data_dir is None
@@ -101,23 +109,26 @@ class DatabaseStore(ABC):
             self.tables[name] = self.first.tables[name] = counter
         elif name not in self.tables:
             self.tables[name] = self._new_table(name, rules, log)
-        found: TableHandle = self.tables[name]
-        return found
+        return self.tables[name]
 
     def index(
-        self, table: Any, indexes: Sequence[Columns], machine: Any = None, initial: str = ""
+        self,
+        table: S | NodeTable,
+        indexes: Sequence[Columns],
+        machine: S | NodeTable | None = None,
+        initial: str = "",
     ) -> None:
         """See `Store.index`. An index would reveal the values of an encrypted table."""
-        if not table.remote:
-            if machine is not None and machine.remote:
+        if not isinstance(table, RemoteTable):
+            if isinstance(machine, RemoteTable):
                 indexes, machine = list(filter(None, map(field_columns, indexes))), None
             self.local.index(table, indexes, machine, initial)
         elif not table.rules.encrypted:
             table.declared[:] = dict.fromkeys([*table.declared, *map(tuple, indexes)])
 
-    def entities(self, table: Any, layout: MachineLayout) -> Entities:
+    def entities(self, table: S | NodeTable, layout: MachineLayout) -> Entities:
         """See `Store.entities`."""
-        if table.remote:
+        if isinstance(table, RemoteTable):
             return PostgresEntities(self, table, layout)
         return self.local.entities(table, layout)
 
@@ -130,23 +141,39 @@ class DatabaseStore(ABC):
         """Return the databases that together have each row of any table once."""
         return [self.pool]
 
-    def watch(self, table: Any, listener: Callable[[Any, Key | None], None]) -> None:
+    def watch(
+        self, table: S | NodeTable, listener: Callable[[TableHandle, Key | None], None]
+    ) -> None:
         """See `Store.watch`."""
-        if table.remote:
+        if isinstance(table, RemoteTable):
             table.listeners.append(lambda _part, key: listener(table, key))
         else:
             self.local.watch(table, listener)
 
-    def id_after(self, table: Any, last: int) -> int:
+    def id_after(self, table: S | NodeTable, last: int) -> int:
         """See `Store.id_after`."""
-        if not table.remote:
+        if not isinstance(table, RemoteTable):
             return self.local.id_after(table, last)
         reader: Any = CURRENT.get().base
         return int(reader.id_after(table, last))
 
-    def record_key(self, table: Any) -> Key:
+    def record_key(self, table: S | NodeTable) -> Key:
         """See `Store.record_key`."""
-        return next(self._records) if table.remote else self.local.record_key(table)
+        return (
+            next(self._records) if isinstance(table, RemoteTable) else self.local.record_key(table)
+        )
+
+    async def wait_durable(self, ticket: int, /) -> None:
+        await self.node.wait_durable(ticket)
+
+    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+        return self.node.when_decided(ticket, tell)
+
+    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
+        """See `Store.flush`. Only an event loop can wait for the database."""
+        if ticket < DURABLE and not if_fast:
+            raise SomaError("a commit on PostgreSQL needs an event loop: call `invoke`, not `call`")
+        return not if_fast and self.local.flush(ticket)
 
     def reached_shards(self) -> list[str]:
         """Return the identities of the shards, present or joining, that this node can use."""
@@ -170,7 +197,7 @@ class DatabaseStore(ABC):
             cancel()
 
 
-class PostgresStore(DatabaseStore):
+class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
     """One node's view of a single database."""
 
     def __init__(
@@ -183,17 +210,31 @@ class PostgresStore(DatabaseStore):
     ) -> None:
         super().__init__(spec, url, data, key_file, cache)
         self.first = Database(url, self.node)
-        admission, runs = self.first.admission, Transactions(self.first)
-        self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
-        self.prefetch = admission.prefetch
-        self.hints, self.begin = runs.hints, runs.begin
-        self.commit = partial(commit_with_events, runs.commit, self.first)
-        self.confirm = runs.confirm
+        self.admission = self.first.admission
+        self._runs = Transactions(self.first)
 
-    def _new_table(self, name: str, rules: SlotRules, log: bool) -> TableHandle:
+    def hints(self) -> PostgresReader:
+        """See `Store.hints`."""
+        reader = PostgresReader(self.first.fetcher)
+        reader.local = self.local.hints()
+        return reader
+
+    def begin(self, plan: RunPlan) -> PostgresReader:
+        """See `Store.begin`."""
+        reader = self.first.admission.reader_for(plan)
+        reader.local = self.node.local_reader()
+        return reader
+
+    def commit(self, transaction: Commit[NodeTable, PostgresReader], /) -> int:
+        return commit_with_events(self._runs.commit, self.first, transaction)
+
+    def confirm(self, reader: PostgresReader) -> int:
+        return self._runs.confirm(reader)
+
+    def _new_table(self, name: str, rules: SlotRules, log: bool) -> PostgresTable:
         return self.first.tables.setdefault(name, PostgresTable(name, rules, log))
 
-    def parts(self, table: Any) -> Sequence[tuple[Pool, PostgresTable]]:
+    def parts(self, table: PostgresTable) -> Sequence[tuple[Pool, PostgresTable]]:
         return [(self.pool, table)]
 
     def open(self) -> None:

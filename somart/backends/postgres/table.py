@@ -22,13 +22,10 @@ NEW_RECORDS = 1 << 62
 """Record keys from here on are provisional: the database numbers records at their commit."""
 
 
-class PostgresTable:
-    """A `TableHandle`. `id`, `layout` and `cipher` are set when the store is opened.
+class RemoteTable:
+    """The `TableHandle` of a table in one or more databases.
 
     * `declared`: the indexes that this program needs.
-    * `pending`: the latest write of each key among this node's unfinished commits.
-    * `staleness`: the moving share of its cached rows that have turned out to be outdated.
-    * `estimate`: its number of rows a short while ago.
     * `ids`: set for a counter of `next_id`, which has no rows.
     """
 
@@ -43,14 +40,26 @@ class PostgresTable:
         self.many = maxsize
         self.on_many: Callable[[int], None] = lambda _count: None
         self.ids = ids
-        self.id = 0
         self.declared: list[Columns] = []
+        self.listeners: list[Callable[[PostgresTable, Key | None], None]] = []
+
+
+class PostgresTable(RemoteTable):
+    """A table in one database. `id`, `layout` and `cipher` are set when the store is opened.
+
+    * `pending`: the latest write of each key among this node's unfinished commits.
+    * `staleness`: the moving share of its cached rows that have turned out to be outdated.
+    * `estimate`: its number of rows a short while ago.
+    """
+
+    def __init__(self, name: str, rules: SlotRules, log: bool, ids: IdBlocks | None = None) -> None:
+        super().__init__(name, rules, log, ids)
+        self.id = 0
         self.layout = IndexLayout(0, 0, (), 0)
         self.cipher: Cipher | None = None
         self.pending: dict[Key, Write] = {}
         self.staleness = 0.0
         self.estimate = 0
-        self.listeners: list[Callable[[PostgresTable, Key | None], None]] = []
 
     def encode_key(self, key: Key) -> bytes:
         """Return a key's stored form, which sorts as the key does."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ...base import limits
 from ...errors import UNKNOWN, SomaError
@@ -13,45 +13,36 @@ from ...storage.table_writes import TableWrites
 from ...values.numbers import I64_MAX
 from ..intents import Writes
 from ..sqlite.engine import LocalCommit
+from ..tables.table import Table
 from .cache import version_of
 from .event_order import encode_event
 from .fetcher import Fetch
 from .member import Member, Outcome, RangeBusy
-from .reader import PostgresReader
-from .table import NEW_RECORDS, Write
+from .reader import NodeTable, PostgresReader
+from .table import NEW_RECORDS, PostgresTable, RemoteTable, Write
 
 if TYPE_CHECKING:
-    from ...storage.interface import RunPlan
     from .database import Database
     from .node_state import NodeState
-    from .table import PostgresTable
+
+T = TypeVar("T")
+S = TypeVar("S", bound=RemoteTable)
+R = TypeVar("R")
 
 
 class Transactions:
-    """The transaction methods of a `Store` on one database."""
+    """The commit methods of a `Store` on one database."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
         self._node = database.node
 
-    def hints(self) -> PostgresReader:
-        """See `Store.hints`."""
-        reader = PostgresReader(self._database.fetcher)
-        reader.local = self._node.local.hints()
-        return reader
-
-    def begin(self, plan: RunPlan) -> PostgresReader:
-        """See `Store.begin`."""
-        reader = self._database.admission.reader_for(plan)
-        reader.local = self._node.local_reader()
-        return reader
-
-    def commit(self, transaction: Commit, /) -> int:
+    def commit(self, transaction: Commit[NodeTable, PostgresReader], /) -> int:
         """See `Store.commit`."""
         node, reader = self._node, transaction.base
         if reader.outage is not None:
             raise reader.outage
-        stored, local_writes = divide_writes(reader, transaction)
+        stored, local_writes = divide_writes(reader, transaction.writes, PostgresTable)
         version = node.new_version()
         writes: list[Write] = []
         for table, pending in stored:
@@ -99,17 +90,20 @@ class Transactions:
 
 
 def divide_writes(
-    reader: PostgresReader, transaction: Commit
-) -> tuple[list[tuple[Any, TableWrites]], Writes]:
-    """Return the writes to tables in the database and to local ones, and give back unused ids."""
-    stored, local = [], {}
-    for table, pending in transaction.writes.items():
-        if not table.remote:
-            local[table] = pending
-        elif table.ids is None:
+    reader: PostgresReader, writes: Mapping[T, TableWrites], kind: type[S]
+) -> tuple[list[tuple[S, TableWrites]], Writes]:
+    """Return the writes to remote tables of a class and to local ones, and give back unused ids."""
+    stored: list[tuple[S, TableWrites]] = []
+    local: dict[Table, TableWrites] = {}
+    for table, pending in writes.items():
+        if isinstance(table, PostgresTable) and table.ids is not None:
+            if last := pending.data.get("next_id"):
+                table.ids.put_back(reader.ids.pop(table, []), last.value)
+        elif isinstance(table, kind):
             stored.append((table, pending))
-        elif last := pending.data.get("next_id"):
-            table.ids.put_back(reader.ids.pop(table, []), last.value)
+        else:
+            assert isinstance(table, Table)
+            local[table] = pending
     reader.put_back_ids()
     return stored, local
 
@@ -141,7 +135,11 @@ def member_of(reader: PostgresReader, local_ticket: int) -> Member:
 
 
 def add_node_effects(
-    node: NodeState, member: Member, transaction: Commit, local_writes: Writes, has_writes: bool
+    node: NodeState,
+    member: Member,
+    transaction: Commit[T, Any],
+    local_writes: Writes,
+    has_writes: bool,
 ) -> None:
     """Let a member decide a transaction's local writes and events. Raises SomaError."""
     member.local_writes = local_writes
@@ -153,7 +151,7 @@ def add_node_effects(
 
 
 def commit_with_events(
-    commit: Callable[[Commit], int], database: Database, transaction: Commit, /
+    commit: Callable[[Commit[T, R]], int], database: Database, transaction: Commit[T, R], /
 ) -> int:
     """Commit, and if no write carries the events, let the ticket also wait for their feed row.
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ...storage.interface import RunPlan
+from ...storage.interface import Prefetching, RunPlan
 from ..postgres.catalog import PLACEMENT
 from ..postgres.local_writes import LocalBusy
 from ..postgres.predictions import keys_of
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from .databases import Databases
 
 
-class ShardedAdmission:
-    """The admission methods of `Store`. `RunPlan.admission` has the last reader under this key."""
+class ShardedAdmission(Prefetching):
+    """Admission to several databases. `RunPlan.admission` has the last reader under this key."""
 
     def __init__(self, databases: Databases) -> None:
         self._databases = databases
@@ -41,7 +41,7 @@ class ShardedAdmission:
         return owner if self._databases.available([owner]) else ""
 
     def admits(self, plan: RunPlan) -> bool:
-        """See `Store.admits`."""
+        """See `AdmissionControl.admits`."""
         return all(shard.admission.admits(plan) for shard in self._databases.shards.values())
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
@@ -59,7 +59,7 @@ class ShardedAdmission:
         return self._databases.shards[name].admission.prefetch(plan, args, done)
 
     async def admit(self, plan: RunPlan) -> None:
-        """See `Store.admit`."""
+        """See `AdmissionControl.admit`."""
         if plan.admission is None:
             plan.admission = {}
         last: ShardedReader | None = plan.admission.get(self)
@@ -121,7 +121,7 @@ class ShardedAdmission:
         return ShardedReader(self._databases, own, None)
 
     def leave(self, plan: RunPlan) -> None:
-        """See `Store.leave`."""
+        """See `AdmissionControl.leave`."""
         for admission, reader in (plan.admission or {}).items():
             if admission is not self:
                 admission.leave(plan)

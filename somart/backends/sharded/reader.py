@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import partial, reduce
 from itertools import chain
 from operator import itemgetter, or_
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import trio
 
@@ -15,12 +15,12 @@ from ...errors import UNAVAILABLE, SomaError
 from ...model.query import is_state
 from ...storage.fetching import fetch_all
 from ...storage.index_keys import sortable
-from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan
+from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan, TableHandle
 from ...storage.overlay import first_of_query, first_of_range
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
 from ...txn.transaction import CURRENT, ReadOnlyTransaction
-from ..postgres.reader import PostgresReader, Ranges
+from ..postgres.reader import NodeTable, PostgresReader, Ranges
 from ..postgres.table import PostgresTable
 from .layout import Names, in_order, key_of_range
 from .table import ShardedTable
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from .databases import Databases
 
 T = TypeVar("T")
+ShardedNodeTable = ShardedTable | NodeTable
 Last = tuple[Key, TableEntry | None]
 Changes = list[tuple[Key, TableEntry | None]]
 
@@ -105,7 +106,7 @@ class ShardedReader:
         if self.first_key is None and key is not None and self.placement.is_sharded(table.name):
             self.first_key = key
 
-    def expect(self, table: Any, where: Key | KeyRange) -> None:
+    def expect(self, table: ShardedNodeTable, where: Key | KeyRange) -> None:
         """Note the rows that will be used next, so that reference tables are read beside them."""
         placement = self.placement
         if isinstance(table, ShardedTable) and not (
@@ -196,7 +197,7 @@ class ShardedReader:
 
     # --- single rows ------------------------------------------------------------------------------
 
-    def get(self, table: Any, key: Key) -> TableEntry | None:
+    def get(self, table: ShardedNodeTable, key: Key) -> TableEntry | None:
         if not isinstance(table, ShardedTable):
             return self.own.get(table, key)
         names = self._sources(table, key, lazily=True)
@@ -210,7 +211,7 @@ class ShardedReader:
                 return entry
         return None
 
-    def has(self, table: Any, key: Key, local: bool = False) -> bool:
+    def has(self, table: ShardedNodeTable, key: Key, local: bool = False) -> bool:
         if not isinstance(table, ShardedTable):
             return self.own.has(table, key)
         return any(self._each(table, self._sources(table, key), lambda p, own: p.has(own, key)))
@@ -241,7 +242,7 @@ class ShardedReader:
 
         return self._each(table, names, stage), record
 
-    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+    def keys(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Key]:
         if not isinstance(table, ShardedTable):
             return self.own.keys(table, wanted)
         names = self._sources(table, key_of_range(wanted))
@@ -252,7 +253,7 @@ class ShardedReader:
         )
         return keys
 
-    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+    def scan(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Item]:
         if not isinstance(table, ShardedTable):
             return self.own.scan(table, wanted)
         names = self._sources(table, key_of_range(wanted))
@@ -261,27 +262,27 @@ class ShardedReader:
         record(rows[0 if wanted.last else -1] if rows and len(rows) == wanted.limit else None)
         return rows
 
-    def stream(self, table: Any) -> Iterable[Item]:
+    def stream(self, table: ShardedNodeTable) -> Iterable[Item]:
         return self.scan(table) if isinstance(table, ShardedTable) else self.own.stream(table)
 
-    def count(self, table: Any, local: bool = False) -> int:
+    def count(self, table: ShardedNodeTable, local: bool = False) -> int:
         if not isinstance(table, ShardedTable):
             return self.own.count(table)
         return sum(self._each(table, self._sources(table, None), PostgresReader.count))
 
-    def key_version(self, table: Any, local: bool = False) -> Hashable:
-        return self.own.key_version(table)
+    def key_version(self, table: ShardedNodeTable, local: bool = False) -> Hashable:
+        return None if isinstance(table, ShardedTable) else self.own.key_version(table)
 
-    def estimate(self, table: Any) -> int:
+    def estimate(self, table: ShardedNodeTable) -> int:
         if not isinstance(table, ShardedTable):
             return self.own.estimate(table)
         sizes = [table.part(name).estimate for name in self.placement.members]
         return max(sizes) if self.placement.is_reference(table.name) else sum(sizes)
 
-    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
-        return self.own.tally(table, column)
+    def tally(self, table: ShardedNodeTable, column: str) -> list[tuple[str, int]] | None:
+        return None if isinstance(table, ShardedTable) else self.own.tally(table, column)
 
-    def query(self, table: Any, query: Query) -> QueryResult | None:
+    def query(self, table: ShardedNodeTable, query: Query) -> QueryResult | None:
         if not isinstance(table, ShardedTable):
             return self.own.query(table, query)
         machine = query.machine if any(is_state(one.column) for one in query.conditions) else None
@@ -302,7 +303,7 @@ class ShardedReader:
         record(rows[-1] if rows and len(rows) == query.limit else None)
         return QueryResult(rows, sorts)
 
-    def _is_beside(self, machine: Any, table: ShardedTable) -> bool:
+    def _is_beside(self, machine: TableHandle, table: ShardedTable) -> bool:
         """Return whether each row is in the same database as the state of its key."""
         placement = self.placement
         if not isinstance(machine, ShardedTable) or placement.target is not None:
@@ -312,22 +313,23 @@ class ShardedReader:
 
     # --- eviction ---------------------------------------------------------------------------------
 
-    def touch(self, table: Any, key: Key) -> None:
+    def touch(self, table: ShardedNodeTable, key: Key) -> None:
         if not isinstance(table, ShardedTable):
             self.own.touch(table, key)
         elif table.rules.evict is not None:
             self._each(table, self._sources(table, key), lambda part, own: part.touch(own, key))
 
-    def victims(self, table: Any) -> Iterator[Key]:
+    def victims(self, table: ShardedNodeTable) -> Iterator[Key]:
         if not isinstance(table, ShardedTable):
             return self.own.victims(table)
         return chain(*self._each(table, self._sources(table, None), PostgresReader.victims))
 
     # --- the end of a transaction -----------------------------------------------------------------
 
-    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+    def tolerate(self, writes: Mapping[ShardedNodeTable, TableWrites]) -> Callable[[], None]:
         stored = {table: one for table, one in writes.items() if isinstance(table, ShardedTable)}
-        refreshes = [self.own.tolerate(writes)] + [
+        own = {table: one for table, one in writes.items() if not isinstance(table, ShardedTable)}
+        refreshes = [self.own.tolerate(own)] + [
             part.tolerate({table.part(name): one for table, one in stored.items()})
             for name, part in self.parts.items()
         ]

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
-from functools import partial
 from pathlib import Path
-from typing import Any
 
 import trio
 
 from ...base import limits
 from ...errors import SomaError
 from ...model.slot_properties import SlotRules
-from ...storage.interface import TableHandle
+from ...storage.interface import Commit, RunPlan
 from ...txn.event_hub import EventHub
 from ...txn.job_outbox import OUTBOX
 from ...txn.program import ProgramSpec
@@ -28,12 +26,13 @@ from .admission import ShardedAdmission
 from .databases import Databases
 from .identity import create_placement
 from .participants import Shard
+from .reader import ShardedNodeTable, ShardedReader
 from .table import ShardedOutbox, ShardedTable
 from .table_kinds import declare_kinds
 from .transactions import ShardedTransactions
 
 
-class ShardedStore(DatabaseStore):
+class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
     """One node's view of the databases in `url.all`."""
 
     def __init__(
@@ -49,20 +48,27 @@ class ShardedStore(DatabaseStore):
         self._stored: dict[str, ShardedTable] = {}
         self.databases = Databases(url, self.node, self._set_up, lambda line: self.tell(line))
         self.first = self.databases.first
-        admission, self._runs = ShardedAdmission(self.databases), ShardedTransactions(
-            self.databases
-        )
-        self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
-        self.prefetch, self.hints, self.begin = admission.prefetch, admission.hints, admission.begin
-        self.commit = partial(commit_with_events, self._runs.commit, self.first)
-        self.confirm = self._runs.confirm
+        self.admission: ShardedAdmission = ShardedAdmission(self.databases)
+        self._runs = ShardedTransactions(self.databases)
 
-    def _new_table(self, name: str, rules: SlotRules, log: bool) -> TableHandle:
+    def hints(self) -> ShardedReader:
+        return self.admission.hints()
+
+    def begin(self, plan: RunPlan) -> ShardedReader:
+        return self.admission.begin(plan)
+
+    def commit(self, transaction: Commit[ShardedNodeTable, ShardedReader], /) -> int:
+        return commit_with_events(self._runs.commit, self.first, transaction)
+
+    def confirm(self, reader: ShardedReader) -> int:
+        return self._runs.confirm(reader)
+
+    def _new_table(self, name: str, rules: SlotRules, log: bool) -> ShardedTable:
         is_placed = name.endswith(OUTBOX) and name in self._kinds
         table = (ShardedOutbox if is_placed else ShardedTable)(name, rules, log)
         return self._stored.setdefault(name, table)
 
-    def parts(self, table: Any) -> Sequence[tuple[Pool, PostgresTable]]:
+    def parts(self, table: ShardedTable) -> Sequence[tuple[Pool, PostgresTable]]:
         names = self.databases.placement.sources(table.name, None)
         return [(self.databases.get(name).pool, table.parts[name]) for name in names]
 

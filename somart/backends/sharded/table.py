@@ -2,36 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from sys import maxsize
 from typing import TYPE_CHECKING
 
-from ..postgres.table import PostgresTable
+from ..postgres.table import PostgresTable, RemoteTable
 from .layout import job_mark
 
 if TYPE_CHECKING:
-    from ...model.query import Columns
     from ...model.slot_properties import SlotRules
-    from ...storage.rows import Key
     from ...values import Value
 
 
-class ShardedTable:
+class ShardedTable(RemoteTable):
     """A `TableHandle`. The placement says which of its `parts` hold rows."""
 
-    strong = remote = durable = True
-    merges_increments = False
-    backend = PostgresTable.backend
-    ids = None
-
     def __init__(self, name: str, rules: SlotRules, log: bool) -> None:
-        self.name = name
-        self.rules = rules
-        self.log = log
-        self.many = maxsize
-        self.on_many: Callable[[int], None] = lambda _count: None
-        self.declared: list[Columns] = []
-        self.listeners: list[Callable[[PostgresTable, Key | None], None]] = []
+        super().__init__(name, rules, log)
         self.parts: dict[str, PostgresTable] = {}
 
     def part(self, database: str) -> PostgresTable:

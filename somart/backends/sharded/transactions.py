@@ -20,10 +20,11 @@ from ..postgres.transactions import (
 )
 from ..sqlite.engine import LocalCommit
 from .layout import in_order
+from .table import ShardedTable
 
 if TYPE_CHECKING:
     from .databases import Databases
-    from .reader import ShardedReader
+    from .reader import ShardedNodeTable, ShardedReader
 
 
 class ShardedTransactions:
@@ -34,13 +35,13 @@ class ShardedTransactions:
         self._node = databases.node
         self.commits = self.cross_shard_commits = 0
 
-    def commit(self, transaction: Commit, /) -> int:
+    def commit(self, transaction: Commit[ShardedNodeTable, ShardedReader], /) -> int:
         """See `Store.commit`."""
         node = self._node
-        reader: ShardedReader = transaction.base
+        reader = transaction.base
         if (outage := reader.outage) is not None:
             raise outage
-        stored, local_writes = divide_writes(reader.own, transaction)
+        stored, local_writes = divide_writes(reader.own, transaction.writes, ShardedTable)
         version = node.new_version()
         writes: dict[str, list[Write]] = {}
         for table, pending in stored:

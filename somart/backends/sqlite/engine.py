@@ -18,7 +18,7 @@ from ...errors import SomaError
 from ...model.query import Columns, field_columns
 from ...model.slot_properties import SlotRules
 from ...storage.entities import MachineLayout
-from ...storage.interface import DURABLE, Commit, RunPlan
+from ...storage.interface import DURABLE, Commit, RunPlan, StoreOf
 from ...storage.rows import Event, Key, TableEntry, TransitionEntry
 from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
@@ -71,7 +71,7 @@ def wall_clock() -> int:
     return time.time_ns() // 1_000_000
 
 
-class StandaloneEngine:
+class StandaloneEngine(StoreOf[Table, TableReader]):
     """The engine of a single node. Without a data directory, all data is in memory only.
 
     `cache` limits the memory, in bytes, of tables that have a data directory. `alone` is false if
@@ -91,6 +91,7 @@ class StandaloneEngine:
     ) -> None:
         self.clock = clock
         self.cache = RowCache(cache)
+        self.admission = None
         self.fences = self.has_remote_tables = False
         self.disk = disk or LocalDisk(database_factory, "standalone" if alone else "member")
         self.commits = CommitQueue(self)
@@ -330,21 +331,11 @@ class StandaloneEngine:
         """See `Store.hints`."""
         return TableReader(self.clock)
 
-    def admits(self, plan: RunPlan) -> bool:
-        """Return True: the cell locks are all that a single node needs."""
-        return True
-
-    async def admit(self, plan: RunPlan) -> None:
-        """Return at once; see `admits`."""
-
-    def leave(self, plan: RunPlan) -> None:
-        """Do nothing; see `admits`."""
-
     def begin(self, plan: RunPlan) -> TableReader:
         """Return a reader that records its reads only if others can run before its commit."""
         return TableReader(self.clock, None if plan.atomic or plan.exclusive else ReadSet())
 
-    def commit(self, transaction: Commit) -> int:
+    def commit(self, transaction: Commit[Table, TableReader]) -> int:
         """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""
         # Nothing below suspends, so the reads are still valid when the writes are applied.
         ticket = self.confirm(transaction.base)
@@ -369,7 +360,7 @@ class StandaloneEngine:
         """Return a commit's ticket, or DURABLE if nothing remains to be waited for or checked."""
         return ticket if ticket > self.commits.settled or self.commits.failed else DURABLE
 
-    def changes(self, transaction: Commit) -> Changes:
+    def changes(self, transaction: Commit[Table, TableReader]) -> Changes:
         """Return the rows to store for a transaction. Raises SomaError for invalid values."""
         changes: Changes = {}
         database = self.database
@@ -403,7 +394,9 @@ class StandaloneEngine:
             if one.name in self.database.condition.damaged:
                 raise damaged_error(one.name)
 
-    def apply(self, transaction: Commit, replicated: Container[Table] = ()) -> Undo:
+    def apply(
+        self, transaction: Commit[Table, TableReader], replicated: Container[Table] = ()
+    ) -> Undo:
         """Apply a transaction's writes to the tables in memory, and return the undo record.
 
         The caller ends the histories of the states that it deletes from `replicated` tables.

@@ -23,7 +23,7 @@ from ...base import limits
 from ...protocols.raft.errors import ConsensusFailure
 from ...protocols.raft.proposal import Proposal, TransactionId, TurnRequest
 from ...protocols.wire.clocks import Clock
-from ...storage.interface import Busy, RunPlan
+from ...storage.interface import AdmissionControl, Busy, RunPlan
 from ...storage.table_writes import TableWrites
 from ..eventual.remote_reads import Waiter
 from ..tables.table import Table
@@ -159,7 +159,7 @@ class Grant:
         self.snapshot: SnapshotReader | None = None
 
 
-class Admission:
+class Admission(AdmissionControl):
     """Admits the runs of one node."""
 
     def __init__(
@@ -214,7 +214,7 @@ class Admission:
         return plan.atomic and not plan.read_only and self._order.groups_commits
 
     def admits(self, plan: RunPlan) -> bool:
-        """See `Store.admits`."""
+        """See `AdmissionControl.admits`."""
         if plan.read_only:
             return not self._was_outdated(plan)
         if self._reserved and not self._order.groups_commits:
@@ -222,7 +222,7 @@ class Admission:
         return not self.turns.blocks(self._tables.get(plan.name, ()))
 
     async def admit(self, plan: RunPlan) -> None:
-        """See `Store.admit`."""
+        """See `AdmissionControl.admit`."""
         grant = plan.admission = Grant()
         if plan.read_only:
             lost_on = "" if plan.conflict is None else plan.conflict.table
@@ -246,7 +246,7 @@ class Admission:
                 await self._await_decisions(self._pending.writers_of(row))
 
     def leave(self, plan: RunPlan) -> None:
-        """See `Store.leave`."""
+        """See `AdmissionControl.leave`."""
         grant, plan.admission = plan.admission, None
         if grant is None:
             return

@@ -15,7 +15,7 @@ from ..tables.reader import TableReader
 from ..tables.table import Table
 
 
-class NodeReader(Overlay):
+class NodeReader(Overlay[Table]):
     """Reads committed rows and, on top of them, `writes` that are still pending.
 
     Every row that it returns is in `reads`, also a pending one. `fresh` means that the node had
@@ -25,7 +25,7 @@ class NodeReader(Overlay):
 
     __slots__ = ("evicts_from", "fresh", "plan", "reads", "root")
 
-    def __init__(self, root: TableReader, writes: dict[Any, TableWrites], plan: RunPlan) -> None:
+    def __init__(self, root: TableReader, writes: dict[Table, TableWrites], plan: RunPlan) -> None:
         assert root.reads is not None
         self.base = self.root = root
         self.reads: ReadSet = root.reads

@@ -82,11 +82,11 @@ class StrongCommitter:
 
     # --- commits ---------------------------------------------------------------------------------
 
-    def commit(self, transaction: Commit) -> int:
+    def commit(self, transaction: Commit[Table, NodeReader]) -> int:
         """See `Store.commit`."""
         if self.halted:
             raise SomaError(self.halted, UNAVAILABLE)
-        reader: NodeReader = transaction.base
+        reader = transaction.base
         writes = {table: pending for table, pending in transaction.writes.items() if pending.data}
         tick = TICK.get()
         if not writes and tick is None:

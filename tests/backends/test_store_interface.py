@@ -1,0 +1,25 @@
+"""Every backend is declared in a way that lets mypy check it against the interface."""
+
+from inspect import getmembers, isfunction
+
+import pytest
+from remote_store import RemoteStore
+
+from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.postgres.store import PostgresStore
+from somart.backends.sharded.store import ShardedStore
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.storage.interface import StoreOf
+
+
+@pytest.mark.parametrize(
+    "backend", [StandaloneEngine, ClusterEngine, PostgresStore, ShardedStore, RemoteStore]
+)
+def test_backend_inherits_the_interface_and_overrides_every_method(backend: type) -> None:
+    assert StoreOf in backend.__mro__
+    inherited = [
+        name
+        for name, method in getmembers(StoreOf, isfunction)
+        if not name.startswith("_") and getattr(backend, name) is method
+    ]
+    assert inherited == []
