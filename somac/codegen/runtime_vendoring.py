@@ -316,7 +316,7 @@ FEATURES = (
             ),
             "http.dashboard.machine_diagram": ("machine_svg",),
             "jobs.state_timeouts": ("StateTimeout",),
-            "backends.history.entity_records": ("EntityRecords",),
+            "backends.history.entity_history": ("EntityRecords",),
             "backends.history.history_rows": (),
             "backends.postgres.entities": ("PostgresEntities",),
             "backends.history.write_buffer": ("HistoryBuffer",),

@@ -17,8 +17,17 @@ from somart.migrations.runner import run_pending
 from somart.model.stored_types import ANY, parse_type
 from somart.schema.check import SchemaCheck
 from somart.schema.judge import Judge
-from somart.schema.model import JOBS, MACHINE, SLOT, Schema, Table, schema_of
-from somart.schema.record import KEY, SchemaRecord, decode_record
+from somart.schema.model import (
+    JOBS,
+    KEY,
+    MACHINE,
+    SLOT,
+    Schema,
+    SchemaRecord,
+    Table,
+    decode_record,
+    schema_of,
+)
 from somart.schema.survey import Survey
 from somart.storage.hints import pages
 from somart.txn.job_outbox import decode_job

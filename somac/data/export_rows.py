@@ -16,8 +16,7 @@ from somart.migrations.row_types import as_read
 from somart.migrations.steps import PROGRESS
 from somart.model.migration_spec import FENCE, MIGRATIONS
 from somart.model.stored_types import parse_type
-from somart.schema.model import Schema, digest_of, schema_of
-from somart.schema.record import KEY, SchemaRecord, decode_record
+from somart.schema.model import KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of
 from somart.storage.interface import KeyRange, TableHandle
 from somart.storage.rows import Item, is_reserved_key
 from somart.storage.value_codec import decode

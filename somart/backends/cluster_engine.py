@@ -27,7 +27,7 @@ from ..storage.rows import Key
 from ..txn.program import ProgramSpec
 from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
 from .eventual.replicated_memory import IdSource, ReplicatedStore
-from .history.entity_records import EntityRecords
+from .history.entity_history import EntityRecords
 from .maintenance import maintain
 from .placement import COMMITS, strong_tables_of
 from .sqlite.disk_writer import Disk

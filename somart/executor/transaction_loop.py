@@ -42,9 +42,8 @@ from ..txn.transaction import (
     fetch,
 )
 from ..values import Value
-from .cell_locks import CellLocks
+from .cell_locks import CellLocks, RowQueues, RowTurn
 from .reentrant_calls import ReentrantCalls
-from .row_queues import RowQueues, RowTurn
 
 Body = Callable[..., Any]
 Ended = tuple[Transaction, Value, int, SomaError | None]

@@ -18,7 +18,7 @@ from ..errors import SomaError
 from ..executor.app import App
 from ..executor.job_switch import JobSwitch
 from ..http.log_format import split_level
-from ..schema.startup import check_schema_once
+from ..schema.check import check_schema_once
 from .options import database_of, key_file_of, limits_of, warn_of_empty_url
 from .startup import BackgroundWork, check_certificate, create_app
 

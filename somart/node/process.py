@@ -26,8 +26,7 @@ from ..http.server import HttpServer
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
-from ..schema.check import SchemaMismatch
-from ..schema.startup import check_schema
+from ..schema.check import SchemaMismatch, check_schema
 from ..storage.interface import AnyStore
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .comparison import REUSES_IDS, Difference, differences
-from .model import Schema
-from .record import SchemaRecord
+from .model import Schema, SchemaRecord
 from .survey import Finding, Survey
 from .type_changes import ORPHANS
 

@@ -16,8 +16,7 @@ from ..storage.hints import hinted, pages
 from ..storage.interface import Reader, TableHandle
 from ..storage.rows import Item
 from .comparison import MOVES_ENTITIES, Difference, differences
-from .model import Schema
-from .record import KEY, decode_record
+from .model import KEY, Schema, decode_record
 
 if TYPE_CHECKING:
     from ..executor.app import App

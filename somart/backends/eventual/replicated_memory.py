@@ -39,8 +39,7 @@ from ...storage.value_codec import check_key
 from ...txn.program import ProgramSpec
 from ..placement import Placement, counters_of, placements_of
 from ..sqlite.engine import StandaloneEngine
-from ..sqlite.group_commit import DurableCallback
-from ..sqlite.undo_log import Undo
+from ..sqlite.group_commit import DurableCallback, Undo
 from ..tables.log_tables import final_key, prepare_writes
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader

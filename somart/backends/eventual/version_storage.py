@@ -34,7 +34,7 @@ from .version_table import VersionChange, VersionInfo, VersionsInMemory, Version
 if TYPE_CHECKING:
     from ..sqlite.database import Changes, Storage
     from ..sqlite.engine import StandaloneEngine
-    from ..sqlite.undo_log import Undo
+    from ..sqlite.group_commit import Undo
     from ..tables.disk_table import RowStore
 
 VERSION_BYTES = 400

@@ -19,9 +19,8 @@ from ...storage.interface import Busy, Conflict
 from ...storage.rows import Key
 from ...txn.entity_state_machine import SINCE
 from ...txn.job_outbox import OUTBOX
-from .arrays import Array, bigints, bools, byteas, ints, texts
 from .cache import RowId, version_of
-from .connection import GUARD, Statement
+from .connection import GUARD, Array, Statement, bigints, bools, byteas, ints, texts
 from .index_layout import array_literal
 from .member import ForeignConflict, Member
 from .ranges import RangeRead

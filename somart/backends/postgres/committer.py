@@ -17,9 +17,8 @@ from ...storage.interface import Conflict
 from .batch import Batch, Outdated, notify_changes, take_batch, turn_lock
 from .connection import BEGIN, COMMIT, REPLACED, Connection, DatabaseError, Pool, Statement
 from .fetcher import Fetcher
-from .member import Member
+from .member import Member, at_front, split_queue
 from .node_state import NodeState
-from .queue_order import at_front, split_queue
 from .turns import Turn
 from .url import FIRST
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from itertools import takewhile
+from itertools import chain, repeat, takewhile
+from struct import Struct, pack
 from typing import Any, NamedTuple
 
 import psycopg
@@ -20,7 +21,6 @@ from psycopg.pq.abc import PGresult
 
 from ...base import limits
 from ...errors import STORAGE, UNAVAILABLE, SomaError
-from .arrays import Array
 from .url import EXAMPLE, DatabaseUrl
 
 Rows = list[tuple[Any, ...]]
@@ -57,6 +57,47 @@ _RESTART = (
 GUARD = "/* guard */ true"
 """A condition that stands for the pool's guard. It saves a frequent query the extra statement."""
 _UTILITIES = ("begin", "set ", "commit", "rollback", "prepare ")
+_BOOL, _BYTEA, _BIGINT, _INT, _TEXT = 16, 17, 20, 23, 25
+_HEADER, _LENGTH = Struct(">5i"), Struct(">i")
+_NULL = _LENGTH.pack(-1)
+
+
+class Array(bytes):
+    """An array in PostgreSQL's binary format. The statement must determine its type.
+
+    psycopg inspects each list for its type and shape, which takes longer than packing a small
+    batch.
+    """
+
+
+def _array(oid: int, count: int, items: bytes) -> Array:
+    return Array(_HEADER.pack(1, 1, oid, count, 1) + items)
+
+
+def _fixed(oid: int, code: str, size: int, values: Sequence[int]) -> Array:
+    items = chain.from_iterable(zip(repeat(size), values))
+    return _array(oid, len(values), pack(">" + f"i{code}" * len(values), *items))
+
+
+def bools(values: Sequence[bool]) -> Array:
+    return _fixed(_BOOL, "?", 1, values)
+
+
+def ints(values: Sequence[int]) -> Array:
+    return _fixed(_INT, "i", 4, values)
+
+
+def bigints(values: Sequence[int]) -> Array:
+    return _fixed(_BIGINT, "q", 8, values)
+
+
+def byteas(values: Sequence[bytes | None], oid: int = _BYTEA) -> Array:
+    items = [_NULL if one is None else _LENGTH.pack(len(one)) + one for one in values]
+    return _array(oid, len(values), b"".join(items))
+
+
+def texts(values: Sequence[str | None]) -> Array:
+    return byteas([None if one is None else one.encode() for one in values], _TEXT)
 
 
 class DatabaseError(SomaError):

@@ -10,10 +10,9 @@ import trio
 from ...base import limits
 from ...errors import SomaError
 from ...storage.rows import TableEntry
-from .arrays import byteas, ints, texts
 from .batch import Outdated, Reads
 from .cache import Cache, RowId, observe, version_of
-from .connection import GUARD, DatabaseError, Rows, Statement
+from .connection import GUARD, DatabaseError, Rows, Statement, byteas, ints, texts
 from .member import Member, Outcome
 from .ranges import RangeRead
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Hashable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ...storage.interface import Prefetching, RunPlan
+from ..postgres.admission import keys_of
 from ..postgres.catalog import PLACEMENT
 from ..postgres.local_writes import LocalBusy
-from ..postgres.predictions import keys_of
 from ..postgres.reader import PostgresReader
 from .layout import Names, in_order, shard_key
 from .reader import ShardedReader

@@ -22,7 +22,7 @@ from ...storage.interface import DURABLE, Commit, RunPlan, StoreOf
 from ...storage.rows import Event, Key, TableEntry, TransitionEntry
 from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
-from ..history.entity_records import EntityRecords
+from ..history.entity_history import EntityRecords
 from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
 from ..tables.index_journal import DeferredRows, IndexJournal
@@ -34,8 +34,15 @@ from ..tables.row_cache import RowCache, size_of
 from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
 from .disk_writer import Disk, LocalDisk
-from .group_commit import CommitQueue, PendingCommit, merge_commit_rows
-from .undo_log import EvictionOrderUndo, Ranks, Undo, apply_undo
+from .group_commit import (
+    CommitQueue,
+    EvictionOrderUndo,
+    PendingCommit,
+    Ranks,
+    Undo,
+    apply_undo,
+    merge_commit_rows,
+)
 
 if TYPE_CHECKING:
     from .database import Changes, DatabaseFactory, Row, Storage

@@ -60,9 +60,9 @@ from .member_table import (
     is_live,
     is_valid_state,
     merge,
+    predecessors,
     with_new_epoch,
 )
-from .node_replacement import predecessors
 from .peer_dialer import DialTargets, dial_delay_ms
 
 

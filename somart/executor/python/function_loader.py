@@ -1,19 +1,26 @@
 """Loads and calls a Python function, in a thread of the node or in a worker process.
 
-This module has no access to the program or the event loop.
+This module has no access to the program or the node's event loop.
+
+Async functions run on one asyncio loop. It lasts as long as the process, so that a module can keep
+connections and locks between calls.
 """
 
 from __future__ import annotations
 
+import asyncio
 import importlib
 import os
 import sys
+import threading
 import traceback
-from collections.abc import Callable, Generator, Sequence
-from contextlib import closing
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
+from contextlib import aclosing, closing, suppress
 from contextvars import Context
+from functools import cache
 from importlib.machinery import PathFinder
 from inspect import isasyncgen, iscoroutine, isgenerator, signature
+from queue import SimpleQueue
 from typing import Any, NamedTuple
 
 from ...base import limits
@@ -24,6 +31,61 @@ from .call_state import CallState
 
 ATTEMPT_PARAMETER = "soma_attempt"
 """The keyword-only parameter in which a function receives its `CallState`."""
+_STARTING = threading.Lock()
+
+
+def run_on_loop(
+    source: Coroutine[Any, Any, Any] | AsyncGenerator[Any, Any],
+    on_interrupt: Callable[[Callable[[], object]], None],
+) -> Generator[Any, None, Any]:
+    """Run a coroutine or an async generator as one task, and present it as a blocking generator.
+
+    `on_interrupt` receives a function that cancels the task. Closing the generator cancels it too.
+    The generator ends only when the task has.
+    """
+    with _STARTING:
+        loop = _loop_of(os.getpid())
+    messages: SimpleQueue[Any] = SimpleQueue()
+    taken = asyncio.Semaphore(0)
+
+    async def forward(values: AsyncGenerator[Any]) -> None:
+        async with aclosing(values):
+            async for value in values:
+                messages.put(value)
+                await taken.acquire()
+
+    def start() -> None:
+        started = loop.create_task(source if isinstance(source, Coroutine) else forward(source))
+        started.add_done_callback(messages.put)
+        messages.put(started)
+
+    loop.call_soon_threadsafe(start)
+    task = messages.get()
+    on_interrupt(lambda: loop.call_soon_threadsafe(task.cancel))
+    try:
+        while (value := messages.get()) is not task:
+            yield value
+            loop.call_soon_threadsafe(taken.release)
+    except GeneratorExit:
+        loop.call_soon_threadsafe(task.cancel)
+        messages.get()
+        raise
+    return task.result()
+
+
+@cache
+def _loop_of(process: int) -> asyncio.AbstractEventLoop:
+    """Start the loop of a process. A forked one needs its own, as it inherits no threads."""
+    loop = asyncio.new_event_loop()
+
+    def run() -> None:
+        while not loop.is_closed():
+            # A task that raises one of these also ends `run_forever`. Its caller gets the error.
+            with suppress(SystemExit, KeyboardInterrupt):
+                loop.run_forever()
+
+    threading.Thread(target=run, name="soma asyncio", daemon=True).start()
+    return loop
 
 
 class PythonFailure(NamedTuple):
@@ -94,7 +156,6 @@ def _value_of(given: object) -> Value:
 def _invoke(function: Callable[..., Any], args: Sequence[Value], call: CallState) -> Value:
     result = function(*args, **({ATTEMPT_PARAMETER: call} if _takes_attempt(function) else {}))
     if iscoroutine(result) or isasyncgen(result):
-        from .async_functions import run_on_loop  # asyncio is slow to import and rarely needed
 
         if isasyncgen(result):
             return _exhaust(run_on_loop(result, call.on_interrupt), call)
