@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import anyio
 
-from ..http.message import Request, RequestRejected, Response
+from ..http.message import LAST_ID, Request, RequestRejected, Response
 from ..http.response_builder import rejection_reply
 from ..http.socket_streams import Disconnected
-from ..http.sse import LAST_ID, EventStream
+from ..http.sse import EventStream
 from .messages import (
     Message,
     Receive,

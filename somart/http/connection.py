@@ -11,11 +11,11 @@ import trio
 from ..errors import SomaError, type_error
 from ..storage.interface import DURABLE, Conflict
 from .asgi_adapter import Application, HostedResponse
-from .message import Request, Response, encode, encode_stream_head
+from .message import LAST_ID, Request, Response, encode, encode_stream_head
 from .request_parser import RequestParser
 from .response_builder import error_reply, rejection_reply
 from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pipe
-from .sse import LAST_ID, EventStream
+from .sse import EventStream
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

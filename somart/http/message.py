@@ -24,6 +24,8 @@ HTML_TYPE = "text/html; charset=utf-8"
 
 METHODS = "GET, POST, PUT, PATCH, DELETE, OPTIONS"
 """The methods that handlers accept."""
+LAST_ID = b"last-event-id"
+"""The header with the last event that a reconnecting client saw (HTML Standard, 9.2.4)."""
 
 Headers = tuple[tuple[str, str], ...]
 

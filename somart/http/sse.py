@@ -15,8 +15,6 @@ from .progress_follower import ProgressFollower
 from .socket_streams import Disconnected, Duplex
 
 _CONNECTED = b'event: connected\ndata: {"status":"connected"}\n\n'
-LAST_ID = b"last-event-id"
-"""The header with the last event that a reconnecting client saw (HTML Standard, 9.2.4)."""
 _GAP = b"event: gap\ndata: {}\n\n"
 _KEEPALIVE = b": keepalive\n\n"
 _TOO_SLOW = b": dropped, the client reads too slowly\n\n"

@@ -89,7 +89,8 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
                     assert {alias.name for alias in node.names} <= offered, path
     external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry", "psycopg"}
     assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
-    assert runtime.has_postgres == ("psycopg" in libraries) == ("ScaleSpec" in VARIANTS[variant])
+    is_shared = any(marker in VARIANTS[variant] for marker in ("ScaleSpec", "soma_shareable"))
+    assert runtime.has_postgres == ("psycopg" in libraries) == is_shared
 
 
 def test_every_declared_boundary_holds():

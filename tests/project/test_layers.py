@@ -134,6 +134,8 @@ def test_check_imports_only_what_checking_needs(
     assert {name for name in loaded if name.startswith("somart")} == {
         "somart",
         "somart.base",
+        "somart.base.byte_sizes",
+        "somart.base.graphs",
         "somart.base.limits",
         "somart.base.standard_streams",
         "somart.base.system",
