@@ -134,12 +134,12 @@ def test_wrong_urls_are_errors(shard_urls, postgres_server, capsys):
             ([a, c, b], f"{database_name(c)} is shard 3"),
             ([b, a, c], f"{database_name(b)} is not shard 1"),
             ([a, b, empty], "the URL of shard 3 is missing"),
-            ([a, b, foreign], "is no shard of this service"),
-            ([empty, b, c], "is no shard of this service"),
+            ([a, b, foreign], "is not a shard of this service"),
+            ([empty, b, c], "is not a shard of this service"),
         ]:
             assert message in only_error(start(urls))
         for option, value, message in [
-            ("--add", foreign, "is no shard of this service"),
+            ("--add", foreign, "is not a shard of this service"),
             ("--add", f"{empty}_misspelled", "does not exist"),
             ("--drain", "1", "cannot be drained"),
             ("--drain", "7", "one of 1, 2, 3"),
