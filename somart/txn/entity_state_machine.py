@@ -164,7 +164,7 @@ def _entity_table(cell: Owner) -> TableHandle | None:
 
     That is the cell's shard, else its first Map of records, else its first Map.
     """
-    scale = type(cell).soma_scale
+    scale = cell.soma_scale
     found = [slot for slot in cell.soma_slots.values() if slot.type_text.startswith("Map")]
     plain = ("Int>", "Float>", "String>", "Bool>")
     found.sort(key=lambda slot: slot.type_text.endswith(plain))

@@ -79,9 +79,11 @@ class Owner(Protocol):
     """A `Cell`, as its slots and state machines see it."""
 
     soma_path: ClassVar[str]
-    soma_scale: ClassVar[ScaleSpec | None]
     soma_timers: ClassVar[tuple[TimerInfo, ...]]
     soma_invariants: ClassVar[dict[str, InvariantInfo]]
+
+    @property
+    def soma_scale(self) -> ScaleSpec | None: ...
 
     @property
     def soma_slots(self) -> Mapping[str, SlotSpec]: ...
