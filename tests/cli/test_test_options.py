@@ -53,7 +53,7 @@ def test_failure_reports_its_location(path: str, capfd: pytest.CaptureFixture[st
 
 def test_filter_without_a_matching_cell(path: str, capfd: pytest.CaptureFixture[str]) -> None:
     assert run.test_program(CellTestOptions(path, only="orders")) == 1
-    assert "there are Numbers, Others" in capfd.readouterr().err
+    assert "available: Numbers, Others" in capfd.readouterr().err
 
 
 def test_junit_report(path: str, tmp_path: Path) -> None:
