@@ -111,8 +111,8 @@ async def status_of(site: Site, wire: bytes) -> int:
     parser, step = RequestParser(DEFAULT_LIMITS), DEFAULT_LIMITS.receive_bytes
     for at in range(0, len(wire), step):
         parser.feed(wire[at : at + step])
-    if parser.refusal is not None:
-        return parser.refusal.status
+    if parser.rejection is not None:
+        return parser.rejection.status
     return (await site.respond(parser.requests[0], True)).status
 
 

@@ -34,8 +34,8 @@ class ServiceError(Exception):
     """The service rejected a call or failed. Holds the response's `status` and whole `body`."""
 
     def __init__(self, status: int, body: Value) -> None:
-        told = body.get("error", body) if type(body) is dict else body
-        super().__init__(f"{status}: {told}")
+        fields = body.get("error", body) if type(body) is dict else body
+        super().__init__(f"{status}: {fields}")
         self.status = status
         self.body = body
 

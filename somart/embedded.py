@@ -34,7 +34,7 @@ class EmbeddedApp:
     one transaction, durable on return. Any failure raises SomaError and changes nothing.
     """
 
-    def __init__(self, spec: ProgramSpec, life: AbstractAsyncContextManager[App]) -> None:
+    def __init__(self, spec: ProgramSpec, lifespan: AbstractAsyncContextManager[App]) -> None:
         from .node.event_loop_thread import (
             LoopPortal,  # imported lazily because it loads trio
         )
@@ -45,7 +45,7 @@ class EmbeddedApp:
         self._contracts: dict[tuple[str, str], HandlerContract] = {}
         grace = spec.manifest.serve.grace
         try:
-            self.portal = LoopPortal(life, spec.name, GRACE_SECONDS if grace is None else grace)
+            self.portal = LoopPortal(lifespan, spec.name, GRACE_SECONDS if grace is None else grace)
         except Exception as error:
             raise as_soma_error(error) from error.__cause__
 

@@ -67,8 +67,8 @@ def generate(
     routines = Routines(program)
     effects = EffectAnalysis(routines)
     kinds = TypeInference(routines, effects)
-    parameters, answers = ParameterWriter(kinds), ResponseAnalysis(kinds)
-    analyses = routines, effects, kinds, parameters, answers
+    parameters, responses = ParameterWriter(kinds), ResponseAnalysis(kinds)
+    analyses = routines, effects, kinds, parameters, responses
     listed = slots_without_reserved_keys(program, manifest)
     any_key = slots_with_any_key(program, listed)
     context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
@@ -78,7 +78,7 @@ def generate(
     def client() -> str:
         from .typed_client import client_module
 
-        return client_module(program, routines, answers, runtime)
+        return client_module(program, routines, responses, runtime)
 
     return GeneratedProgram(manifest.package.name, tuple(modules), program.sources, runtime, client)
 

@@ -135,12 +135,14 @@ class RoutineLowering:
         self.function: FunctionScope = routine.scopes.function
         self.fresh = EscapeAnalysis(self.routines, routine)
         self.increments = increments_of(self.routines, self.effects, routine)
-        asked = analyze_queries(self.routines.program).of(routine.source)
-        asked += tuple(key_queries(self.routines.resolution, routine.source))
-        asked += tuple(item_queries(self.routines.resolution, routine.source))
-        self.asked = {id(one.read): one for one in asked if isinstance(one, SlotQuery)}
-        self.firsts = {id(one.node): one for one in asked if isinstance(one, TopNQuery)}
-        self.group_counts = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
+        requested = analyze_queries(self.routines.program).of(routine.source)
+        requested += tuple(key_queries(self.routines.resolution, routine.source))
+        requested += tuple(item_queries(self.routines.resolution, routine.source))
+        self.asked = {id(one.read): one for one in requested if isinstance(one, SlotQuery)}
+        self.firsts = {id(one.node): one for one in requested if isinstance(one, TopNQuery)}
+        self.group_counts = {
+            id(one.node): one for one in requested if isinstance(one, GroupCountQuery)
+        }
         parts = paged_reads(self.routines.resolution, routine.source)
         self.pages = {id(one.read): one for one in parts}
         self.annotated: set[Var] = set()
@@ -647,8 +649,8 @@ class RoutineLowering:
                 message = string(f"{node.otherwise}: constraint violated")
                 self.deliver(self.fail(f"require_failed({message})"), DROP)
             else:
-                told = self.expr(node.refusal.value).text
-                error = f"{self.use('ops')}.refused({node.refusal.status}, {told})"
+                fields = self.expr(node.refusal.value).text
+                error = f"{self.use('ops')}.refused({node.refusal.status}, {fields})"
                 self.deliver(PyExpr(error, error=error), DROP)
         return False
 
@@ -931,8 +933,8 @@ class RoutineLowering:
         template = read_template(parts)
         if template.problems:
             return self.type_error(template.problems[0].message)
-        places = [partial(self._escape_for_context, place) for place in template.places]
-        return PyExpr(f"{self.use('std')}.markup({self._interpolate(parts, places).text})")
+        locations = [partial(self._escape_for_context, location) for location in template.places]
+        return PyExpr(f"{self.use('std')}.markup({self._interpolate(parts, locations).text})")
 
     def _escape_for_context(self, place: str, ex: PyExpr) -> str:
         return ex.text if ex.kind in INTS else f"{self.use('std')}.{place}({ex.text})"
@@ -946,14 +948,14 @@ class RoutineLowering:
             whole = "".join(part for part in parts if isinstance(part, str))
             return PyExpr(string(whole), k.STRING, constant=True, pure=True)
         values = iter(zip(self.operands(holes), texts, strict=False))
-        pieces: list[tuple[str, bool]] = []
+        chunks: list[tuple[str, bool]] = []
         for part in parts:
             if isinstance(part, str):
-                pieces.append((part, False))
+                chunks.append((part, False))
             else:
                 value, text_of = next(values)
-                pieces.append((text_of(value), True))
-        return self._formatted(pieces)
+                chunks.append((text_of(value), True))
+        return self._formatted(chunks)
 
     def _interpolation_text(self, ex: PyExpr) -> str:
         if ex.kind == k.STRING or ex.kind in INTS:
@@ -1073,9 +1075,9 @@ class RoutineLowering:
 
     def _partial_read(self, node: n.Field | n.Method) -> PyExpr | None:
         """Lower a slot read that needs only some rows. Return None if it needs all of them."""
-        asked, page = self.asked.get(id(node)), self.pages.get(id(node))
-        if asked is not None:
-            return self.among(asked)
+        requested, page = self.asked.get(id(node)), self.pages.get(id(node))
+        if requested is not None:
+            return self.among(requested)
         return None if page is None else self._page(page, OPERATIONS[node.name].name)
 
     def _rows_needed(self, read: PagedRead | TopNQuery) -> str:
@@ -1093,36 +1095,36 @@ class RoutineLowering:
         text = f"{self.slot_path(*page.slot)}.{name}({', '.join(listed)})"
         return self.awaited(text, self.routines.shares(*page.slot), k.LIST)
 
-    def among(self, question: SlotQuery) -> PyExpr:
+    def among(self, query: SlotQuery) -> PyExpr:
         """Lower `slot.values` so that an index can skip the rows that fail the predicates."""
-        listed = self._conditions(question.conditions)
-        method = "keys_among" if reads_keys(question.read) else "among"
-        if question.conditions[0].op == CONTAINS:
+        listed = self._conditions(query.conditions)
+        method = "keys_among" if reads_keys(query.read) else "among"
+        if query.conditions[0].op == CONTAINS:
             method = "containing"
-        if question.few and method == "among":
+        if query.few and method == "among":
             listed.append("few=True")
-        text = f"{self.slot_path(*question.slot)}.{method}({', '.join(listed)})"
-        return self.awaited(text, self.routines.shares(*question.slot), k.LIST)
+        text = f"{self.slot_path(*query.slot)}.{method}({', '.join(listed)})"
+        return self.awaited(text, self.routines.shares(*query.slot), k.LIST)
 
-    def first(self, question: TopNQuery) -> PyExpr:
+    def first(self, query: TopNQuery) -> PyExpr:
         """Lower a top-N query to a single call that can use the slot's indexes."""
-        most = self._rows_needed(question)
-        test = "None" if question.test is None else self.expr(question.test).text
-        listed = [most, test, *self._conditions(question.conditions)]
-        if question.order:
-            listed.append(f"by={string(question.order)}")
-        if question.descending:
+        most = self._rows_needed(query)
+        test = "None" if query.test is None else self.expr(query.test).text
+        listed = [most, test, *self._conditions(query.conditions)]
+        if query.order:
+            listed.append(f"by={string(query.order)}")
+        if query.descending:
             listed.append("descending=True")
-        method = "first_keys" if reads_keys(question.read) else "first"
-        text = f"{self.slot_path(*question.slot)}.{method}({', '.join(listed)})"
-        found = self.awaited(text, self.routines.shares(*question.slot), k.LIST)
-        return found if question.most else PyExpr(f"{self.use('std')}.first({found.text})")
+        method = "first_keys" if reads_keys(query.read) else "first"
+        text = f"{self.slot_path(*query.slot)}.{method}({', '.join(listed)})"
+        found = self.awaited(text, self.routines.shares(*query.slot), k.LIST)
+        return found if query.most else PyExpr(f"{self.use('std')}.first({found.text})")
 
-    def tally(self, question: GroupCountQuery, plain: PyExpr) -> PyExpr:
+    def tally(self, query: GroupCountQuery, plain: PyExpr) -> PyExpr:
         """Lower a grouped count to an index lookup, with `plain` as the fallback if it is empty."""
-        if self.routines.shares(*question.slot):
+        if self.routines.shares(*query.slot):
             return plain
-        counted = f"{self.slot_path(*question.slot)}.counted({string(question.column)})"
+        counted = f"{self.slot_path(*query.slot)}.counted({string(query.column)})"
         return PyExpr(f"({counted} or {plain.text})", k.LIST)
 
     def _conditions(self, asked: Sequence[ColumnPredicate]) -> list[str]:
@@ -1158,10 +1160,10 @@ class RoutineLowering:
         """Evaluate `ex`, then `values` for their side effects, and return the result of `ex`."""
         if ex.kind == k.UNIT:
             self.out.add(ex.text)
-            kept = UNIT
+            retained = UNIT
         else:
-            kept = self.spill(ex, "result")
-        return self.after(values, kept)
+            retained = self.spill(ex, "result")
+        return self.after(values, retained)
 
     # --- calls and pipes ---
 
@@ -1467,9 +1469,9 @@ class RoutineLowering:
         needed, message = _COUNTS[name]
         if len(values) < needed:
             return self.after(values, self.type_error(message))
-        kept = values if name == "delegate" else values[:needed]
+        retained = values if name == "delegate" else values[:needed]
         waits = self.effects.context(self.routine, name, args)[0]
-        listed = ", ".join(v.text for v in kept)
+        listed = ", ".join(v.text for v in retained)
         kinds = {"get_status": k.STRING, "valid_transitions": k.LIST, "next_id": k.INT}
         method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
         if name == "next_id" and self.routine.source.handler is not None:
@@ -1483,7 +1485,7 @@ class RoutineLowering:
         ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
         if name in ("publish", "progress"):
             ex = PyExpr(ex.text, k.UNIT)
-        return self.before(ex, values[needed:]) if len(kept) < len(values) else ex
+        return self.before(ex, values[needed:]) if len(retained) < len(values) else ex
 
     def cell_object(self) -> str:
         """Return the instance for cell operations. Test cells use the only state machine's cell."""

@@ -386,9 +386,9 @@ class NativeLowering(RoutineLowering):
         bounded = node.name.startswith("buf_")
         if len(node.args) < 2 or (bounded and self.signs.of(node.args[1]) == ANY):
             return False
-        place, index, *more = self._arguments(node.name, node.args)
+        location, index, *more = self._arguments(node.name, node.args)
         value = more[0].text if more else "1"
-        self.out.add(f"{place.text}[{index.text}] {_ITEMS[node.name]} {value}")
+        self.out.add(f"{location.text}[{index.text}] {_ITEMS[node.name]} {value}")
         return True
 
 

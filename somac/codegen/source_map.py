@@ -11,18 +11,18 @@ from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from typing import TypeVar
 
-Place = TypeVar("Place")
+Location = TypeVar("Location")
 
 
 def remap_lines(
-    before: str, after: str, rows: Sequence[tuple[int, Place]]
-) -> list[tuple[int, Place]]:
+    before: str, after: str, rows: Sequence[tuple[int, Location]]
+) -> list[tuple[int, Location]]:
     """Translate the rows `(line, location)` of the source `before` to the source `after`.
 
     Each row applies until the next one. Raise `ValueError` if the two ASTs differ in shape.
     """
     starts = [line for line, _ in rows]
-    first: dict[int, tuple[int, Place]] = {}  # new line -> (column, location) of leftmost node
+    first: dict[int, tuple[int, Location]] = {}  # new line -> (column, location) of leftmost node
     for old, new in _pairs(ast.parse(before), ast.parse(after)):
         index = bisect_right(starts, old.lineno) - 1
         known = first.get(new.lineno)
@@ -40,16 +40,16 @@ def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr
             raise ValueError("formatting changed the meaning of the module")
         if hasattr(old, "lineno"):
             yield old, new  # type: ignore[misc]  # both have lineno and col_offset
-        olds, news = list(ast.iter_child_nodes(old)), list(ast.iter_child_nodes(new))
-        if len(olds) != len(news):
+        olds, updates = list(ast.iter_child_nodes(old)), list(ast.iter_child_nodes(new))
+        if len(olds) != len(updates):
             raise ValueError("formatting changed the meaning of the module")
-        todo.extend(zip(olds, news, strict=True))
+        todo.extend(zip(olds, updates, strict=True))
 
 
-def _deduplicated(rows: Sequence[tuple[int, Place]]) -> list[tuple[int, Place]]:
+def _deduplicated(rows: Sequence[tuple[int, Location]]) -> list[tuple[int, Location]]:
     """Drop each row that has the same location as the previous one."""
-    kept: list[tuple[int, Place]] = []
+    retained: list[tuple[int, Location]] = []
     for row in rows:
-        if not kept or kept[-1][1] != row[1]:
-            kept.append(row)
-    return kept
+        if not retained or retained[-1][1] != row[1]:
+            retained.append(row)
+    return retained

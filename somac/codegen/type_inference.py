@@ -197,8 +197,8 @@ class TypeInference:
             return NONE if kind == NONE else ANY
         if applied.start is None:
             return item_of(kind)
-        kept = join(self.expr(routine, applied.start), self.lambda_result(routine, node))
-        return map_with([("acc", kept), ("val", item_of(kind))])
+        retained = join(self.expr(routine, applied.start), self.lambda_result(routine, node))
+        return map_with([("acc", retained), ("val", item_of(kind))])
 
     def lambda_result(self, routine: Routine, node: n.Lambda) -> str:
         """Return the result type of a lambda, or ANY unless its body is one expression."""

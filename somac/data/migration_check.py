@@ -62,7 +62,7 @@ def finding_of(
 ) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
     weight: Weight = "adds" if found.is_legacy and rows is None else "breaks"
-    return MigrationFinding(weight, found.text, found.way_out, draft_of(old, new, found), rows)
+    return MigrationFinding(weight, found.text, found.remedy, draft_of(old, new, found), rows)
 
 
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:

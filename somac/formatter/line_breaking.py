@@ -65,9 +65,9 @@ class _LineBreaker:
         begins = [
             trail != "" or above != () for trail, above in zip(ended, tokens.above, strict=False)
         ]
-        stays = [word in _OPEN and self._stays_open(i) for i, word in enumerate(self.words)]
+        remains = [word in _OPEN and self._stays_open(i) for i, word in enumerate(self.words)]
         self.breaks = [0, *accumulate(begins)]
-        self.open = [0, *accumulate(stays)]
+        self.open = [0, *accumulate(remains)]
 
     def _stays_open(self, index: int) -> bool:
         word = self.words[index]

@@ -126,28 +126,28 @@ class _TokenSplitter:
 
     def attach_comments(self) -> None:
         """Attach the pending comments to the next token."""
-        place = len(self.output.words)
-        self.output.lead[place], self.output.above[place] = self.lead, self.above
+        location = len(self.output.words)
+        self.output.lead[location], self.output.above[location] = self.lead, self.above
         self.lead, self.above = "", ()
 
     def comments(self, start: int, stop: int) -> bool:
         """Assign the comments between two tokens, and return whether a blank line follows."""
         text, output = self.output.text, self.output
-        place = len(output.words) - 1
+        location = len(output.words) - 1
         following = text[stop : stop + 1]
         runs = list(_comment_runs(text, start, stop))
         for index, run in enumerate(runs):
             last = index == len(runs) - 1
-            if run.lines == 0 and output.words and not (output.trails[place] or self.above):
+            if run.lines == 0 and output.words and not (output.trails[location] or self.above):
                 opened = output.words[-1] in ("(", "[")
                 closes = following in CLOSERS and output.words[-1] not in OPENERS
                 if run.to_end:
-                    output.trails[place] = f"{output.rear[place]} {run.text}".lstrip()
-                    output.rear[place] = ""
+                    output.trails[location] = f"{output.rear[location]} {run.text}".lstrip()
+                    output.rear[location] = ""
                 elif opened and last and following not in (",", ""):
                     self.lead += f"{run.text} "
                 elif not last or run.lines_after or closes or following in (",", ""):
-                    output.rear[place] += f" {run.text}"
+                    output.rear[location] += f" {run.text}"
                 else:
                     self.lead += f"{run.text} "
             elif last and not run.to_end and not run.lines_after and following not in _NO_LEAD:

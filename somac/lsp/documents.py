@@ -53,7 +53,7 @@ def _analyze_as_import(
         return None
     found = check(program, load_manifest(program.source.path)[0])
     own = tuple(one for one in found if one.span is not None and one.span.source is source)
-    viewed = replace(program, source=source, answers={})
+    viewed = replace(program, source=source, analyses={})
     return DocumentAnalysis(text, own, viewed, build_symbol_index(program), program)
 
 

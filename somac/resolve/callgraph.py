@@ -39,9 +39,9 @@ class CallEdge(Frozen):
 
 def call_graph(program: Program) -> CallGraph:
     """Return the program's call graph, creating and caching it on first use."""
-    found = program.answers.get(CallGraph)
+    found = program.analyses.get(CallGraph)
     if not isinstance(found, CallGraph):
-        found = program.answers[CallGraph] = CallGraph(program)
+        found = program.analyses[CallGraph] = CallGraph(program)
     return found
 
 

@@ -45,9 +45,9 @@ class Operation(NamedTuple):
 
 def effects_of(program: Program) -> ProgramEffects:
     """Return the program's effects, creating and caching them on first use."""
-    found = program.answers.get(ProgramEffects)
+    found = program.analyses.get(ProgramEffects)
     if not isinstance(found, ProgramEffects):
-        found = program.answers[ProgramEffects] = ProgramEffects(program)
+        found = program.analyses[ProgramEffects] = ProgramEffects(program)
     return found
 
 

@@ -93,12 +93,12 @@ def _definition(graph: CallGraph, body: Body, node: n.Expr) -> n.Expr:
 def literal_parts(node: n.Node) -> Parts:
     """Return the literal text around the computed parts of a name."""
     if isinstance(node, n.Binary) and node.op == "+":
-        pieces = [literal_parts(node.left), literal_parts(node.right)]
+        parts = [literal_parts(node.left), literal_parts(node.right)]
     elif isinstance(node, n.Str):
-        pieces = [(p,) if isinstance(p, str) else _UNKNOWN for p in node.parts or (node.value,)]
+        parts = [(p,) if isinstance(p, str) else _UNKNOWN for p in node.parts or (node.value,)]
     else:
         return _UNKNOWN
     found: Parts = ("",)
-    for first, *rest in pieces:
+    for first, *rest in parts:
         found = (*found[:-1], found[-1] + first, *rest)
     return found

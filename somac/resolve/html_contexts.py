@@ -57,7 +57,7 @@ class MarkupTemplate(NamedTuple):
 def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
     """Determine the context of each interpolation in a template, in order."""
     reader = _HtmlTokenizer()
-    places: list[str] = []
+    locations: list[str] = []
     problems: list[MarkupProblem] = []
     for part in parts:
         if isinstance(part, str):
@@ -65,13 +65,13 @@ def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
             continue
         found = reader.hole()
         if isinstance(found, str):
-            places.append(found)
+            locations.append(found)
         else:
             problems.append(found._replace(hole=part))
             reader.read("x")  # A stand-in for the value, so that the rest tokenizes correctly.
     if not problems and (last := reader.end()) is not None:
         problems.append(last)
-    return MarkupTemplate(tuple(places), tuple(problems))
+    return MarkupTemplate(tuple(locations), tuple(problems))
 
 
 class _HtmlTokenizer:

@@ -187,9 +187,9 @@ def index_of(query: IndexQuery) -> Columns:
 
 def analyze_queries(program: Program) -> QueryAnalysis:
     """Return the program's query analysis, which is cached on the program."""
-    found = program.answers.get(QueryAnalysis)
+    found = program.analyses.get(QueryAnalysis)
     if not isinstance(found, QueryAnalysis):
-        found = program.answers[QueryAnalysis] = QueryAnalysis(resolve(program))
+        found = program.analyses[QueryAnalysis] = QueryAnalysis(resolve(program))
     return found
 
 

@@ -59,9 +59,9 @@ FoundSlot = tuple[n.Cell, n.Slot]
 
 def resolve(program: Program) -> Resolution:
     """Return the program's `Resolution`, creating and caching it on first use."""
-    found = program.answers.get(Resolution)
+    found = program.analyses.get(Resolution)
     if not isinstance(found, Resolution):
-        found = program.answers[Resolution] = Resolution(program)
+        found = program.analyses[Resolution] = Resolution(program)
     return found
 
 

@@ -56,9 +56,9 @@ class StoredNames:
 
 def stored_names(program: Program) -> StoredNames:
     """Return the program's `StoredNames`, creating and caching them on first use."""
-    found = program.answers.get(StoredNames)
+    found = program.analyses.get(StoredNames)
     if not isinstance(found, StoredNames):
-        found = program.answers[StoredNames] = StoredNames(program)
+        found = program.analyses[StoredNames] = StoredNames(program)
     return found
 
 

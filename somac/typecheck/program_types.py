@@ -18,9 +18,9 @@ from .model import Type
 
 def infer(program: Program) -> ProgramTypes:
     """Return the program's types, inferring and caching them on first use."""
-    found = program.answers.get(ProgramTypes)
+    found = program.analyses.get(ProgramTypes)
     if not isinstance(found, ProgramTypes):
-        found = program.answers[ProgramTypes] = ProgramTypes(program)
+        found = program.analyses[ProgramTypes] = ProgramTypes(program)
     return found
 
 

@@ -115,15 +115,15 @@ class AsgiApp:
     async def _run_lifespan(self, receive: Receive, send: Send) -> None:
         """Run the ASGI lifespan protocol."""
         await receive()
-        life = self.lifespan()
+        lifespan = self.lifespan()
         try:
-            await life.__aenter__()
+            await lifespan.__aenter__()
         except SomaError as error:
             await send({"type": "lifespan.startup.failed", "message": str(error)})
             return
         await send({"type": "lifespan.startup.complete"})
         await receive()
-        await life.__aexit__(None, None, None)
+        await lifespan.__aexit__(None, None, None)
         await send({"type": "lifespan.shutdown.complete"})
 
     # --- program startup --------------------------------------------------------------------------

@@ -48,8 +48,8 @@ class AsgiExchange:
             request = request_of(self._scope, body)
             local, sender = is_local(self._scope), client_address(self._scope)
             response = await self._portal.acall(self._site.respond, request, local, sender)
-        except RequestRejected as refusal:
-            response = rejection_reply(refusal.status, refusal.reason)
+        except RequestRejected as rejection:
+            response = rejection_reply(rejection.status, rejection.reason)
             self._site.allow_origin(Request("GET", "/", dict(self._scope["headers"])), response)
         self._log(response)
         if response.application is not None:
@@ -82,8 +82,8 @@ class AsgiExchange:
         if response.error is not None and response.status == 500:
             log = self._site.log
             log.line(f"error: {self._scope['method']} {self._scope['path']}: {response.error}")
-            if response.place is not None:
-                log.place(response.place)
+            if response.location is not None:
+                log.location(response.location)
 
     def _send_with_headers(self, response: Response) -> Send:
         """Return a `send` function that adds the site's headers to a mounted application's

@@ -51,9 +51,9 @@ class SiteBuilder:
         if isinstance(storage, StandaloneEngine):
             name = environment.get("SOMA_NODE_ID") or spec.manifest.node_id or spec.name
             self._status = StandaloneStatus(name, NodeAddresses("", ""), storage.health_problem)
-            self._answers = IdempotencyStore(spec, storage)
+            self._idempotency = IdempotencyStore(spec, storage)
         else:
-            self._status, self._answers = storage, storage.answers
+            self._status, self._idempotency = storage, storage.idempotency
 
     async def open(self, app: App) -> Site:
         """Create and open the site. Raises SomaError if a secret is missing."""
@@ -65,7 +65,9 @@ class SiteBuilder:
             limits=limits_of(spec.manifest.serve),
             credentials=await self._credentials(),
         )
-        site = Site(app, self._cell, options, _HostLog(requests=False), self._status, self._answers)
+        site = Site(
+            app, self._cell, options, _HostLog(requests=False), self._status, self._idempotency
+        )
         if not isinstance(self._storage, StandaloneEngine):
             self._storage.attach(site)
         for warning in spec.exposure.warnings:

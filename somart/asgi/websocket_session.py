@@ -32,7 +32,7 @@ class AsgiSocketSession:
         self._sending = anyio.Lock()
         self._send_message = send
         self._ending = GOING_AWAY
-        self._talk = SocketAccess(
+        self._access = SocketAccess(
             site, request_of(scope, b""), client_address(scope), is_local(scope)
         )
 
@@ -44,7 +44,7 @@ class AsgiSocketSession:
         if not allowed:
             await self._close(GOING_AWAY)  # not accepted yet, so the server responds with 403
             return
-        if not await self._portal.acall(self._talk.goes_on):
+        if not await self._portal.acall(self._access.is_authorized):
             await self._close(POLICY_VIOLATION)
             return
         relay = StreamRelay()
@@ -66,10 +66,10 @@ class AsgiSocketSession:
         with self._site.app.events.subscribe(None) as feed:
             await relay.send(b"subscribed")
             async for event in feed:
-                if not await self._talk.goes_on(event):
+                if not await self._access.is_authorized(event):
                     self._ending = POLICY_VIOLATION
                     break
-                if await self._talk.receives(event):
+                if await self._access.receives(event):
                     await relay.send(broadcast(event).encode("utf-8", "replace"))
             if feed.dropped:
                 self._ending = TRY_AGAIN_LATER
@@ -85,12 +85,12 @@ class AsgiSocketSession:
                 await self._close(MESSAGE_TOO_BIG)
                 break
             try:
-                answer = await self._portal.acall(self._talk.answer, text)
+                response = await self._portal.acall(self._access.handle_message, text)
             except RequestRejected:  # the session expired or the key was revoked
                 await self._close(POLICY_VIOLATION)
                 break
-            if answer is not None:
-                await self._send({"type": "websocket.send", "text": answer})
+            if response is not None:
+                await self._send({"type": "websocket.send", "text": response})
         scope.cancel()
 
     async def _close(self, code: int) -> None:

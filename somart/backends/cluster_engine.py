@@ -178,8 +178,8 @@ class ClusterEngine(StoreOf[Table, NodeReader]):
         else:
             await self._witness.wait_durable(self.strong.wait_durable, ticket)
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
-        return self.strong.tickets.when_decided(ticket, tell)
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
+        return self.strong.tickets.when_decided(ticket, notify)
 
     def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
         """See `Store.flush`. It is never fast enough, because other nodes must be listened to."""

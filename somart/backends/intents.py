@@ -39,7 +39,7 @@ def _encode(entry: TableEntry | None) -> dict[str, Any] | None:
     if isinstance(entry, TransitionEntry):
         found["moves"] = [
             [state, at, cause.cell, cause.handler, cause.by, node]
-            for _, state, at, cause, node in entry.news
+            for _, state, at, cause, node in entry.transitions
         ]
     elif isinstance(entry, IncrementEntry):
         found["added"] = [entry.amount, entry.default]

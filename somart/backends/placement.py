@@ -54,8 +54,8 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
         if cell.soma_scale is not None and cell.soma_scale.consistency != STRONG:
             found.update(_placements_of(cell, cell.soma_scale))
             if any(timer.kind == "every" for timer in cell.soma_timers):
-                place = Placement(cell.soma_path, cell.soma_scale.consistency)
-                found[due_table(cell.soma_path)] = place  # the next leader resumes from it
+                location = Placement(cell.soma_path, cell.soma_scale.consistency)
+                found[due_table(cell.soma_path)] = location  # the next leader resumes from it
     # A program that stays available in a partition must still read these there.
     for name in _global_tables(spec) if found else ():
         found[name] = next(iter(found.values()))._replace(copies=None, stamped=False)
@@ -157,10 +157,10 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         if cell.soma_unique_jobs:
             found[f"{cell.soma_path}.{STATUSES}"] = found[name]
     if cell.soma_migrations is not None:
-        found[f"{cell.soma_path}.{MIGRATIONS}"] = place = Placement(cell.soma_path, STRONG)
+        found[f"{cell.soma_path}.{MIGRATIONS}"] = location = Placement(cell.soma_path, STRONG)
         for drop in (drop for one in cell.soma_migrations for drop in one.drops):
             table, *logs = drop.tables(cell.soma_path)
-            found |= {table: place, **dict.fromkeys(logs, place._replace(stamped=True))}
+            found |= {table: location, **dict.fromkeys(logs, location._replace(stamped=True))}
     if cell.soma_streams:
         found[cell.soma_path + PROGRESS] = Placement(cell.soma_path, scale.consistency)
     return found

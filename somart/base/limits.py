@@ -100,7 +100,7 @@ HTTP_BODIES_NOTED = 64
 HTTP_IDLE_CONNECTIONS = 100
 """Connections kept open for reuse. The pool's work per request grows with their number."""
 
-HTTP_KEPT_SECONDS = 15
+HTTP_KEEPALIVE_SECONDS = 15
 """How long an idle connection stays open; servers close theirs soon after."""
 
 TOKEN_LEEWAY_SECONDS = 30
@@ -147,16 +147,16 @@ CLOCK_LOOK_MS = 60_000
 """How often a calendar timer rechecks the clock, in case it was set or the machine was suspended.
 """
 
-KEPT_INTERVAL_MS = 5_000
+PERSISTED_INTERVAL_MS = 5_000
 """An `every` with at least this interval stores its next due time after each run, even if the block
 wrote nothing. For shorter intervals that would keep the disk needlessly busy.
 """
 
-STAYS_AT_ONCE = 10_000
+STATE_TIMEOUT_RETRIES = 10_000
 """Retries that a state timeout keeps in memory. It finds further ones by walking its index again.
 """
 
-STAYS_BACKFILLED = 100
+ARRIVALS_PER_BACKFILL = 100
 """Entities whose arrival in a state is recorded per transaction, which fits etcd's default
 limit."""
 
@@ -502,7 +502,7 @@ SLOT_RECHECK_MS = 50
 RATE_BUCKETS = 64
 """Distinct start times that are stored for a rate limit."""
 
-RATE_KEPT_MS = 60_000
+RATE_RETENTION_MS = 60_000
 """How long they are kept after their period, for nodes whose clocks are behind."""
 
 JOB_DUTY_SECONDS = 0.25
@@ -550,7 +550,7 @@ CALLS_SHOWN = 1_000
 ARGUMENT_SHOWN = 80
 """Characters of each argument shown in that list."""
 
-ERRORS_KEPT = 200
+ERROR_GROUPS = 200
 """Distinct error locations that are tracked; beyond this, the least recently seen are dropped."""
 
 ERROR_SHOWN = 300
@@ -599,10 +599,10 @@ INDEX_LOG_BYTES = 1024 * 1024
 INDEX_SHARE = 8
 """A query that may match more than one row in this many uses a full scan instead of an index."""
 
-STAYS_KNOWN = 256
+STATE_DURATION_SAMPLES = 256
 """Number of recent exits from a state that form the baseline for the usual time in that state."""
 
-STAYS_LEAST = 5
+STATE_DURATION_SAMPLES_MIN = 5
 """Minimum number of exits needed for a baseline."""
 
 LATE_FACTOR = 10
@@ -649,7 +649,7 @@ SHELF_SWEPT = 256
 """Shelf rows whose age one sweep checks."""
 
 LACKING_HISTORIES = 50_000
-ASKED_HISTORIES = 64
+HISTORY_GAPS = 64
 """Histories with a gap that a node tracks, and the number that it requests at once."""
 
 RECOUNT_MS = 600_000
@@ -760,7 +760,7 @@ SHARD_PAUSE_SECONDS = 0.25
 that cannot get a database's lock.
 """
 
-SHARD_PATIENCE_SECONDS = 3
+SHARD_DECISION_SECONDS = 3
 SHARD_RECOVERY_SECONDS = 0.5
 """When a small prepared transaction counts as abandoned, and how often a node looks for those."""
 
@@ -781,7 +781,7 @@ SHARD_MOVE_SECONDS = 60
 SHARD_MOVE_CACHE_BYTES = 1024 * 1024
 """How long resharding retries one step, and its row cache, of which it makes no use."""
 
-SCHEMAS_KEPT = 50
+SCHEMA_HISTORY = 50
 """The earlier programs that the stored schema remembers, for rollbacks and unsettled tables."""
 
 SCHEMA_SHAPES = 1_000

@@ -25,14 +25,14 @@ BY_HAND = "by hand"
 class CallContext:
     """An external call. `by` is the user, else the client's address or a constant above."""
 
-    __slots__ = ("began", "by", "cell", "goes_on", "handler", "has_secrets")
+    __slots__ = ("began", "by", "cell", "handler", "has_secrets", "in_batches")
 
     def __init__(self, cell: str, handler: str, by: str = "") -> None:
         self.cell = cell
         self.handler = handler
         self.by = by
         self.began = perf_counter()
-        self.goes_on = False
+        self.in_batches = False
         """True during the call's `each` steps, after all of which it is counted once."""
         self.has_secrets = False
         """Whether the call has used an `encrypted` slot."""
@@ -59,11 +59,11 @@ def call_scope(cell: str, handler: str, by: str = "") -> Iterator[CallContext]:
 
 @contextmanager
 def timer_scope(
-    cell: str, block: str, tell: Callable[[SomaError], None], entity: str | None = None
+    cell: str, block: str, notify: Callable[[SomaError], None], entity: str | None = None
 ) -> Iterator[None]:
     """Enter a `call_scope` and a new trace for an `every` or `after`, optionally for an `entity`.
 
-    `tell` is called with a SomaError before it propagates, while the log can still see its context.
+    `notify` is called with a SomaError before it propagates, while the log still has its context.
     """
     token = ENTITY.set(entity)
     try:
@@ -74,7 +74,7 @@ def timer_scope(
             try:
                 yield
             except SomaError as error:
-                tell(error)
+                notify(error)
                 raise
     finally:
         ENTITY.reset(token)

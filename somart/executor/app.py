@@ -138,7 +138,7 @@ class App:
         self.former_handlers: dict[str, tuple[Cell, str]] = {}
         """The cell and name of each renamed handler, by its former name `Cell.handler`."""
         self._resolved: dict[tuple[str, str], BoundHandler] = {}
-        self.news = NodeEvents(self)
+        self.node_events = NodeEvents(self)
         self._start()
 
     @cached_property
@@ -210,7 +210,7 @@ class App:
         sealed = any(outbox.rules.encrypted for outbox in self.outboxes.values())
         # Only the rows of rate limits expire, each at its own time.
         rules = SlotRules(
-            self.persistent, encrypted=sealed, ttl=limits.RATE_KEPT_MS, transient=True
+            self.persistent, encrypted=sealed, ttl=limits.RATE_RETENTION_MS, transient=True
         )
         for outbox in self.outboxes.values():
             name = ATTEMPTS if outbox.strong or outbox.remote else OWN_ATTEMPTS
@@ -390,7 +390,7 @@ class App:
         if type(result) is not Steps:
             return result
         cause = transaction.cause
-        if cause is None or cause.goes_on:
+        if cause is None or cause.in_batches:
             return await run_batches(self, owner, result, transaction.has_effects)
         with self.call_metrics.steps(cause):
             return await run_batches(self, owner, result, transaction.has_effects)

@@ -74,7 +74,7 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
         result = Done(f"{error}{_hint(app, error)}"[: limits.STORED_ERROR], True)
         outcome = "failed" if error.definite is not False else "may have committed"
     log(f"audit: {action} {outcome}")
-    app.news.tell(f"{action} {outcome}")  # without the code: not all viewers are operators
+    app.node_events.notify(f"{action} {outcome}")  # without the code: not all viewers are operators
     return result
 
 

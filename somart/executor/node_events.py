@@ -41,7 +41,7 @@ class NodeEvents:
         self._heard: deque[HistoryRecord] = deque(maxlen=_KEPT)
         self._table = app.engine.table(TABLE, SlotRules(persistent=app.persistent))
 
-    def tell(self, what: str) -> None:
+    def notify(self, what: str) -> None:
         """Record an event at the current time."""
         self._heard.append(
             HistoryRecord(self._app.engine.clock(), printable(_VIEW.sub(_describe_view, what)))
@@ -65,8 +65,8 @@ class NodeEvents:
         if known:
             what += f" replaced {known['id']}{_difference(known['handlers'], handlers)}"
         entry = transaction.get(self._table, "builds")
-        kept = [] if entry is None else entry.value.splitlines(keepends=True)[1 - _KEPT :]
-        lines = "".join([*kept, f"{self._app.engine.clock()}\t{what}\n"])
+        retained = [] if entry is None else entry.value.splitlines(keepends=True)[1 - _KEPT :]
+        lines = "".join([*retained, f"{self._app.engine.clock()}\t{what}\n"])
         transaction.write(self._table, "builds", TableEntry(lines))
         now = {"id": build, "handlers": handlers}
         transaction.write(self._table, "build", TableEntry(json.dumps(now)))

@@ -73,8 +73,8 @@ class OperatorActions:
             return
         else:
             self._announced[table, key] = paused
-        for tell in self.on_change:
-            tell()
+        for notify in self.on_change:
+            notify()
 
     def is_paused(self, cell: Cell, kind: str, what: str, reader: Reader | None = None) -> bool:
         """Return whether a timer, or the job queue of a handler (`Cell.handler`), is paused.

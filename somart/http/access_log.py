@@ -155,7 +155,7 @@ class ServerLog:
         shown = {"method": method, "path": target, "status": status, "ms": round(seconds * 1e3, 3)}
         self.record(level, text, {**shown, "error": error, **(fields or {})})
 
-    def place(self, place: str, status: int = 500) -> None:
+    def location(self, place: str, status: int = 500) -> None:
         """Log the source location of the failure that was just logged."""
         self.record(ERROR if status >= 500 else INFO, f"  at {printable(place)}")
 

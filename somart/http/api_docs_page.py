@@ -107,8 +107,8 @@ def _callers(operation: Json) -> str:
     if {} in operation.get("security", ()):
         found.append("Authentication is optional.")
     elif "security" in operation:
-        ways = [roles for way in operation["security"] for roles in way.values()]
-        roles = dict.fromkeys(role for some in ways for role in some)
+        schemes = [roles for scheme in operation["security"] for roles in scheme.values()]
+        roles = dict.fromkeys(role for some in schemes for role in some)
         needed = f", with the role {' or '.join(roles)}" if roles else ""
         found.append(f"Requires a session or an API key{needed}.")
     return f"<p>{escape(' '.join(found))}</p>" if found else ""
@@ -121,9 +121,10 @@ def _operation(path: str, method: str, operation: Json, document: Json) -> str:
         example = json.dumps(sample(schema, document), indent=2, ensure_ascii=False)
         rows = example.count("\n") + 1
         fields += f'<textarea name="body" rows="{rows}">{escape(example)}</textarea>'
-    answers = "".join(
-        f"<tr><td>{escape(status)}</td><td>{escape(_describe_response(answer, document))}</td></tr>"
-        for status, answer in operation["responses"].items()
+    responses = "".join(
+        f"<tr><td>{escape(status)}</td>"
+        f"<td>{escape(_describe_response(response, document))}</td></tr>"
+        for status, response in operation["responses"].items()
     )
     return (
         f'<details class="{method}"><summary><b>{method.upper()}</b> '
@@ -131,7 +132,7 @@ def _operation(path: str, method: str, operation: Json, document: Json) -> str:
         f"{_callers(operation)}"
         f'<form data-method="{method.upper()}" data-path="{escape(path)}">{fields}'
         f"<p><button>Send</button></p><pre><output></output></pre></form>"
-        f"<table>{answers}</table></details>"
+        f"<table>{responses}</table></details>"
     )
 
 

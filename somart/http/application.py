@@ -157,7 +157,7 @@ class Site:
         self.ready = False
         self._only_jobs = app.job_switch.role == JOBS
         self._node = node
-        self._answers = answers
+        self._idempotency = answers
         self._causal = node if node is not None and node.causal else None
         self._opened = trio.Event()
         self._options = options
@@ -177,7 +177,7 @@ class Site:
         ]
         self._routes = RouteTable(endpoints) if endpoints else None
         self._router = self._make_router(dispatcher.handlers)
-        shaping = (place for place, info in self._handlers.items() if info.error_handler)
+        shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
         self._error_handler = next(shaping, None)
         self._document: dict[str, Any] | None = None
         credentials = options.credentials or credentials_of(app.spec)
@@ -204,13 +204,17 @@ class Site:
 
     def _make_router(self, infos: dict[tuple[str, str], HandlerInfo]) -> Router:
         guarded = {
-            place: bool(info.requests)
-            for place, info in infos.items()
+            handler_id: bool(info.requests)
+            for handler_id, info in infos.items()
             if info.requests or info.access
         }
-        signed = {place for place, info in infos.items() if info.access and info.access.signed}
+        signed = {
+            handler_id for handler_id, info in infos.items() if info.access and info.access.signed
+        }
         if self._routes is not None:
-            infos = {place: info for place, info in infos.items() if info.name == CATCH_ALL}
+            infos = {
+                handler_id: info for handler_id, info in infos.items() if info.name == CATCH_ALL
+            }
         own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
         others = [(cell, info.given) for (cell, _), info in infos.items()]
         records, loose = self._contracts.records, self._contracts.loose
@@ -373,7 +377,7 @@ class Site:
             call.args = with_request(info, call.args, whole)
         response = await self._call(call, request, sender, caller)
         if response.stream is not None and info.access is not None:
-            response.lasts = self._access_check(info, request, sender)
+            response.is_authorized = self._access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
 
     @cached_property
@@ -435,11 +439,11 @@ class Site:
         is_async = info.is_async
         if request.method == "HEAD":
             is_async, body = True, _with_rollback(body)
-        elif self._answers is not None and HEADER in request.headers:
+        elif self._idempotency is not None and HEADER in request.headers:
             if caller is None:
                 await self._fetch_session(request, sender)
             identity = self._identify_request(info, request, sender, caller)
-            is_async, body = True, self._answers.idempotent(
+            is_async, body = True, self._idempotency.idempotent(
                 body, identity, self._success_status(request)
             )
         if info.memory_only or not info.is_async:
@@ -500,7 +504,7 @@ class Site:
     ) -> Ended | None:
         """Run a request's handler up to its commit, if that requires no waiting.
 
-        Once the commit is durable, `answer` builds the response. If the result is None, use
+        Once the commit is durable, `finish_attempt` builds the response. If the result is None, use
         `respond` instead, unless `postpone` has returned True: then attempt it again later.
         """
         if not self._opened.is_set() or self.log.verbose:
@@ -548,7 +552,7 @@ class Site:
             fast_path.is_open = not (
                 request.method == "HEAD"
                 or self._only_jobs
-                or self._error_handler is not None  # `answer` could not wait for it
+                or self._error_handler is not None  # `finish_attempt` could not wait for it
                 or self.origins.is_cross_origin(request)
                 or _CALL_HEADER in headers
                 or HEADER in headers
@@ -562,7 +566,7 @@ class Site:
                 fast_path.ready = self.app.ready(self.cell, contract.name)
         return fast_path.is_open
 
-    def answer(
+    def finish_attempt(
         self,
         request: Request,
         ended: Ended,
@@ -695,15 +699,15 @@ class Site:
         response = error_reply(failure, shown)
         if shown:  # also as a header, which survives an error handler
             response.headers += (("Soma-Request-Id", shown["request_id"]),)
-        response.place = self.error_location(failure)
+        response.location = self.error_location(failure)
         return response, shown
 
     def error_location(self, error: SomaError) -> str | None:
         """Return the location of an error in the `.cell` source, for the log."""
-        place = locate(error, self.app.spec.source_map)
-        if place is None:
+        location = locate(error, self.app.spec.source_map)
+        if location is None:
             return None
-        return f"{place.file}:{place.line}:{place.column}: {place.text.strip()}"
+        return f"{location.file}:{location.line}:{location.column}: {location.text.strip()}"
 
     async def _system_page(self, route: SystemPage, request: Request, local: bool) -> Response:
         if route.name == "health":

@@ -50,7 +50,7 @@ class Caller(NamedTuple):
     roles: tuple[str, ...] = ()
     proof: frozenset[bytes] = frozenset()
     token: SessionToken | None = None
-    refusal: str = ""
+    rejection: str = ""
     """Why a valid session cannot be used for this request."""
 
 
@@ -91,8 +91,8 @@ class Authenticator:
             raise self._unauthorized(f"the signature of {wanted} is missing, invalid or expired")
         if denied.missing == ROLE:
             raise RequestRejected(403, f"requires role {wanted}", closes=False)
-        if caller.refusal:
-            raise RequestRejected(403, caller.refusal, closes=False)
+        if caller.rejection:
+            raise RequestRejected(403, caller.rejection, closes=False)
         reason = "authentication required: log in, or send Authorization: Bearer …"
         raise self._unauthorized(reason, invalid=_key_of(request.headers) is not None)
 
@@ -147,7 +147,7 @@ class Authenticator:
             return NOBODY
         reason = self._csrf_reason(info, request)
         if reason:
-            return Caller(refusal=reason)
+            return Caller(rejection=reason)
         return Caller(token.session.user, token.session.roles, token=token)
 
     def _csrf_reason(self, info: HandlerInfo, request: Request) -> str:

@@ -103,13 +103,13 @@ class HttpConnection:
     async def _serve_last(self) -> None:
         """Serve the pending request of a client that connected just before shutdown."""
         limits = self._server.limits
-        with trio.move_on_after(limits.newcomer_seconds) as patience:
-            while not self._parser.requests and self._parser.refusal is None:
+        with trio.move_on_after(limits.newcomer_seconds) as timeout:
+            while not self._parser.requests and self._parser.rejection is None:
                 data = await self._pipe.receive(limits.receive_bytes)
                 if not data:
                     return
                 if not self._parser.receiving:
-                    patience.deadline = trio.current_time() + limits.request_seconds
+                    timeout.deadline = trio.current_time() + limits.request_seconds
                 self._parser.feed(data)
         await self._respond_all(last=True)
 
@@ -126,8 +126,8 @@ class HttpConnection:
             if self._fault is not None:
                 raise self._fault
             if self._done is not None:
-                answered, self._done = self._done, None
-                if not await self._deliver(answered, True):
+                responded, self._done = self._done, None
+                if not await self._deliver(responded, True):
                     return
             elif self._unsent:
                 unsent, self._unsent = self._unsent, b""
@@ -136,7 +136,7 @@ class HttpConnection:
                 await trio.lowlevel.checkpoint_if_cancelled()
             if self._ended:
                 return
-            if (parser.requests or parser.refusal) and not await self._respond_all():
+            if (parser.requests or parser.rejection) and not await self._respond_all():
                 return
             if parser.expects_continue:
                 parser.expects_continue = False
@@ -163,11 +163,11 @@ class HttpConnection:
             self._ended = True
             return LEAVE
         parser.feed(data)
-        if parser.requests or parser.refusal is not None:
+        if parser.requests or parser.rejection is not None:
             self._fresh = False
             self.idle = False
             self.deadline = math.inf
-            if len(parser.requests) == 1 and self._pipe.in_place and parser.between:
+            if len(parser.requests) == 1 and self._pipe.is_inline and parser.between:
                 return self._begin(parser.requests[0])
             return LEAVE
         if parser.receiving and self.idle:
@@ -191,7 +191,7 @@ class HttpConnection:
         if alone and ticket > DURABLE:  # lower tickets wait for other nodes
             settled, failure = server.commit_waiter.at_once(ticket)
         if settled:
-            response = server.site.answer(
+            response = server.site.finish_attempt(
                 request, ended, failure, self._pipe.address, self._pipe.local
             )
             return self._finish((request, response, started))
@@ -226,7 +226,7 @@ class HttpConnection:
             self._pipe.release(LEAVE)
             return
         try:
-            response = self._server.site.answer(
+            response = self._server.site.finish_attempt(
                 request, ended, failure, self._pipe.address, self._pipe.local
             )
             step = self._finish((request, response, started))
@@ -235,12 +235,12 @@ class HttpConnection:
             step = LEAVE
         self._pipe.release(step)
 
-    def _finish(self, answered: Answered) -> int:
+    def _finish(self, responded: Answered) -> int:
         """Send as much as possible without blocking, and leave the rest to the task."""
-        request, response, started = answered
+        request, response, started = responded
         server = self._server
         if response.stream is not None or response.application or response.close or server.stopping:
-            self._done = answered
+            self._done = responded
             return LEAVE
         data = _encode_response(request, response, True)
         sent = self._pipe.try_send(data)
@@ -263,9 +263,9 @@ class HttpConnection:
             ends = (last or parser.upgrade) and not parser.requests
             if not await self._respond(request, request.keep_alive and not ends):
                 return False
-        if parser.refusal is not None:
-            refusal = parser.refusal
-            await self._reject(refusal.status, refusal.reason, refusal.silent)
+        if parser.rejection is not None:
+            rejection = parser.rejection
+            await self._reject(rejection.status, rejection.reason, rejection.silent)
             return False
         return True
 
@@ -274,9 +274,9 @@ class HttpConnection:
         response = await self._server.site.respond(request, self._pipe.local, self._pipe.address)
         return await self._deliver((request, response, started), keep_alive)
 
-    async def _deliver(self, answered: Answered, keep_alive: bool) -> bool:
+    async def _deliver(self, responded: Answered, keep_alive: bool) -> bool:
         """Send a response of any kind. Return False if the connection must be closed."""
-        request, response, started = answered
+        request, response, started = responded
         server = self._server
         if response.stream is not None and request.method != "HEAD":
             server.log_request(request, response, started, self._pipe.address)
@@ -284,15 +284,15 @@ class HttpConnection:
             return False
         keep_alive = keep_alive and not server.stopping and not response.close
         if response.application is not None:
-            return await self._host(response.application, answered, keep_alive)
+            return await self._host(response.application, responded, keep_alive)
         await self._send(_encode_response(request, response, keep_alive))
         server.log_request(request, response, started, self._pipe.address)
         if response.close:
             await self._linger()
         return keep_alive
 
-    async def _host(self, application: Application, answered: Answered, keep_alive: bool) -> bool:
-        request, response, started = answered
+    async def _host(self, application: Application, responded: Answered, keep_alive: bool) -> bool:
+        request, response, started = responded
         hosting = HostedResponse(request, self._send, keep_alive, response.headers)
         await hosting.run(application)
         response.status = hosting.status

@@ -121,9 +121,9 @@ def _host_of(request: Request) -> str:
 
 def _preflight(request: Request) -> Headers:
     """Return the preflight headers. An allowed origin may send any headers it requests."""
-    asked = request.headers.get(b"access-control-request-headers", b"").decode("latin-1")
+    requested = request.headers.get(b"access-control-request-headers", b"").decode("latin-1")
     return (
         ("Access-Control-Allow-Methods", METHODS),
-        ("Access-Control-Allow-Headers", asked or "Content-Type, Authorization"),
+        ("Access-Control-Allow-Headers", requested or "Content-Type, Authorization"),
         ("Access-Control-Max-Age", "86400"),
     )

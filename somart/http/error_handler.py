@@ -45,13 +45,13 @@ async def shape_error(
         return default
     shaped = reply(value, default.status)
     replaced = {name.lower() for name, _ in shaped.headers}
-    kept = tuple(header for header in default.headers if header[0].lower() not in replaced)
+    retained = tuple(header for header in default.headers if header[0].lower() not in replaced)
     return replace(
         default,
         status=shaped.status,
         body=shaped.body,
         content_type=shaped.content_type,
-        headers=kept + shaped.headers,
+        headers=retained + shaped.headers,
     )
 
 

@@ -38,11 +38,11 @@ if TYPE_CHECKING:
 HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"
 
-KEPT_MS = 24 * 3_600_000
+RETENTION_MS = 24 * 3_600_000
 """How long a response is stored; clients give up long before."""
 
 LONGEST_KEY = 255
-LARGEST_ANSWER = 256 * 1024
+MAX_RESPONSE_BYTES = 256 * 1024
 """In bytes: a response is part of a log entry, which every node stores."""
 
 _KEY = re.compile(r"[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?")
@@ -127,7 +127,7 @@ class IdempotencyStore:
         self._upgrading = upgrading
         slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
         persistent = any(rules_of(slot.props).persistent for slot in slots)
-        rules = SlotRules(persistent=persistent, ttl=KEPT_MS)
+        rules = SlotRules(persistent=persistent, ttl=RETENTION_MS)
         self._engine: Store = engine
         self._strong_names = strong_tables_of(spec)
         self._near = self._engine.table(ANSWERS if shared else NEAR, rules)
@@ -175,10 +175,10 @@ class IdempotencyStore:
     def _store(
         self, transaction: Transaction, identity: RequestIdentity, response: Response
     ) -> None:
-        if len(response.body) > LARGEST_ANSWER:
+        if len(response.body) > MAX_RESPONSE_BYTES:
             raise SomaError(
                 f"a response of {len(response.body)} bytes is too large for an Idempotency-Key: "
-                f"at most {LARGEST_ANSWER}"
+                f"at most {MAX_RESPONSE_BYTES}"
             )
         record = [
             identity.fingerprint,
@@ -190,12 +190,14 @@ class IdempotencyStore:
         ]
         now = self._engine.clock()
         table = self._table_for(transaction)
-        transaction.write(table, identity.row, TableEntry(record, now, now + KEPT_MS))
+        transaction.write(table, identity.row, TableEntry(record, now, now + RETENTION_MS))
         upgrading = table is self._strong and self._upgrading is not None and self._upgrading()
         if upgrading and transaction.session is None:
             # Otherwise a retry that reaches an old node would run the handler again.
             legacy = [identity.legacy_fingerprint, *record[1:]]
-            transaction.write(table, identity.legacy_row, TableEntry(legacy, now, now + KEPT_MS))
+            transaction.write(
+                table, identity.legacy_row, TableEntry(legacy, now, now + RETENTION_MS)
+            )
 
     def _table_for(self, transaction: Transaction) -> TableHandle:
         """Return the table that commits together with the handler's other writes."""

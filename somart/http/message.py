@@ -119,11 +119,11 @@ class Response:
 
     * `stream`: the event names of an event stream that is sent instead of a body.
     * `progress`: with `stream`, the cell and name of a progress stream that is sent instead.
-    * `lasts`: ends the stream by returning False once the client is no longer authorized.
+    * `is_authorized`: ends the stream by returning False once the client is no longer authorized.
       It takes the number of the next event, if there is one.
     * `admits`: with `stream`, whether the client may receive an event.
     * `application`: an ASGI application that produces the response, plus `headers`.
-    * `error` and `place`: the message and location of a failure, for the log.
+    * `error` and `location`: the message and location of a failure, for the log.
     * `close`: whether to close the connection afterwards.
     """
 
@@ -132,10 +132,10 @@ class Response:
     content_type: str = JSON_TYPE
     headers: Headers = ()
     stream: tuple[str, ...] | None = None
-    lasts: Callable[[int | None], Awaitable[bool]] | None = None
+    is_authorized: Callable[[int | None], Awaitable[bool]] | None = None
     application: Application | None = None
     error: str | None = None
-    place: str | None = None
+    location: str | None = None
     close: bool = False
     progress: tuple[str, str] | None = None
     admits: EventFilter | None = None

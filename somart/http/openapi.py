@@ -173,9 +173,9 @@ def _access(info: HandlerInfo, schemes: Json) -> Json:
         found["description"] = f"Signed by {signers}."
     if info.access is not None and _requires_user(info):
         choices = product(*info.access.role_groups)
-        found["security"] = [{way: list(roles)} for roles in choices for way in schemes]
+        found["security"] = [{scheme: list(roles)} for roles in choices for scheme in schemes]
     elif info.identifies_caller and _TOKEN in schemes:
-        found["security"] = [{}, *({way: []} for way in schemes)]  # optional authentication
+        found["security"] = [{}, *({scheme: []} for scheme in schemes)]  # optional authentication
     return found
 
 
@@ -226,14 +226,14 @@ def _is_sent_whole(contract: HandlerContract, signed: bool) -> bool:
 
 def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
     """Describe a body that holds the parameters `names`, or with `whole` is the only one."""
-    places = {name: contract.params.index(name) for name in names}
-    needed = [name for name, at in places.items() if _is_required(contract, at)]
+    locations = {name: contract.params.index(name) for name in names}
+    needed = [name for name, at in locations.items() if _is_required(contract, at)]
     if whole:
-        schema = _schema(contract, places[names[0]])
+        schema = _schema(contract, locations[names[0]])
     else:
         schema = {
             "type": "object",
-            "properties": {name: _schema(contract, at) for name, at in places.items()},
+            "properties": {name: _schema(contract, at) for name, at in locations.items()},
             "required": needed,
             "additionalProperties": not contract.strict,
         }
@@ -261,11 +261,11 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
         if status == success == "200" and not media:  # `response(200, …)` may have any body
             found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
             continue
-        answer = _response(status, media or JSON_TYPE, _schema_of(media))
-        known = found.setdefault(status, answer)
-        known.get("content", {}).update(answer.get("content", {}))
+        response = _response(status, media or JSON_TYPE, _schema_of(media))
+        known = found.setdefault(status, response)
+        known.get("content", {}).update(response.get("content", {}))
         if media and status == success and "content" in known:
-            known["content"] = answer["content"] | known["content"]  # generators parse the first
+            known["content"] = response["content"] | known["content"]  # generators parse the first
     if info.changes:  # invariants, state machines or the Raft log may reject it
         found.setdefault("409", {"$ref": "#/components/responses/Refused"})
     if info.access is not None:

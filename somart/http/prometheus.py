@@ -119,9 +119,9 @@ def _histogram(labels: dict[str, str], buckets: list[int], total: float) -> Iter
 
 def _entities(app: App) -> Iterator[MetricFamily]:
     states = [
-        ({"cell": life["cell"], "lifecycle": life["name"], "state": state["name"]}, state)
-        for life in machine_summaries(app)
-        for state in life["states"]
+        ({"cell": machine["cell"], "lifecycle": machine["name"], "state": state["name"]}, state)
+        for machine in machine_summaries(app)
+        for state in machine["states"]
     ]
     if states:
         counted = [MetricSample(state["count"], labels) for labels, state in states]

@@ -29,7 +29,7 @@ class RequestParser:
     """Parses the requests of one connection.
 
     After `feed`, `requests` holds the complete requests in order. If the data after them is
-    invalid, `refusal` is set and further input is ignored.
+    invalid, `rejection` is set and further input is ignored.
     """
 
     __slots__ = (
@@ -47,7 +47,7 @@ class RequestParser:
         "_wire",
         "expects_continue",
         "receiving",
-        "refusal",
+        "rejection",
         "requests",
         "upgrade",
     )
@@ -56,7 +56,7 @@ class RequestParser:
         self._limits = limits
         self._parser = httptools.HttpRequestParser(self)
         self.requests: deque[Request] = deque()
-        self.refusal: RequestRejected | None = None
+        self.rejection: RequestRejected | None = None
         self.receiving = False
         self.expects_continue = False
         self.upgrade = False
@@ -76,7 +76,7 @@ class RequestParser:
 
     def feed(self, data: bytes) -> None:
         """Parse the next bytes from the client, of any length."""
-        if self.refusal is not None or self.upgrade:
+        if self.rejection is not None or self.upgrade:
             return
         fresh = not self.receiving
         if fresh and self._known and self._is_known(data):
@@ -86,9 +86,9 @@ class RequestParser:
         except httptools.HttpParserUpgrade as upgrade:
             self._ignore_upgrade(data[upgrade.args[0] :])
         except httptools.HttpParserCallbackError as error:
-            self.refusal = _callback_rejection(error)
+            self.rejection = _callback_rejection(error)
         except httptools.HttpParserError as error:
-            self.refusal = _rejection_of(error, data)
+            self.rejection = _rejection_of(error, data)
         else:
             if self.receiving:
                 self._bound_unfinished(len(data))
@@ -114,8 +114,8 @@ class RequestParser:
             return
         self.requests.pop()
         closes = b"close" in request.headers.get(b"connection", b"").lower()
-        kept = {n: v for n, v in request.headers.items() if n not in _OFFER}
-        lines = [b"%b: %b\r\n" % header for header in kept.items()]
+        retained = {n: v for n, v in request.headers.items() if n not in _OFFER}
+        lines = [b"%b: %b\r\n" % header for header in retained.items()]
         version = b"1.0" if request.http10 else b"1.1"
         opening = b"%b %b HTTP/%b\r\n" % (
             request.method.encode("ascii"),
@@ -129,7 +129,7 @@ class RequestParser:
     @property
     def between(self) -> bool:
         """Whether the input ends on a request boundary and another request may follow."""
-        return not (self.receiving or self.upgrade or self.refusal is not None)
+        return not (self.receiving or self.upgrade or self.rejection is not None)
 
     # Clients repeat the same heads. A head that was accepted at the start of one message means the
     # same at the start of another, so it need not be parsed again.
@@ -167,11 +167,11 @@ class RequestParser:
         limits = self._limits
         if self._in_head:
             if self._wire > limits.head_bytes + limits.receive_bytes:
-                self.refusal = RequestRejected(431, "request header too large")
+                self.rejection = RequestRejected(431, "request header too large")
             elif not self._headers and self._wire > limits.target_bytes + limits.receive_bytes:
-                self.refusal = RequestRejected(414, "URL too long")
+                self.rejection = RequestRejected(414, "URL too long")
         elif self._wire > limits.framing_factor * (self._body_bytes + limits.receive_bytes):
-            self.refusal = RequestRejected(400, "chunked encoding overhead is too large")
+            self.rejection = RequestRejected(400, "chunked encoding overhead is too large")
 
     # --- httptools callbacks ----------------------------------------------------------------------
 

@@ -68,8 +68,8 @@ class HttpServer:
             fields = self._fields(request, response) if log.structured else None
             status, error = response.status, response.error
             log.request(request.method, request.target, status, seconds, error, fields)
-            if response.place is not None and not log.structured:
-                log.place(response.place, status)
+            if response.location is not None and not log.structured:
+                log.location(response.location, status)
         if log.verbose:
             log.detail("response body", response.body.decode("utf-8", "replace"))
 
@@ -96,7 +96,7 @@ class HttpServer:
             "handler": self.site.handler_of(request),
             "entity": request.entity,
             "trace": None if request.trace is None else request.trace.id,
-            "place": response.place,
+            "place": response.location,
         }
 
     async def serve(self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]]) -> None:
@@ -118,8 +118,8 @@ class HttpServer:
             if poller is not None:
                 nursery.start_soon(poller.run)
             with self._accepting:
-                kept = [_UnclosedListener(listener) for listener in listeners]
-                await trio.serve_listeners(self.handle, kept, handler_nursery=nursery)
+                retained = [_UnclosedListener(listener) for listener in listeners]
+                await trio.serve_listeners(self.handle, retained, handler_nursery=nursery)
             for listener in listeners:
                 await self._drain_backlog(listener, nursery)
                 await listener.aclose()
@@ -143,9 +143,9 @@ class HttpServer:
         )
         latest = trio.current_time() + _LAST_SECONDS
         while nobody_new or trio.current_time() < latest:
-            with trio.move_on_after(_LAST_SECONDS) as patience:
+            with trio.move_on_after(_LAST_SECONDS) as timeout:
                 nursery.start_soon(self.handle, await listener.accept())
-            if patience.cancelled_caught:
+            if timeout.cancelled_caught:
                 return
 
     def stop(self) -> None:
@@ -198,7 +198,7 @@ class HttpServer:
             self._reserved[scope] = None
             try:
                 parser.feed(pipe.try_receive(self.limits.receive_bytes))
-                while not parser.requests and parser.refusal is None:
+                while not parser.requests and parser.rejection is None:
                     if not (data := await pipe.receive(self.limits.receive_bytes)):
                         break
                     parser.feed(data)

@@ -69,7 +69,7 @@ def make_poller(turn_reads: int) -> Poller | None:
 class PolledPipe(SocketPipe):
     """A socket driven by a poller. Only one task may receive at a time. May raise OSError."""
 
-    in_place = True
+    is_inline = True
 
     def __init__(self, stream: trio.SocketStream, poller: Poller) -> None:
         super().__init__(stream)

@@ -54,13 +54,13 @@ class Pipe(Duplex, Protocol):
     """A client connection.
 
     `address` is the peer's address, or "" if it has none, and `local` is whether the peer is on
-    this machine. If `in_place` is true, `serve` runs its callback outside the connection's task, so
-    any waiting must happen elsewhere (see HOLD).
+    this machine. If `is_inline` is true, `serve` runs its callback outside the connection's task,
+    so any waiting must happen elsewhere (see HOLD).
     """
 
     address: str
     local: bool
-    in_place: bool
+    is_inline: bool
 
     async def serve(self, limit: int, take: Take) -> None:
         """Pass received data to `take` until it returns LEAVE. Raises Disconnected."""
@@ -84,7 +84,7 @@ class Pipe(Duplex, Protocol):
 class StreamPipe:
     """A pipe over any trio stream."""
 
-    in_place = False
+    is_inline = False
 
     def __init__(self, stream: trio.abc.Stream, address: str = "", local: bool = True) -> None:
         self._stream = stream

@@ -55,7 +55,7 @@ class EventStream:
         self._pipe = pipe
         self._names = response.stream or ()
         self._progress = response.progress
-        self._lasts = response.lasts
+        self._is_authorized = response.is_authorized
         self._admits = response.admits
         self._chunked = chunked
         self._sent_at = 0.0
@@ -102,7 +102,7 @@ class EventStream:
             async with self._connected(head):
                 await self._send(_CONNECTED)
                 while (frames := await follower.next(seconds)) is not None:
-                    if self._lasts is not None and not await self._lasts(None):
+                    if self._is_authorized is not None and not await self._is_authorized(None):
                         return
                     await self._send(frames or _KEEPALIVE)
 
@@ -118,7 +118,7 @@ class EventStream:
                     await self._send(_TOO_SLOW)
                 return
             number = None if event is None or event is GAP else event.number
-            if self._lasts is not None and not await self._lasts(number):
+            if self._is_authorized is not None and not await self._is_authorized(number):
                 return
             if event is None:
                 await self._send(_KEEPALIVE)

@@ -72,11 +72,11 @@ class SocketAccess:
         """Return the caller. Raises RequestRejected, also once its session or key is invalid."""
         return await self._site.admit(HANDLER, self._request, self._sender)
 
-    async def goes_on(self, event: Event | None = None) -> bool:
+    async def is_authorized(self, event: Event | None = None) -> bool:
         """Return whether the client is still authorized to receive events."""
         return await self._check(None if event is None else event.number)
 
-    async def answer(self, message: str) -> str | None:
+    async def handle_message(self, message: str) -> str | None:
         """Handle a message and return the response, if any. Raises RequestRejected."""
         site, caller = self._site, await self.admit()
         try:
@@ -93,10 +93,10 @@ class SocketAccess:
             return validation_message(invalid)
         except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
-            place = site.error_location(failure)
+            location = site.error_location(failure)
             site.log.line(f"error: websocket: {printable(str(failure))}")
-            if place is not None:
-                site.log.place(place)
+            if location is not None:
+                site.log.location(location)
             shown = site.disclosure.error_fields(failure, self._request, self._local)
             return to_json(shown) if shown else f'{{"error":{to_json(str(failure))}}}'
 
@@ -117,7 +117,7 @@ class SocketSession:
         self._size = 0
         self._unanswered_pings = 0
         self._sending = trio.Lock()
-        self._talk = SocketAccess(site, Request("GET", "/"), pipe.address, pipe.local)
+        self._access = SocketAccess(site, Request("GET", "/"), pipe.address, pipe.local)
 
     async def run(self) -> None:
         """Run the connection from handshake to close. Client behavior never raises."""
@@ -136,9 +136,9 @@ class SocketSession:
     async def _accept(self) -> bool:
         handshake = await self._handshake()
         if handshake is None:
-            refusal = rejection_reply(426, "this port accepts only WebSocket connections")
-            refusal.headers = (("Sec-WebSocket-Version", "13"),)
-            await self._pipe.send(encode(refusal, None, False))
+            rejection = rejection_reply(426, "this port accepts only WebSocket connections")
+            rejection.headers = (("Sec-WebSocket-Version", "13"),)
+            await self._pipe.send(encode(rejection, None, False))
             await self._pipe.linger()
             return False
         headers = {name.lower(): value for name, value in handshake.extra_headers}
@@ -149,21 +149,21 @@ class SocketSession:
             return False
         host = handshake.host.encode("latin-1", "replace")
         known_headers = {**headers, b"host": host, b"upgrade": b"websocket"}
-        asked = Request("GET", handshake.target, known_headers)
-        self._talk = SocketAccess(self._site, asked, self._pipe.address, self._pipe.local)
+        request = Request("GET", handshake.target, known_headers)
+        self._access = SocketAccess(self._site, request, self._pipe.address, self._pipe.local)
         try:
-            await self._talk.admit()
-        except RequestRejected as refusal:
-            await self._reject(refusal)
+            await self._access.admit()
+        except RequestRejected as rejection:
+            await self._reject(rejection)
             return False
         # A browser that offers subprotocols fails if the response picks none (RFC 6455, 4.2.2).
         chosen = next(iter(handshake.subprotocols), None)
         await self._send_event(AcceptConnection(subprotocol=chosen))
         return True
 
-    async def _reject(self, refusal: RequestRejected) -> None:
-        told = [(name.encode(), value.encode()) for name, value in refusal.headers]
-        await self._send_event(RejectConnection(status_code=refusal.status, headers=told))
+    async def _reject(self, rejection: RequestRejected) -> None:
+        headers = [(name.encode(), value.encode()) for name, value in rejection.headers]
+        await self._send_event(RejectConnection(status_code=rejection.status, headers=headers))
 
     async def _handshake(self) -> Handshake | None:
         """Return the client's opening handshake, or None if it is invalid."""
@@ -186,9 +186,9 @@ class SocketSession:
                 nursery.start_soon(self._ping)
                 nursery.start_soon(self._read, nursery.cancel_scope)
                 async for event in feed:
-                    if not await self._talk.goes_on(event):
+                    if not await self._access.is_authorized(event):
                         break
-                    if await self._talk.receives(event):
+                    if await self._access.receives(event):
                         await self._send_event(TextMessage(broadcast(event)))
                 await self._leave(feed.dropped)
                 nursery.cancel_scope.cancel()
@@ -196,7 +196,7 @@ class SocketSession:
     async def _leave(self, too_slow: bool) -> None:
         """Send a close frame: the server is stopping, or the client is too slow or unauthorized."""
         code = CloseReason.TRY_AGAIN_LATER if too_slow else CloseReason.GOING_AWAY
-        if not await self._talk.goes_on():
+        if not await self._access.is_authorized():
             code = CloseReason.POLICY_VIOLATION
         await self._send_event(CloseConnection(code=code))
 
@@ -248,11 +248,11 @@ class SocketSession:
 
     async def _handle(self, message: str) -> None:
         try:
-            answer = await self._talk.answer(message)
+            response = await self._access.handle_message(message)
         except RequestRejected:  # the session has expired or the key was revoked
             return await self._close(CloseReason.POLICY_VIOLATION)
-        if answer is not None:
-            await self._send_event(TextMessage(answer))
+        if response is not None:
+            await self._send_event(TextMessage(response))
 
     async def _ping(self) -> None:
         while True:

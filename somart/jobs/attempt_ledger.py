@@ -220,7 +220,7 @@ class AttemptLedger:
         if free == now:
             window.add(now)
         if free == now or is_ahead:  # after the clock was set back, the wait must not begin anew
-            expires = now + window.per + limits.RATE_KEPT_MS
+            expires = now + window.per + limits.RATE_RETENTION_MS
             row = TableEntry([window.per, window.starts], now, expires)
             CURRENT.get().write(self.table, key, row)
         return free

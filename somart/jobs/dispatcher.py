@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING
 from ..base import limits
 from ..errors import SomaError
 from ..executor.operator_actions import NODE
-from ..storage.hints import Pacer, give_way
+from ..storage.hints import Pacer, yield_to_requests
 from ..txn.job_outbox import ATTEMPT
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
 from .due_queue import JobQueue
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
-from .ledger_keeper import Duty, LedgerKeeper
+from .ledger_keeper import Duty, LedgerMaintenance
 from .outbox_feed import JobRef, OutboxFeed
 from .running_job import RunningJob, recover_job
 
@@ -59,7 +59,9 @@ class JobDispatcher:
         self._job_owner = job_owner
         self._rng = rng or random.Random()
         self._queue: JobQueue[JobRef] = JobQueue(self._turn_at)
-        self._keepers = {table: self._new_keeper(table) for table in app.attempt_tables.values()}
+        self._keepers = {
+            table: self._new_maintenance(table) for table in app.attempt_tables.values()
+        }
         self._outboxes: dict[TableHandle, OutboxSelection] = {}
         self._feeds: dict[TableHandle, OutboxFeed] = {}
         for owner, table in app.outboxes.items():
@@ -84,9 +86,9 @@ class JobDispatcher:
         self._last_update = 0
         app.calls_running = self
 
-    def _new_keeper(self, table: TableHandle) -> LedgerKeeper:
+    def _new_maintenance(self, table: TableHandle) -> LedgerMaintenance:
         outboxes = [box for box, own in self._app.attempt_tables.items() if own is table]
-        keeper = LedgerKeeper(self._app, AttemptLedger(self._app, table, outboxes))
+        keeper = LedgerMaintenance(self._app, AttemptLedger(self._app, table, outboxes))
         keeper.ledger.on_job = self._on_attempt_change
         keeper.ledger.on_runner = partial(self._on_runner_change, keeper)
         return keeper
@@ -131,7 +133,7 @@ class JobDispatcher:
         if before is not None and before.key is not None:
             self._queue.unblock(before.key)
 
-    def _on_runner_change(self, keeper: LedgerKeeper, runner: str) -> None:
+    def _on_runner_change(self, keeper: LedgerMaintenance, runner: str) -> None:
         if keeper.monitor.on_runner(runner):
             self._search_again()
 
@@ -242,7 +244,7 @@ class JobDispatcher:
             await self._update()
             updated.unpark_all()
             while not self._queue.make_ready(self._now(), limits.HINTS_PER_TURN):
-                await give_way()
+                await yield_to_requests()
             self._start_due(nursery)
             with trio.move_on_after(self._seconds_left()):
                 await self._changed.wait()
@@ -361,7 +363,7 @@ class JobDispatcher:
             verdicts = [None] * len(requests)
         for number, (request, verdict) in enumerate(zip(requests, verdicts, strict=True)):
             if number and not number % limits.JOBS_PER_TURN:
-                await give_way()
+                await yield_to_requests()
             if isinstance(verdict, Claim):
                 self._feeds[outbox.table].withdraw(request.ref.key)
                 nursery.start_soon(self._run_job, outbox, verdict)

@@ -16,7 +16,7 @@ from typing import Generic, NamedTuple, TypeVar
 from ..base import limits
 from .rate_window import RateWindow
 
-Place = TypeVar("Place")
+Position = TypeVar("Position")
 
 _VOID = 1_000
 """A heap is rebuilt when its stale entries outnumber the live ones by more than this."""
@@ -66,13 +66,13 @@ class _Entry:
 
 
 @dataclass(slots=True)
-class _Group(Generic[Place]):
+class _Group(Generic[Position]):
     """The due jobs of one concurrency key, or those of one pool that have no key.
 
     `offered` is the group's current rank in `JobQueue._open`, or None if it is not listed there.
     """
 
-    ready: list[tuple[_Rank, Place]] = field(default_factory=list)
+    ready: list[tuple[_Rank, Position]] = field(default_factory=list)
     running: int = 0
     window: RateWindow | None = None
     turns: dict[str, int] = field(default_factory=dict)
@@ -110,18 +110,18 @@ def _group_of(schedule: JobSchedule) -> Hashable:
     return (schedule.pool,) if key is None else key
 
 
-class JobQueue(Generic[Place]):
+class JobQueue(Generic[Position]):
     """A priority queue of jobs that enforces their limits and shares a node's capacity.
 
     A job is queued at most once, and is not taken again until `finished` is called for it.
     `turn_at(job, key, now)` returns when this node may next start the jobs of a concurrency key.
     """
 
-    def __init__(self, turn_at: Callable[[Place, Hashable, int], int] | None = None) -> None:
+    def __init__(self, turn_at: Callable[[Position, Hashable, int], int] | None = None) -> None:
         self._turn_at = turn_at
-        self._waiting: dict[Place, _Entry] = {}
-        self._future: list[tuple[int, int, Place]] = []
-        self._groups: dict[Hashable, _Group[Place]] = {}
+        self._waiting: dict[Position, _Entry] = {}
+        self._future: list[tuple[int, int, Position]] = []
+        self._groups: dict[Hashable, _Group[Position]] = {}
         self._open: dict[Hashable, list[tuple[_Rank, int, Hashable]]] = {}
         """For each pool, a heap of the groups that may have a job to start."""
         self._later: list[tuple[int, int, Hashable]] = []
@@ -129,8 +129,8 @@ class JobQueue(Generic[Place]):
         self._count = 0
         self._pools: Counter[Hashable] = Counter()
         self._capacities: dict[Hashable, int] = {}
-        self._idle: set[Place] = set()
-        self.running: dict[Place, _Entry] = {}
+        self._idle: set[Position] = set()
+        self.running: dict[Position, _Entry] = {}
 
     def _next_number(self) -> int:
         self._count += 1
@@ -138,7 +138,7 @@ class JobQueue(Generic[Place]):
 
     # --- Waiting jobs -----------------------------------------------------------------------------
 
-    def note(self, place: Place, wanted: JobSchedule | None, now: int = 0) -> None:
+    def note(self, place: Position, wanted: JobSchedule | None, now: int = 0) -> None:
         """Set or replace a job's schedule, or remove the job if `wanted` is None.
 
         This has no effect on a running job: call it again after `finished`.
@@ -166,7 +166,7 @@ class JobQueue(Generic[Place]):
             heapify(group.ready)
         self._offer(name)
 
-    def queued(self) -> Collection[Place]:
+    def queued(self) -> Collection[Position]:
         """Return the jobs that wait to be taken."""
         return self._waiting.keys()
 
@@ -181,34 +181,34 @@ class JobQueue(Generic[Place]):
             heappop(future)
         return min((heap[0][0] for heap in (future, later) if heap), default=None)
 
-    def _is_future(self, item: tuple[int, int, Place]) -> bool:
+    def _is_future(self, item: tuple[int, int, Position]) -> bool:
         entry = self._waiting.get(item[2])
         return entry is not None and entry.number == item[1]
 
-    def _is_ready(self, item: tuple[_Rank, Place]) -> bool:
+    def _is_ready(self, item: tuple[_Rank, Position]) -> bool:
         entry = self._waiting.get(item[1])
         return entry is not None and entry.rank == item[0]
 
     # --- Taking jobs ------------------------------------------------------------------------------
 
-    def take(self, now: int, most: int) -> list[Place]:
+    def take(self, now: int, most: int) -> list[Position]:
         """Take the jobs that may start now, so that at most `most` are running in total."""
         self.make_ready(now)
-        found: list[Place] = []
+        found: list[Position] = []
         while heap := self._best_heap(most - len(self.running) + len(self._idle)):
             rank, _, name = heappop(heap)
             group = self._groups.get(name)
             if group is None or group.offered != rank:
                 continue  # stale: the group was offered again
             group.offered = None
-            place = group.ready[0][1]
-            wanted = self._waiting[place].schedule
+            location = group.ready[0][1]
+            wanted = self._waiting[location].schedule
             free = group.free_at(wanted, now)
             if free == now and wanted.concurrency_key is not None and self._turn_at:
-                free = self._turn_at(place, name, now)
+                free = self._turn_at(location, name, now)
             if free == now:
-                self._start(place, group, now)
-                found.append(place)
+                self._start(location, group, now)
+                found.append(location)
                 self._offer(name)
             elif free is not None:
                 self._recheck_at(name, group, free)
@@ -226,7 +226,7 @@ class JobQueue(Generic[Place]):
                 best = heap if best is None or heap[0] < best[0] else best
         return best
 
-    def _start(self, place: Place, group: _Group[Place], now: int) -> None:
+    def _start(self, place: Position, group: _Group[Position], now: int) -> None:
         heappop(group.ready)
         entry = self.running[place] = self._waiting.pop(place)
         entry.pool = entry.schedule.pool
@@ -270,10 +270,10 @@ class JobQueue(Generic[Place]):
         while group.ready and not self._is_ready(group.ready[0]):
             heappop(group.ready)
         if group.ready:
-            first, place = group.ready[0]
+            first, location = group.ready[0]
             rank = _Rank(*first[:2], 0, max(first.number, group.last_start))
             if group.offered != rank:
-                wanted, group.offered = self._waiting[place].schedule, rank
+                wanted, group.offered = self._waiting[location].schedule, rank
                 self._capacities[wanted.pool] = wanted.capacity
                 heappush(self._open.setdefault(wanted.pool, []), (rank, self._next_number(), name))
             return
@@ -283,7 +283,7 @@ class JobQueue(Generic[Place]):
         elif not group.running:
             del self._groups[name]
 
-    def _recheck_at(self, name: Hashable, group: _Group[Place], then: int) -> None:
+    def _recheck_at(self, name: Hashable, group: _Group[Position], then: int) -> None:
         if group.recheck is None or then < group.recheck:
             group.recheck = then
             heappush(self._later, (then, self._next_number(), name))
@@ -302,7 +302,7 @@ class JobQueue(Generic[Place]):
 
     # --- Running jobs -----------------------------------------------------------------------------
 
-    def move(self, place: Place, pool: Hashable) -> None:
+    def move(self, place: Position, pool: Hashable) -> None:
         """Count a running job in another pool."""
         entry = self.running[place]
         if place not in self._idle:
@@ -310,7 +310,7 @@ class JobQueue(Generic[Place]):
             self._pools[pool] += 1
         entry.pool = pool
 
-    def set_idle(self, place: Place, is_idle: bool) -> None:
+    def set_idle(self, place: Position, is_idle: bool) -> None:
         """Stop counting a running job against the node's capacity, or count it again."""
         if is_idle and place not in self._idle and len(self._idle) < limits.IDLE_JOBS:
             self._idle.add(place)
@@ -319,11 +319,11 @@ class JobQueue(Generic[Place]):
             self._idle.remove(place)
             self._pools[self.running[place].pool] += 1
 
-    def finished(self, place: Place) -> None:
+    def finished(self, place: Position) -> None:
         """Mark a job as no longer running, so that it can be queued again."""
         self._offer(self._stop(place))
 
-    def put_back(self, place: Place, until: int) -> None:
+    def put_back(self, place: Position, until: int) -> None:
         """Return a job that was taken but has not started, and block its key until a time."""
         entry = self.running[place]
         name = self._stop(place)
@@ -336,7 +336,7 @@ class JobQueue(Generic[Place]):
         heappush(group.ready, (entry.rank, place))
         self._offer(name)
 
-    def _stop(self, place: Place) -> Hashable:
+    def _stop(self, place: Position) -> Hashable:
         self.set_idle(place, False)
         entry = self.running.pop(place)
         self._pools[entry.pool] -= 1

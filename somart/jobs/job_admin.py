@@ -14,7 +14,7 @@ from ..context.call_context import OPERATOR
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
-from ..storage.hints import first_rows, give_way, hinted, pages
+from ..storage.hints import first_rows, hinted, pages, yield_to_requests
 from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_entry, job_id_of
 from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT
@@ -41,11 +41,11 @@ async def list_jobs(app: App) -> dict[str, Any]:
     for table in app.outboxes.values():
         for is_stopped in (True, False):
             rows = await _listed(app, table, is_stopped)
-            await give_way()
+            await yield_to_requests()
             found += [(JobRef(table, key), decode_job(entry.value)) for key, entry in rows]
         stopped += len(await _dead_letters(app, table))
         total += await hinted(app.engine, partial(_count, table))
-    await give_way()
+    await yield_to_requests()
     found.sort(key=lambda item: (not item[1].stopped, item[1].due))
     return {
         "stopped": stopped,

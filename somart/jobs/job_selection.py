@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..storage.interface import Reader, TableHandle
     from ..txn.cell import Cell
-    from .ledger_keeper import LedgerKeeper
+    from .ledger_keeper import LedgerMaintenance
 
 SUSPECTS = "#suspects"
 """The pool of the jobs that may have crashed a node. They start one at a time."""
@@ -105,7 +105,7 @@ class OutboxSelection:
     """The decisions about the jobs of one outbox: a `JobPolicy` for its feed."""
 
     def __init__(
-        self, app: App, owner: Cell, keeper: LedgerKeeper, ownership: JobOwnership | None
+        self, app: App, owner: Cell, keeper: LedgerMaintenance, ownership: JobOwnership | None
     ) -> None:
         self._app = app
         self._ownership = ownership

@@ -21,7 +21,7 @@ Duty = tuple[object, Callable[[], Awaitable[object]]]
 """A name, and a step that is not begun again while one of that name is running."""
 
 
-class LedgerKeeper:
+class LedgerMaintenance:
     """A ledger, this process's lease in it, and its view of the other runners."""
 
     def __init__(self, app: App, ledger: AttemptLedger) -> None:

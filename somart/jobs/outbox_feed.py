@@ -11,7 +11,14 @@ from typing import NamedTuple, Protocol
 
 from ..base import limits
 from ..model.query import EQUAL, QueryCondition
-from ..storage.hints import checkpoint, first_rows, give_way, hinted, read_changed, scan_page
+from ..storage.hints import (
+    checkpoint,
+    first_rows,
+    hinted,
+    read_changed,
+    scan_page,
+    yield_to_requests,
+)
 from ..storage.interface import HintSource, Query, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import Job
@@ -101,10 +108,10 @@ class OutboxFeed:
             if self._search is None:
                 break
             self._search = await self._search_page(self._search)
-            await (checkpoint() if self._search is None else give_way())
+            await (checkpoint() if self._search is None else yield_to_requests())
         for lane in self._window.to_refill(self._store.clock(), len(self._queue.queued())):
             await self._refill(lane)
-            await give_way()
+            await yield_to_requests()
         for overflow in list(self._window.overflows.values()):
             await self._advance(overflow)
 
@@ -140,7 +147,7 @@ class OutboxFeed:
             for number, key in enumerate(window.drop_family(overflow), 1):
                 self.withdraw(key)
                 if not number % (4 * limits.HINTS_PER_TURN):
-                    await give_way()
+                    await yield_to_requests()
         end = family_end(overflow.family)
         page = await self._ranked(overflow.cursor, end, limits.HINTS_PER_TURN)
         runs_here = await self._offer_all(page, is_turn=True)
@@ -151,7 +158,7 @@ class OutboxFeed:
             overflow.cursor, overflow.wraps = overflow.family, False
         else:
             del window.overflows[overflow.family]
-        await give_way()
+        await yield_to_requests()
 
     async def _are_all_indexed(self) -> bool:
         """Return whether the index is complete and all jobs have ranks."""

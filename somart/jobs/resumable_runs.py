@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from ..storage.interface import Reader, TableHandle
     from ..txn.cell import Cell
 
-Tell = Callable[[SomaError], None]
+OnError = Callable[[SomaError], None]
 Log = Callable[[str], None]
 
 _RUN = "run "
@@ -151,7 +151,7 @@ class ResumableRuns:
         idle = (record for record in self.stored(hints) if not self._locks[record.block].locked())
         return [record for record in idle if self._owns(record.node)]
 
-    async def resume(self, tell: Tell, block: str | None = None) -> bool:
+    async def resume(self, notify: OnError, block: str | None = None) -> bool:
         """Finish the interrupted runs, or those of one block. Return whether none remains."""
         if block is not None and not self._continuations:
             return True  # runs of an earlier program are left to the recovery timer
@@ -159,24 +159,24 @@ class ResumableRuns:
             for record in await hinted(self._app.engine, self.interrupted):
                 if block in (None, record.block):
                     async with self._locks[record.block]:
-                        await self._resume(record, tell)
+                        await self._resume(record, notify)
             remaining = await hinted(self._app.engine, self.stored)
         except SomaError as error:
-            tell(error)
+            notify(error)
             return False
         return not any(block in (None, one.block) and not one.finished for one in remaining)
 
-    async def _resume(self, hint: RunRecord, tell: Tell) -> None:
+    async def _resume(self, hint: RunRecord, notify: OnError) -> None:
         block = Block(hint.block, hint.title, hint.entity)
         try:
-            with timer_scope(self._cell.soma_path, block.title, tell, block.entity):
+            with timer_scope(self._cell.soma_path, block.title, notify, block.entity):
                 cause = CAUSE.get()
                 assert cause is not None
                 with self._app.call_metrics.steps(cause):
                     run = await self._load(hint)
                     await self._execute(block, run, has_effects=True)
         except SomaError:
-            return  # `tell` has reported it
+            return  # `notify` has reported it
 
     async def _load(self, hint: RunRecord) -> _Run | None:
         """Rebuild a stored run. If that is impossible, delete it and raise SomaError."""
@@ -205,7 +205,7 @@ class ResumableRuns:
             f"a run of `{record.title}` in {self._cell.soma_path}{entity} was interrupted after"
             f" {record.done} of {record.total} items and cannot be finished: {reason}"
         )
-        self._app.news.tell(message)
+        self._app.node_events.notify(message)
         return SomaError(message)
 
     # --- Steps ------------------------------------------------------------------------------------

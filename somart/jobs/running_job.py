@@ -99,7 +99,7 @@ class RunningJob:
     async def _advance(self, job: Job) -> None:
         found = find_handler(self._app, job, job.runs)
         if job.is_cancelled:
-            if not (self.record.outside and job.has_begun and _is_heard(self._app, job)):
+            if not (self.record.outside and job.has_begun and _has_failure_handler(self._app, job)):
                 return await self._remove(job)
             job = self._after_failure(job, {"error": job.error} if job.error else _CANCELLED)
         elif self.record.outside and found is not None:
@@ -145,7 +145,7 @@ class RunningJob:
 
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
-        after = job.failed(why, now, draw, _is_heard(self._app, job), retry_after)
+        after = job.failed(why, now, draw, _has_failure_handler(self._app, job), retry_after)
         _report(self.outbox, job, after)
         return after
 
@@ -236,7 +236,7 @@ async def recover_job(
         entry, job = found
         if job.stopped or (job.stage, job.tried) != (record.stage, record.tried):
             return None  # its outcome was stored, and only a thread was left
-        after = job.crashed(record.blamed, app.engine.clock(), draw, _is_heard(app, job))
+        after = job.crashed(record.blamed, app.engine.clock(), draw, _has_failure_handler(app, job))
         rows.replace(ref, entry, after)
         return job, after
 
@@ -244,7 +244,7 @@ async def recover_job(
         _report(outbox, *change)
 
 
-def _is_heard(app: App, job: Job) -> bool:
+def _has_failure_handler(app: App, job: Job) -> bool:
     """Return whether a handler wants to be told that a job has failed."""
     return FAILED in job.callbacks or find_handler(app, job, job.handler + FAILED) is not None
 

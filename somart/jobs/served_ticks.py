@@ -47,8 +47,8 @@ class ServedTicks:
         if tick.due <= _latest_plausible(marks, now):
             raise SomaError("this tick was served by another node", DEPOSED)
         # The wrong clock may be this node's, so a later mark is kept for when it is corrected.
-        kept = sorted({tick.due, max(tick.due, *marks)})
-        transaction.write(self._table, self._key, TableEntry(kept))
+        retained = sorted({tick.due, max(tick.due, *marks)})
+        transaction.write(self._table, self._key, TableEntry(retained))
         if tick.advances:
             transaction.write(self._table, self._mirror, TableEntry(tick.due))
 

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ..txn.cell import Cell
     from ..txn.entity_state_machine import Machine
 
-Tell = Callable[[SomaError], None]
+OnError = Callable[[SomaError], None]
 Run = Callable[[str], Awaitable[None]]
 """Runs the block for the entity whose arrival has this key."""
 
@@ -80,9 +80,9 @@ class StateTimeout:
         elif self._restart_at != 0:
             self._changed[key] = None
 
-    async def run(self, runs: ResumableRuns, tell: Tell) -> int:
+    async def run(self, runs: ResumableRuns, notify: OnError) -> int:
         """Run the block for each due entity in turn. Return the ms until more may be due."""
-        clock, run = self._app.engine.clock, partial(self._run_for, runs, tell)
+        clock, run = self._app.engine.clock, partial(self._run_for, runs, notify)
         # An entity that arrives from now on cannot be due until one full delay later.
         latest = clock() + min(self._info.milliseconds, limits.CLOCK_LOOK_MS)
         try:
@@ -104,7 +104,7 @@ class StateTimeout:
         except _Interrupted:
             return limits.TIMER_RETRY_MS
         except SomaError as error:  # storage is unavailable
-            tell(error)
+            notify(error)
             return limits.TIMER_RETRY_MS
         return max(1, min([latest, *self._due_times(), *self._retries.values()]) - clock())
 
@@ -151,7 +151,7 @@ class StateTimeout:
             self._remember(key, self._due(entry))
 
     def _remember(self, key: str, due: int) -> None:
-        if key in self._retries or len(self._retries) < limits.STAYS_AT_ONCE:
+        if key in self._retries or len(self._retries) < limits.STATE_TIMEOUT_RETRIES:
             self._retries[key] = due
         elif self._restart_at is None or due < self._restart_at:
             self._restart_at = due
@@ -177,8 +177,8 @@ class StateTimeout:
         """Start the timeout now for entities that arrived before the program had this block."""
         async for page in pages(self._app.engine, self._machine.table):
             found = await hinted(self._app.engine, partial(self._without_arrival, page))
-            for start in range(0, len(found), limits.STAYS_BACKFILLED):
-                some = found[start : start + limits.STAYS_BACKFILLED]
+            for start in range(0, len(found), limits.ARRIVALS_PER_BACKFILL):
+                some = found[start : start + limits.ARRIVALS_PER_BACKFILL]
                 await transact(self._app, self._cell, partial(self._record_arrivals, some))
 
     def _without_arrival(self, states: list[Item], reader: Reader) -> list[str]:
@@ -201,7 +201,7 @@ class StateTimeout:
 
     # --- Running ----------------------------------------------------------------------------------
 
-    async def _run_for(self, runs: ResumableRuns, tell: Tell, key: str) -> None:
+    async def _run_for(self, runs: ResumableRuns, notify: OnError, key: str) -> None:
         instance = entity_of(key)
         arrived: int | None = None
         block = getattr(self._cell, self._info.method)
@@ -212,7 +212,7 @@ class StateTimeout:
             return None if arrived is None else await resolved(block(instance))
 
         try:
-            with timer_scope(self._cell.soma_path, self._info.title, tell, instance):
+            with timer_scope(self._cell.soma_path, self._info.title, notify, instance):
                 await runs.run(Block(self._key, self._info.title, instance), body, block)
         except SomaError as error:
             unfinished = error.kind in UNFINISHED

@@ -144,7 +144,7 @@ class TimerDueTimes:
         if not self.keeps(timer):
             return
         writes = CURRENT.get().writes.items()
-        often = 0 < timer.info.milliseconds < limits.KEPT_INTERVAL_MS
+        often = 0 < timer.info.milliseconds < limits.PERSISTED_INTERVAL_MS
         if (
             not often
             or has_steps

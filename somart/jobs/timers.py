@@ -284,18 +284,18 @@ async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log
 
 async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Log) -> int | None:
     """Carry out a decision. Return the ms until the next check, or None for the default."""
-    tell = partial(_log_error, app, timer, log)
+    notify = partial(_log_error, app, timer, log)
     if not verdict.run:
         if verdict.tick is not None:
-            await _skip_tick(app, timer, verdict.tick, tell)
+            await _skip_tick(app, timer, verdict.tick, notify)
         return verdict.then
     if timer.info is RECOVERY:
-        await timer.runs.resume(tell)
+        await timer.runs.resume(notify)
         return limits.TIMER_RETRY_MS
-    if not await timer.runs.resume(tell, timer.key):  # the runs of a block never overlap
+    if not await timer.runs.resume(notify, timer.key):  # the runs of a block never overlap
         return limits.TIMER_RETRY_MS
     if timer.stay is not None:
-        return await timer.stay.run(timer.runs, tell)
+        return await timer.stay.run(timer.runs, notify)
     if not await _run_tick(app, timer, verdict.tick, log):
         return limits.TIMER_RETRY_MS
     return timer.due_times.again(timer) if verdict.then is None else verdict.then
@@ -335,13 +335,15 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
     return True
 
 
-async def _skip_tick(app: App, timer: Timer, tick: Tick, tell: Callable[[SomaError], None]) -> None:
+async def _skip_tick(
+    app: App, timer: Timer, tick: Tick, notify: Callable[[SomaError], None]
+) -> None:
     """Serve a due time without running the block."""
     try:
         with ticking(tick):
             await transact(app, timer.cell, partial(_claim, timer, tick))
     except SomaError as error:
-        tell(error)
+        notify(error)
 
 
 def _claim(timer: Timer, tick: Tick | None) -> None:
@@ -360,6 +362,6 @@ def _log_error(app: App, timer: Timer, log: Log, error: SomaError) -> None:
         log(f"[scheduler:{name}] tick error: {error}")
     else:
         log(f"[after:{name}] error: {error}")
-    place = locate(error, app.spec.source_map)
-    if place is not None:
-        log(f"  at {place.file}:{place.line}:{place.column}: {place.text.strip()}")
+    location = locate(error, app.spec.source_map)
+    if location is not None:
+        log(f"  at {location.file}:{location.line}:{location.column}: {location.text.strip()}")

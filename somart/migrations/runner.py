@@ -13,7 +13,7 @@ import trio
 from ..base import limits
 from ..errors import SomaError
 from ..model.migration_spec import FENCE, WrongVersion
-from ..storage.hints import give_way, hinted
+from ..storage.hints import hinted, yield_to_requests
 from ..storage.interface import TRANSIENT, Reader
 from ..storage.rows import TableEntry
 from ..txn.host import Host
@@ -115,7 +115,7 @@ class CellRunner:
         self._logged_as: object = None
         self._open_call = "", 0.0
         self._older = _UNKNOWN if cell.is_shared else ""
-        self._has_answer = False
+        self._has_acknowledged = False
         self.is_alone: Callable[[], bool] = lambda: False
         self._recheck = False
         self._seconds, self._size, self._has_run = 0.0, 0, False
@@ -158,7 +158,7 @@ class CellRunner:
                     await self._write(key, RollCall(call.token, True, self._app.node or "a node"))
             if cell.is_shared and fence.started < cell.version:
                 await self._call_roll(calls.get(f"{_CALL}{cell.version}"))
-                return self._has_answer or not self._older
+                return self._has_acknowledged or not self._older
         except WrongVersion:
             raise
         except SomaError as error:
@@ -198,8 +198,10 @@ class CellRunner:
         token, since = self._open_call
         if call.token != token:
             self._open_call = call.token, trio.current_time()
-            self._has_answer = bool(token and call.node)
-            self._older = f"{call.node} runs an older version" if self._has_answer else _UNKNOWN
+            self._has_acknowledged = bool(token and call.node)
+            self._older = (
+                f"{call.node} runs an older version" if self._has_acknowledged else _UNKNOWN
+            )
         elif trio.current_time() - since >= limits.MIGRATION_ROLL_CALL_SECONDS:
             self._older = ""
 
@@ -239,7 +241,7 @@ class CellRunner:
             if has_traffic:  # requests get at least half of the processor
                 await trio.sleep(self._seconds)
             else:
-                await give_way()
+                await yield_to_requests()
 
     def _is_anothers_turn(self) -> bool:
         if self._fence is None:
@@ -247,8 +249,8 @@ class CellRunner:
         if self.progress is None or self.progress.runner == self._name or not self._cell.is_shared:
             return False
         is_stuck = self.progress.error or (self.progress.phase == WAITING and self._obstacle())
-        patience = limits.MIGRATION_TAKEOVER_SECONDS * (2 if is_stuck else 1)
-        return trio.current_time() - self._changed < patience
+        timeout = limits.MIGRATION_TAKEOVER_SECONDS * (2 if is_stuck else 1)
+        return trio.current_time() - self._changed < timeout
 
     def _obstacle(self) -> str:
         """Return why the first unfinished migration may not start, or an empty string."""

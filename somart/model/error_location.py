@@ -33,8 +33,8 @@ def locate(error: BaseException, source_map: SourceMap) -> Location | None:
 def _innermost(traceback: TracebackType | None, source_map: SourceMap) -> Location | None:
     # From the inside, because a stack overflow has hundreds of thousands of frames.
     for frame, number in reversed(list(walk_tb(traceback))):
-        if (place := source_map.find(frame.f_code.co_filename, number)) is not None:
-            file, line, column = place
+        if (location := source_map.find(frame.f_code.co_filename, number)) is not None:
+            file, line, column = location
             return Location(file, line, column, source_map.source_line(file, line))
     return None
 

@@ -266,9 +266,9 @@ class HandlerInfo:
         """This handler with only the parameters that external callers supply."""
         if not self.requests:
             return self
-        kept = [at for at, name in enumerate(self.params) if name not in self.requests]
-        types = tuple(self.types[at] for at in kept) if self.types else ()
-        params = tuple(self.params[at] for at in kept)
+        retained = [at for at, name in enumerate(self.params) if name not in self.requests]
+        types = tuple(self.types[at] for at in retained) if self.types else ()
+        params = tuple(self.params[at] for at in retained)
         return replace(self, params=params, types=types, requests=())
 
     @property

@@ -37,9 +37,9 @@ def index_columns_for(conditions: Iterable[tuple[str, str]], order: str = "") ->
 
     The equality columns come first, then the sort column or else the first range column.
     """
-    asked = list(conditions)
-    equal = sorted({column for column, op in asked if op == EQUAL})
-    ranged = [column for column, op in asked if op in RANGES]
+    requested = list(conditions)
+    equal = sorted({column for column, op in requested if op == EQUAL})
+    ranged = [column for column, op in requested if op in RANGES]
     last = [order] if order else ranged[:1]
     return (*equal, *(column for column in last if column not in equal))
 
@@ -52,9 +52,9 @@ def best_declared_index(
     The result of `index_columns_for` is used if it is declared. Otherwise the longest declared
     index whose columns all have equality conditions is used, if there is one.
     """
-    asked = list(conditions)
-    equal = {column for column, op in asked if op == EQUAL}
-    own = index_columns_for(asked)
+    requested = list(conditions)
+    equal = {column for column, op in requested if op == EQUAL}
+    own = index_columns_for(requested)
     fitting = [columns for columns in declared if columns != own and equal.issuperset(columns)]
     if own in declared or not fitting:
         return own

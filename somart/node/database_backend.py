@@ -45,7 +45,7 @@ class DatabaseBackend:
         self.location = ", ".join(map(str, url.all))
         settings = DatabaseSettings(url, options.data, options.key_file, options.cache)
         self._node = DatabaseNode(spec, settings, log.line, self.name, self._address)
-        self.store, self.answers = self._node.store, self._node.answers
+        self.store, self.idempotency = self._node.store, self._node.idempotency
         self._stopped = trio.Event()
 
     async def prepare(self, app: App) -> str:

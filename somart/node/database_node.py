@@ -94,9 +94,9 @@ class DatabaseNode:
         self._app: App
         data = settings.data if local_slots(spec) else None
         self.store = store_of(spec, settings._replace(data=data))
-        self.store.tell = log
+        self.store.notify = log
         self.store.fences = True  # `policy` hands out the due times
-        self.answers = IdempotencyStore(spec, self.store, shared=True)
+        self.idempotency = IdempotencyStore(spec, self.store, shared=True)
         self._leadership = Leadership(self.store.pool, name, address, self._on_cluster_event)
         self.policy = LeasePolicy(self._leadership, self.store.clock)
 
@@ -139,7 +139,7 @@ class DatabaseNode:
 
     def _on_cluster_event(self, line: str) -> None:
         self._log(line)
-        self._app.news.tell(line.rpartition("cluster: ")[2])
+        self._app.node_events.notify(line.rpartition("cluster: ")[2])
 
     def _report(self) -> str:
         unready = self.store.local.health_problem() or self._app.loops.unready()
@@ -158,7 +158,7 @@ class DatabaseNode:
         if wanted.name == EVAL:
             return await evaluate_command(self._app, wanted, self._log)
         if wanted.name in PURGE_STEPS:
-            return await run_purge(self._app, wanted, self.answers, self.store.local)
+            return await run_purge(self._app, wanted, self.idempotency, self.store.local)
         return Done(_NO_MEMBERS, True)
 
     # --- status -----------------------------------------------------------------------------------
@@ -178,8 +178,8 @@ class DatabaseNode:
     def status(self) -> dict[str, object]:
         """Return the live nodes and the leader, in the format of a cluster member's status."""
         nodes, lease = self._leadership.nodes, self._leadership.lease
-        trouble = self.store.health_problem()
-        if self.store.first.feed.problem or trouble:  # the last heartbeat is outdated
+        failure = self.store.health_problem()
+        if self.store.first.feed.problem or failure:  # the last heartbeat is outdated
             nodes, lease = [self._leadership.me], None
         alive = {"address": "", "status": "alive", "ring": "ready"}
         members = [{"id": n.name, "http": n.address, "started": n.started, **alive} for n in nodes]
@@ -187,10 +187,10 @@ class DatabaseNode:
             "node": self._leadership.me.name,
             "leader": lease and lease.holder.name,
             "term": lease and lease.term,
-            "phase": PARTITIONED if trouble else DISTRIBUTED if len(nodes) > 1 else SINGLE,
-            "ready": not trouble,
+            "phase": PARTITIONED if failure else DISTRIBUTED if len(nodes) > 1 else SINGLE,
+            "ready": not failure,
             "database": str(self._url),
-            "halted": trouble,
+            "halted": failure,
             "members": members,
             **self.store.status(),
         }

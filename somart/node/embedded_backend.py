@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from ..cluster.bootstrap import ClusterNode
     from ..executor.app import App
     from ..http.access_log import ServerLog
-    from ..http.dashboard.peer_reports import Ask
+    from ..http.dashboard.peer_reports import QueryPeer
     from ..http.dashboard.routes import Dashboard
     from ..jobs.dispatcher import JobOwnership
     from ..jobs.timers import TimerGate
@@ -85,16 +85,16 @@ class EmbeddedBackend:
         self._app: App | None = None
         self._bus: Bus
         self._dashboard: Dashboard
-        self._ask_member: Ask
+        self._query_member: QueryPeer
         member = self._member = self._join()
         self.store: AnyStore
         if member is None:
             self.store = self._engine = open_data_directory(options.data, options.cache)
         else:
             self.store, self._engine, log.node = member.engine, member.engine.local, member.id
-        self._engine.tell = log.line
+        self._engine.notify = log.line
         upgrading = None if member is None else member.engine.log.has_unscoped_members
-        self.answers = IdempotencyStore(spec, self.store, upgrading)
+        self.idempotency = IdempotencyStore(spec, self.store, upgrading)
 
     def _join(self) -> ClusterNode | None:
         """Create this process's cluster node, or return None if it runs standalone."""
@@ -119,7 +119,7 @@ class EmbeddedBackend:
         self._log.line(line)
         line = split_level(line)[1]
         if self._app is not None and line.startswith(_CLUSTER):
-            self._app.news.tell(line.removeprefix(_CLUSTER))
+            self._app.node_events.notify(line.removeprefix(_CLUSTER))
 
     @property
     def name(self) -> str:
@@ -158,7 +158,7 @@ class EmbeddedBackend:
         member, stopper = self._member, self._stopper
         self._dashboard = site.dashboard
         if member is not None:
-            site.dashboard.neighbors.ask = self._ask_member
+            site.dashboard.neighbors.ask = self._query_member
         await self._load()
         nursery.start_soon(self._bus.run, self._listeners)
         if member is None:
@@ -177,9 +177,9 @@ class EmbeddedBackend:
             await self._engine.load()
         except MemoryError:
             raise StartupError("out of memory: make `[storage] cache` smaller") from None
-        trouble = self._engine.health_problem()
-        if self._member is not None and trouble:
-            raise StartupError(f"this node cannot be a member of its cluster: {trouble}")
+        failure = self._engine.health_problem()
+        if self._member is not None and failure:
+            raise StartupError(f"this node cannot be a member of its cluster: {failure}")
 
     def gate(self) -> TimerGate | None:
         return None if self._member is None else self._member.gate()
@@ -244,7 +244,7 @@ class EmbeddedBackend:
         app.links = Links(
             app, me, config=config, protection=protection, rng=rng, log=self._log.line
         )
-        self._ask_member = partial(fetch_peer_errors, protection, config)
+        self._query_member = partial(fetch_peer_errors, protection, config)
         member = self._member
         if member is not None:
             member.attach(addresses, app.events)
@@ -289,7 +289,7 @@ class EmbeddedBackend:
         if wanted.name == EVAL:
             return await evaluate_command(app, wanted, self._log.line)
         if wanted.name in PURGE_STEPS:
-            return await run_purge(app, wanted, self.answers, self._engine, self._member)
+            return await run_purge(app, wanted, self.idempotency, self._engine, self._member)
         if self._member is None:
             return Done("this node is not part of a cluster", True)
         from ..cluster.quorum_loss_recovery import RECOVER
@@ -310,8 +310,8 @@ class EmbeddedBackend:
         if problem:
             return Done(problem, True)
         try:
-            pieces = await recovery_backup(self._spec, member, self._log.line)
-            await write_recovery_backup(pieces, self._options.data)
+            parts = await recovery_backup(self._spec, member, self._log.line)
+            await write_recovery_backup(parts, self._options.data)
         except (SomaError, OSError) as error:
             return Done(f"nothing was changed: {error}; retry, or restart the node", True)
         self._log.line(f"warning: cluster: recovering without {lost}, which are permanently lost")

@@ -32,8 +32,8 @@ class LoopPortal(Generic[T]):
 
     value: T
 
-    def __init__(self, life: AbstractAsyncContextManager[T], name: str, grace: float) -> None:
-        self._life = life
+    def __init__(self, lifespan: AbstractAsyncContextManager[T], name: str, grace: float) -> None:
+        self._lifespan = lifespan
         self._name = name
         self._grace = grace
         self._process = os.getpid()
@@ -149,7 +149,7 @@ class LoopPortal(Generic[T]):
     async def _main(self) -> None:
         self._token = trio.lowlevel.current_trio_token()
         self._stop = trio.Event()
-        async with self._life as self.value, trio.open_nursery() as self._nursery:
+        async with self._lifespan as self.value, trio.open_nursery() as self._nursery:
             scope = self._nursery.cancel_scope
             self._context = copy_context()  # calls inherit the context variables set by `life`
             self._begun.set_result(None)
@@ -217,10 +217,10 @@ async def await_future(future: Future[T]) -> T:
         return await asyncio.wrap_future(future)
     done, token = trio.Event(), trio.lowlevel.current_trio_token()
 
-    def tell(_: Future[T]) -> None:
+    def notify(_: Future[T]) -> None:
         with suppress(trio.RunFinishedError):
             token.run_sync_soon(done.set)
 
-    future.add_done_callback(tell)
+    future.add_done_callback(notify)
     await done.wait()
     return future.result()

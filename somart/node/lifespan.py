@@ -106,7 +106,7 @@ async def _open_app(
         raise SomaError(
             "this program stores its data in etcd: start it as a node and call it over HTTP"
         )
-    storage.tell = log_line
+    storage.notify = log_line
     with create_app(spec, storage) as app:
         await storage.load()
         yield app

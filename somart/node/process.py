@@ -238,16 +238,16 @@ class ServerNode:
 
     async def _open_app(self, engine: AnyStore, stopper: ShutdownController) -> App:
         """Create the app. If that needs a write and the disk is full, wait for free space."""
-        told = False
+        reported = False
         while True:
             try:
                 return create_app(self._spec, engine)
             except SomaError as error:
                 if not is_disk_full(error):
                     raise
-                if not told:
+                if not reported:
                     self._log.line(f"waiting for disk space: {error}")
-                told = True
+                reported = True
             with trio.move_on_after(ROOM_SECONDS):
                 await stopper.wait(1)
                 raise StartupError("stopped while waiting for disk space")
@@ -338,8 +338,8 @@ class ServerNode:
             page_everywhere=self._options.dashboard_everywhere,
             limits=self._options.limits,
         )
-        status, answers = self._backend.status_source(), self._backend.answers
-        return Site(app, self._cell, options, self._log, status, answers)
+        status, idempotency_store = self._backend.status_source(), self._backend.idempotency
+        return Site(app, self._cell, options, self._log, status, idempotency_store)
 
     async def _end_now(self, stopper: ShutdownController, scope: trio.CancelScope) -> None:
         await stopper.wait(2)

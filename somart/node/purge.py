@@ -48,7 +48,7 @@ async def run_purge(
         if member is not None:
             await purge_logs(member)
         await rewrite_files(local)
-        app.news.tell("deleted data was purged")
+        app.node_events.notify("deleted data was purged")
         return Done(f"{before} {size_on_disk(local)}")
     except (SomaError, OSError) as error:
         return Done(str(error)[: limits.STORED_ERROR], True)

@@ -72,7 +72,7 @@ class BackgroundWork:
             await tasks.start(run_migrations, app, log, on_fenced, is_alone)
         with suppress(SomaError):  # skip the startup event if the disk is full
             for cell in app.top_level[:1]:
-                await app.run(cell, False, app.news.begin)
+                await app.run(cell, False, app.node_events.begin)
         await self._run_start_hook()
         if app.outboxes:
             self._jobs = JobDispatcher(app, self._log_failure, grace, job_owner=job_owner)

@@ -133,8 +133,8 @@ class SchemaCheck:
         for record, verdict in verdicts:
             warnings = list(dict.fromkeys(map(str, verdict.tolerated)))
             self._warn(warnings)
-            kept = verdict.unsettled
-            records.append(record.followed_by(self._schema, self._digest, kept, warnings))
+            retained = verdict.unsettled
+            records.append(record.followed_by(self._schema, self._digest, retained, warnings))
 
         def store() -> bool:
             if self._read(KEY) != stored:

@@ -16,7 +16,7 @@ from ..values.json_codec import looks_like_json
 from .model import JOBS, MACHINE, SLOT, Schema, Table
 from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, shape_of
 
-REUSES_IDS, MOVES_ENTITIES, UNFINISHED = "ids", "initial", "unfinished"
+REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
 
 RowTest = Callable[[Key, Value], bool]
 
@@ -39,7 +39,7 @@ class Difference:
     is_legacy: bool = False
 
     @property
-    def way_out(self) -> str:
+    def remedy(self) -> str:
         """What to do about it."""
         return ", or ".join(filter(None, [self.line and f"write `{self.line}`", self.advice]))
 
@@ -195,7 +195,7 @@ def _of_machine(name: str, before: Table, after: Table) -> Iterator[Difference]:
         was, now = before.states[old], after.states[new]
         text = f"{after}: entities that have made no transition were in '{was}', not in '{now}'"
         advice = f"keep `initial: {was}` until every entity has made a transition"
-        yield Difference(name, MOVES_ENTITIES, text, advice=advice)
+        yield Difference(name, CHANGES_STATES, text, advice=advice)
 
 
 def _is_in(state: str, _key: Key, value: Value) -> bool:

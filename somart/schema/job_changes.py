@@ -63,12 +63,12 @@ class _JobComparison:
             )
             yield self._difference(MISREADS, text, advice=advice)
             return
-        if any(at not in (place, None) for place, at in enumerate(bound)):
+        if any(at not in (location, None) for location, at in enumerate(bound)):
             text = "pending jobs of version 0.1 would pass their arguments in the old order"
             yield self._difference(MISREADS, text, test=_lacks_names, is_legacy=True)
-        for place, at in enumerate(bound):
+        for location, at in enumerate(bound):
             if at is not None:
-                yield from self._argument(at, now.params[place], _type_at(now.types, place))
+                yield from self._argument(at, now.params[location], _type_at(now.types, location))
 
     def _renaming(self) -> str:
         added = [one for name, one in self._new.handlers.items() if name not in self._old.handlers]

@@ -132,7 +132,7 @@ def _scales(cells: list[type[Cell]]) -> Iterator[tuple[str, Scale]]:
 
 def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tuple[str, Table]]:
     path, sources = cell.soma_path, spec.storage.id_sources
-    owner, kept = (path, cell.soma_name), has_disk or database_scale(cell) is not None
+    owner, retained = (path, cell.soma_name), has_disk or database_scale(cell) is not None
     for slot in cell.soma_slots.values():
         rules = rules_of(slot.props)
         table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent or slot.shared)
@@ -142,10 +142,10 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
     for machine in cell.soma_machines.values():
         states = {machine.stored(state): state for state in machine.states}
         counters = sources.get(machine.table, {})
-        yield machine.table, Table(MACHINE, *owner, machine.name, "", kept, states, counters)
+        yield machine.table, Table(MACHINE, *owner, machine.name, "", retained, states, counters)
     if cell.soma_stores:
         calls = tuple((name, count) for by, name, count in spec.storage.enqueued if by == path)
-        yield f"{path}.#outbox", Table(JOBS, *owner, kept=kept, calls=calls)
+        yield f"{path}.#outbox", Table(JOBS, *owner, kept=retained, calls=calls)
 
 
 def _signatures(cell: type[Cell]) -> Iterator[tuple[str, Signature]]:
@@ -193,8 +193,8 @@ class SchemaRecord:
         accepted = (*(one for one in self.accepted if one != digest), digest)
         current = _inheriting(schema, self.schemas[0]) if self.schemas else schema
         distinct = [one for at, one in enumerate(earlier) if one not in earlier[:at]]
-        schemas = (current, *distinct[-limits.SCHEMAS_KEPT :])
-        return SchemaRecord(schemas, accepted[-limits.SCHEMAS_KEPT :], tuple(warnings))
+        schemas = (current, *distinct[-limits.SCHEMA_HISTORY :])
+        return SchemaRecord(schemas, accepted[-limits.SCHEMA_HISTORY :], tuple(warnings))
 
 
 def _inheriting(new: Schema, old: Schema) -> Schema:

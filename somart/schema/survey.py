@@ -15,7 +15,7 @@ from ..errors import SomaError
 from ..storage.hints import hinted, pages
 from ..storage.interface import Reader, TableHandle
 from ..storage.rows import Item
-from .comparison import MOVES_ENTITIES, Difference, differences
+from .comparison import CHANGES_STATES, Difference, differences
 from .model import KEY, Schema, decode_record
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ class Finding(NamedTuple):
 
     def __str__(self) -> str:
         rows = "1 row" if self.rows == 1 else f"{self.rows} rows"
-        return f"{self.difference.text} ({rows}): {self.difference.way_out}"
+        return f"{self.difference.text} ({rows}): {self.difference.remedy}"
 
 
 class Survey:
@@ -56,7 +56,7 @@ class Survey:
             own = [one for one in found if one.table == name]
             tests = [(one, one.affects) for one in own if one.affects is not None]
             for one in (one for one in own if one.affects is None):
-                count = self._without_state if one.harm == MOVES_ENTITIES else self._size
+                count = self._without_state if one.harm == CHANGES_STATES else self._size
                 rows[one] = await count(name)
             async for page in self._pages(name if tests else ""):
                 rows.update(

@@ -18,7 +18,7 @@ from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
 MOST = 5
 """The most messages that one check returns. Further violations are only counted."""
 
-Place = tuple[str, str]
+RowId = tuple[str, str]
 """A table name and a key."""
 
 
@@ -56,9 +56,9 @@ class WriteLedger:
     """
 
     def __init__(self, operations: Iterable[ClientOperation]) -> None:
-        self.promised: dict[Place, KeyState] = {}
-        self.possible: dict[Place, KeyState] = {}
-        self.by: dict[Place, list[ClientOperation]] = {}
+        self.promised: dict[RowId, KeyState] = {}
+        self.possible: dict[RowId, KeyState] = {}
+        self.by: dict[RowId, list[ClientOperation]] = {}
         self.backwards: list[str] = []
         """Messages about writes whose version is missing or does not cover the previous one."""
         for operation in operations:
@@ -81,7 +81,7 @@ class WriteLedger:
             _join(self.promised, row_id, state)
             self.by.setdefault(row_id, []).append(operation)
 
-    def culprits(self, place: Place, held: Version | None) -> str:
+    def culprits(self, place: RowId, held: Version | None) -> str:
         """Return the names of the calls whose writes to `place` are not covered by `held`."""
         lost = [
             f"c{operation.number}"
@@ -99,12 +99,12 @@ def _advances_version(written: RecordedWrite) -> bool:
     )
 
 
-def _join(states: dict[Place, KeyState], place: Place, state: KeyState) -> None:
+def _join(states: dict[RowId, KeyState], place: RowId, state: KeyState) -> None:
     known = states.get(place)
     states[place] = state if known is None else merge(known, state)
 
 
-def held_state(process: ReplicaView, place: Place) -> KeyState | None:
+def held_state(process: ReplicaView, place: RowId) -> KeyState | None:
     """Return a key's state on a process, or None if it has no version there."""
     write = process.replica.write_of(*place)
     return None if write is None else state_of(from_wire(write.version), entry_of_write(write))
@@ -153,7 +153,7 @@ def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> 
 # --- Placement ------------------------------------------------------------------------------------
 
 
-def owners(processes: Sequence[ReplicaView], place: Place) -> list[ReplicaView]:
+def owners(processes: Sequence[ReplicaView], place: RowId) -> list[ReplicaView]:
     """Return those of `processes` that own a key."""
     from ..protocols.wire.ring_hash import segment_of
 

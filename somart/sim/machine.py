@@ -151,7 +151,7 @@ class Machine:
         self.reverts = 0
         self._copies: deque[dict[str, dict[Any, Any]]] = deque()
         self.process: SimulatedProcess | None = None
-        self.complain: Callable[[str, str], None] = lambda text, node: None
+        self.report_violation: Callable[[str, str], None] = lambda text, node: None
         self.born: list[Callable[[Machine], None]] = []
         """Callbacks to run when a process has started, before its first input."""
         self.died: list[Callable[[], None]] = []
@@ -238,7 +238,7 @@ class Machine:
         """Fail the run because the node's own code raised an exception."""
         frames = traceback.extract_tb(error.__traceback__)
         location = " < ".join(f"{Path(f.filename).name}:{f.lineno}" for f in reversed(frames[-4:]))
-        self.complain(f"{type(error).__name__}: {error} at {location}", self.name)
+        self.report_violation(f"{type(error).__name__}: {error} at {location}", self.name)
 
     def drain(self) -> None:
         """Execute the process's pending actions and schedule its next tick."""
@@ -326,9 +326,9 @@ class Machine:
         stops but remains a member.
         """
         process = self.process
-        refused = "it is down" if process is None else process.decommission_blocker()
-        if process is None or refused:
-            self.world.note(self.name, "stays", refused)
+        rejected = "it is down" if process is None else process.decommission_blocker()
+        if process is None or rejected:
+            self.world.note(self.name, "stays", rejected)
             return
         self.stopping = True  # accept no new calls, and let running ones finish
         self._await_handoff(self.life, process.start_decommission(), self.world.now + DRAIN_MS)

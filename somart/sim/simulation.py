@@ -285,7 +285,7 @@ class Simulation:
         self.workload.begin(self)
         starts = self.world.stream("starts")
         for number, machine in enumerate(self.machines):
-            machine.complain = self.fail
+            machine.report_violation = self.fail
             delay = 0 if number == 0 else starts.randrange(START_SPREAD_MS)
             self.world.after(delay, machine.start)
         for fault in self.faults:

@@ -130,8 +130,8 @@ class WebSocket:
         from wsproto.connection import ConnectionState
         from wsproto.events import CloseConnection
 
-        asked = self._connection.state is ConnectionState.REMOTE_CLOSING
-        return isinstance(event, CloseConnection) and asked
+        request = self._connection.state is ConnectionState.REMOTE_CLOSING
+        return isinstance(event, CloseConnection) and request
 
     async def _try_to_send(self, event: Event) -> bool:
         import trio

@@ -10,7 +10,7 @@ from ..base.text_decoding import TextDecodingError, codec_name, detect_encoding
 
 ACCEPTED_ENCODINGS = "gzip, deflate"
 
-_PIECE_BYTES = 64 * 1024
+_CHUNK_BYTES = 64 * 1024
 _MAX_LAYERS = 4
 _GZIP_MAGIC = b"\x1f\x8b"
 _COMPRESSED = frozenset({"gzip", "x-gzip", "deflate"})
@@ -44,8 +44,8 @@ class Decompressor:
         if index == len(self._layers) or not data:
             yield data
             return
-        for piece in self._layers[index].feed(data):
-            yield from self._through(index + 1, piece)
+        for chunk in self._layers[index].feed(data):
+            yield from self._through(index + 1, chunk)
 
     def finish(self) -> None:
         """Raise BodyDecodingError if a compressed stream has begun and not ended."""
@@ -83,12 +83,12 @@ class _Layer:
     def _inflate(self, stream: zlib._Decompress, data: bytes) -> Iterator[bytes]:
         while True:
             try:
-                piece = stream.decompress(data, _PIECE_BYTES)
+                chunk = stream.decompress(data, _CHUNK_BYTES)
             except zlib.error as error:
                 raise BodyDecodingError(f"the body is not valid {self._name}: {error}") from None
-            yield piece
+            yield chunk
             data = stream.unconsumed_tail
-            if stream.eof or (not data and len(piece) < _PIECE_BYTES):
+            if stream.eof or (not data and len(chunk) < _CHUNK_BYTES):
                 return
 
     def _window_bits(self, head: bytes) -> int:

@@ -64,7 +64,7 @@ def _new_client(proxy: str | None) -> httpx.AsyncClient:
         limits=httpx.Limits(
             max_connections=None,  # see `http_connection_limits`
             max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
-            keepalive_expiry=limits.HTTP_KEPT_SECONDS,
+            keepalive_expiry=limits.HTTP_KEEPALIVE_SECONDS,
         ),
         headers={"User-Agent": "somart", "Accept-Encoding": ACCEPTED_ENCODINGS},
         event_hooks={"request": [_add_caller_header]},

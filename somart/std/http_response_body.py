@@ -43,8 +43,8 @@ class BodySink:
         if self._trouble is not None or self.truncated:
             return False
         try:
-            for piece in pieces:
-                await self._take(piece)
+            for chunk in pieces:
+                await self._take(chunk)
                 if self.truncated:
                     return False
                 await trio.lowlevel.checkpoint()
@@ -52,23 +52,23 @@ class BodySink:
             self._trouble = error
         return self._trouble is None
 
-    async def _take(self, piece: bytes) -> None:
+    async def _take(self, chunk: bytes) -> None:
         room = self._most - self.size
-        if len(piece) > room:
+        if len(chunk) > room:
             if not self._truncate:
                 raise BodyTooLarge(f"the body has more than {self._most} bytes (`max_bytes`)")
-            piece, self.truncated = piece[:room], True
-        self.size += len(piece)
-        await self.store(piece)
+            chunk, self.truncated = chunk[:room], True
+        self.size += len(chunk)
+        await self.store(chunk)
 
-    async def store(self, piece: bytes) -> None:
+    async def store(self, chunk: bytes) -> None:
         """Store a chunk that is within the size limit."""
         if self._file is None:
-            self.data += piece
-        elif piece:
+            self.data += chunk
+        elif chunk:
             import trio
 
-            await trio.to_thread.run_sync(self._file.write, piece)
+            await trio.to_thread.run_sync(self._file.write, chunk)
 
     async def finish(self) -> None:
         """Note that the whole body has arrived."""

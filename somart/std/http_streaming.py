@@ -45,9 +45,9 @@ class StreamSink(BodySink):
         """Return whether a successful response with this type is to be streamed."""
         return self._option == "on_line" or media_type == "text/event-stream"
 
-    async def store(self, piece: bytes) -> None:
+    async def store(self, chunk: bytes) -> None:
         """Deliver the items that a chunk completes."""
-        await self._deliver(self._parser.feed(piece))
+        await self._deliver(self._parser.feed(chunk))
 
     async def finish(self) -> None:
         """Deliver the last item."""

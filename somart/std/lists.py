@@ -181,8 +181,8 @@ def slice_(*args: Value) -> Value:
     require_args(args, 2, "slice expects (list, start)")
     xs, start = args[:2]
     end = args[2] if len(args) > 2 else None
-    places = type(start) is int and (end is None or type(end) is int)
-    if not places or not isinstance(xs, list | str | bytes):
+    locations = type(start) is int and (end is None or type(end) is int)
+    if not locations or not isinstance(xs, list | str | bytes):
         raise type_error("slice expects (list, start) or (list, start, end)")
     return xs[start:end]
 

@@ -116,12 +116,12 @@ def regex_replace(subject: Value, pattern: Value, new: Value, *_: Value) -> str:
     search = _Search("regex_replace", subject, pattern)
     if type(new) is not str:
         raise invalid_value(f"regex_replace expects a String, got {excerpt(new)}")
-    template, pieces = list(_template(new, search.regex)), []
+    template, parts = list(_template(new, search.regex)), []
     for before, found in search.split():
-        pieces.append(before)
+        parts.append(before)
         if found is not None:
-            pieces += [p if isinstance(p, str) else _decoded(found[p] or b"") for p in template]
-    return "".join(pieces)
+            parts += [p if isinstance(p, str) else _decoded(found[p] or b"") for p in template]
+    return "".join(parts)
 
 
 def _template(new: str, regex: Any) -> Iterator[str | int]:

@@ -69,8 +69,8 @@ def read_time_with_format(text: str, pattern: str) -> datetime:
     except re.error as error:  # a code that occurs twice
         raise ValueError(pattern) from error
     if {"p", "H"} <= codes:
-        said_pm = re.search(r"(?<![a-z])pm(?![a-z])", text, re.IGNORECASE) is not None
-        if said_pm != (found.hour >= 12):
+        is_pm = re.search(r"(?<![a-z])pm(?![a-z])", text, re.IGNORECASE) is not None
+        if is_pm != (found.hour >= 12):
             raise AmbiguousTime("has AM or PM: use %I for the hour, not %H")
     if "Z" in codes and found.tzinfo is None:
         if re.search("UTC|GMT", text, re.IGNORECASE) is None:

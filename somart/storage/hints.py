@@ -48,7 +48,7 @@ async def read_changed(
     keys = list(changed)
     for start in range(0, len(keys), limits.HINTS_PER_TURN):
         if start:
-            await give_way()
+            await yield_to_requests()
         page = keys[start : start + limits.HINTS_PER_TURN]
         for key in page:  # before the read, so that a change during it is noted again
             changed.pop(key, None)
@@ -91,7 +91,7 @@ async def pages(store: HintSource, table: TableHandle) -> AsyncIterator[list[Ite
     page = await scan_page(store, table, None)
     yield page
     while len(page) == limits.HINTS_PER_TURN:
-        await give_way()
+        await yield_to_requests()
         page = await scan_page(store, table, page[-1][0])
         yield page
 
@@ -129,7 +129,7 @@ async def checkpoint() -> None:
     await trio.lowlevel.checkpoint()
 
 
-async def give_way() -> None:
+async def yield_to_requests() -> None:
     """Let a request finish between two pages of work, and not just take one step per page."""
     for _ in range(limits.REQUEST_STEPS):
         await checkpoint()
@@ -147,7 +147,7 @@ class Pacer:
 
         self._places = self._places or trio.Semaphore(limits.JOBS_PER_TURN)
         async with self._places:
-            await give_way()
+            await yield_to_requests()
 
 
 def _meets(field: Any, op: str, value: Any) -> bool:

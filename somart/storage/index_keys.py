@@ -27,7 +27,7 @@ OTHER = 64
 
 SORTS = (UNIT, NUMBER, TEXT, BOOL, NUMERAL, ROUGH, OTHER)
 
-Place = int | float | str
+IndexKey = int | float | str
 
 ABSENT = float("-inf")
 """The index key of unit and of unindexable values. It sorts before all numbers and strings."""
@@ -39,7 +39,7 @@ _FIRST_OF_NUMERALS = frozenset("+-.0123456789iInN")
 _HALF = re.compile("[\ud800-\udfff]")
 
 
-def index_key(value: Value) -> tuple[Place, int]:
+def index_key(value: Value) -> tuple[IndexKey, int]:
     """Return a value's index key and type flags."""
     kind = type(value)
     if kind is str:
@@ -59,7 +59,7 @@ def index_key(value: Value) -> tuple[Place, int]:
     return ABSENT, OTHER
 
 
-def _decimal_index_key(value: Decimal) -> tuple[Place, int]:
+def _decimal_index_key(value: Decimal) -> tuple[IndexKey, int]:
     """Return the nearest Float, which is exact if it prints as the same number."""
     nearest = float(value)
     if abs(nearest) >= _EXACT_FLOATS:  # it must have the key of an equal Int
@@ -67,7 +67,7 @@ def _decimal_index_key(value: Decimal) -> tuple[Place, int]:
     return nearest, NUMBER if Decimal(repr(nearest)) == value else NUMBER | ROUGH
 
 
-def _string_index_key(value: str) -> tuple[Place, int]:
+def _string_index_key(value: str) -> tuple[IndexKey, int]:
     if len(value) > _LONGEST:
         return _encodable(value[:_LONGEST])[0], TEXT | ROUGH
     sort = TEXT
@@ -117,7 +117,7 @@ def sortable(sorts: int) -> bool:
     return not sorts & ~NUMBER or not sorts & ~(TEXT | UNIT)
 
 
-def column_index_key(column: str, key: str | int, row: Value, state: str) -> tuple[Place, int]:
+def column_index_key(column: str, key: str | int, row: Value, state: str) -> tuple[IndexKey, int]:
     """Return a row's index key and type flags for a column."""
     if column == STATE:
         return state, TEXT
@@ -130,7 +130,7 @@ def column_index_key(column: str, key: str | int, row: Value, state: str) -> tup
     return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)
 
 
-def may_satisfy(one: Place, op: str, other: Place) -> bool:
+def may_satisfy(one: IndexKey, op: str, other: IndexKey) -> bool:
     """Compare index keys. Equal keys may represent unequal values, so they satisfy any `op`."""
     if one == other or op == "==":
         return one == other
@@ -155,7 +155,7 @@ def may_match(
     return matches
 
 
-def sort_key(field: str, row: Value) -> tuple[bool, Place]:
+def sort_key(field: str, row: Value) -> tuple[bool, IndexKey]:
     """Return a key that sorts rows as an index on `field` does."""
     indexed = column_index_key(field, "", row, "")[0]
     return isinstance(indexed, str), indexed

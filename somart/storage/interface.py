@@ -335,8 +335,8 @@ class Durability(Protocol):
     async def wait_durable(self, ticket: int, /) -> None:
         """Wait until a ticket is durable. Raises Conflict, or SomaError if the commit failed."""
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
-        """Call `tell` once only local I/O remains to wait for, or return False if that is so now.
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
+        """Call `notify` once only local I/O remains to wait for, or return False if that is so now.
 
         Other nodes may take seconds to decide, which must not delay later tickets.
         """

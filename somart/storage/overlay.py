@@ -117,7 +117,7 @@ class Overlay(Generic[T]):
                 keys = [key for key in keys if key in index.places]
                 keys = [key for key in keys if may_satisfy(self._state(query, key), op, wanted)]
             elif op == EQUAL:
-                equal = index.by_place.get(wanted, {})
+                equal = index.by_index_key.get(wanted, {})
                 keys = equal if keys is pending.data else [key for key in keys if key in equal]
             else:
                 index_keys = index.places

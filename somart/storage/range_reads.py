@@ -14,7 +14,7 @@ from __future__ import annotations
 from decimal import Decimal
 from typing import NamedTuple
 
-from .index_keys import Place, column_index_key, may_satisfy
+from .index_keys import IndexKey, column_index_key, may_satisfy
 from .rows import TableEntry, is_reserved_key
 
 Key = str | int
@@ -28,7 +28,7 @@ class RangeBound(NamedTuple):
 
     column: str
     op: str
-    place: Place
+    place: IndexKey
     sorts: int
 
 

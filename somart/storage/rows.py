@@ -50,14 +50,14 @@ class TransitionEntry(TableEntry):
     The backend stores them atomically with the state.
     """
 
-    __slots__ = ("news",)
+    __slots__ = ("transitions",)
 
-    def __init__(self, value: Any, written: int, news: Sequence[Move]) -> None:
+    def __init__(self, value: Any, written: int, transitions: Sequence[Move]) -> None:
         self.value = value
         self.written = written
         self.expires = 0
         self.revision = 1
-        self.news = news
+        self.transitions = transitions
 
 
 Item = tuple[Key, TableEntry]

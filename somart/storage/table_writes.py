@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 
-from .index_keys import Place, column_index_key
+from .index_keys import IndexKey, column_index_key
 from .rows import Key, TableEntry, is_reserved_key
 
 Changed = dict[Key, TableEntry | None]
@@ -18,11 +18,11 @@ Changed = dict[Key, TableEntry | None]
 class ColumnIndex:
     """The index keys of the written rows in one column, and the type flags that they have had."""
 
-    __slots__ = ("by_place", "places", "sorts", "stale")
+    __slots__ = ("by_index_key", "places", "sorts", "stale")
 
     def __init__(self, data: Changed) -> None:
-        self.places: dict[Key, Place] = {}
-        self.by_place: dict[Place, dict[Key, None]] = {}
+        self.places: dict[Key, IndexKey] = {}
+        self.by_index_key: dict[IndexKey, dict[Key, None]] = {}
         self.sorts = 0
         self.stale = dict.fromkeys(data)
 
@@ -30,13 +30,13 @@ class ColumnIndex:
         """Index the keys that were written since the last update."""
         for key in self.stale:
             if (old := self.places.pop(key, None)) is not None:
-                del self.by_place[old][key]
-                if not self.by_place[old]:
-                    del self.by_place[old]
+                del self.by_index_key[old][key]
+                if not self.by_index_key[old]:
+                    del self.by_index_key[old]
             if (entry := data.get(key)) is not None and not is_reserved_key(key):
-                place, sort = column_index_key(column, key, entry.value, "")
-                self.places[key] = place
-                self.by_place.setdefault(place, {})[key] = None
+                sort_key, sort = column_index_key(column, key, entry.value, "")
+                self.places[key] = sort_key
+                self.by_index_key.setdefault(sort_key, {})[key] = None
                 self.sorts |= sort
         self.stale.clear()
 

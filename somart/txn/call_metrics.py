@@ -156,7 +156,7 @@ class CallMetrics:
 
     def count(self, cause: CallContext | None, error: SomaError | None = None) -> None:
         """Count a finished call. The runtime's own work, which has no `cause`, is not counted."""
-        if cause is None or cause.goes_on or (error is not None and error.kind == DEPOSED):
+        if cause is None or cause.in_batches or (error is not None and error.kind == DEPOSED):
             return
         name: Any = (cause.cell, cause.handler)  # equal to a `HandlerName`, but cheaper
         tally = self.handlers.get(name)
@@ -186,14 +186,14 @@ class CallMetrics:
     def steps(self, cause: CallContext) -> Iterator[None]:
         """Count a call that spans several transactions once, when the block ends."""
         failure: SomaError | None = None
-        cause.goes_on = True
+        cause.in_batches = True
         try:
             yield
         except SomaError as error:
             failure = error
             raise
         finally:
-            cause.goes_on = False
+            cause.in_batches = False
             self.count(cause, failure)
 
     def _record_failure(self, name: HandlerName, tally: HandlerMetrics, error: SomaError) -> None:
@@ -206,7 +206,7 @@ class CallMetrics:
         site = ErrorSite(name, "" if at is None else f"{at.file}:{at.line}")
         now = self._clock()
         found = self.errors.pop(site, None) or ErrorGroup(now, rejection)
-        if len(self.errors) >= limits.ERRORS_KEPT:
+        if len(self.errors) >= limits.ERROR_GROUPS:
             del self.errors[next(iter(self.errors))]  # the least recently seen
         self.errors[site] = found
         found.count += 1

@@ -210,7 +210,7 @@ class MachineDecl:
         self,
         name: str,
         initial: str,
-        arrows: Sequence[Arrow] = (),
+        transitions: Sequence[Arrow] = (),
         props: Sequence[Prop] = (),
         shared: bool = False,
         table: str = "",
@@ -218,7 +218,7 @@ class MachineDecl:
     ) -> None:
         self.name = name
         self.initial = initial
-        self.arrows = tuple(arrows)
+        self.arrows = tuple(transitions)
         self.props = tuple(props)
         self.shared = shared
         self.table = table

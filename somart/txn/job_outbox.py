@@ -162,7 +162,12 @@ class Job:
         return replace(job, tried=0, crashes=0, error="")
 
     def failed(
-        self, why: Mapping[str, Value], now: int, draw: float, heard: bool, retry_after: int = 0
+        self,
+        why: Mapping[str, Value],
+        now: int,
+        draw: float,
+        has_callback: bool,
+        retry_after: int = 0,
     ) -> Job:
         """Return the job after a failed attempt. `why` is a Map with an `error`.
 
@@ -172,7 +177,7 @@ class Job:
         """
         is_final = self._is_last_attempt or (self.policy.tries and why.get("retry") is False)
         if is_final or self.is_cancelled:
-            return self._given_up(why, now, heard)
+            return self._given_up(why, now, has_callback)
         error, backoff = public_error(why), self.policy.pause(self.tried + 1, draw)
         chosen: Value = why.get("retry_in")
         if type(chosen) in (int, float) and chosen >= 0:
@@ -183,7 +188,7 @@ class Job:
         due = now + max(backoff, delay)
         return replace(self, tried=self.tried + 1, crashes=0, error=error, due=due, delay=delay)
 
-    def crashed(self, blamed: bool, now: int, draw: float, heard: bool) -> Job:
+    def crashed(self, blamed: bool, now: int, draw: float, has_callback: bool) -> Job:
         """Return the job after an attempt that ended with its node.
 
         The attempt counts, but only a job that is `blamed` for the crash is given up. One with
@@ -193,16 +198,16 @@ class Job:
         is_final = self._is_last_attempt or crashes >= limits.JOB_CRASHES
         if blamed and is_final and not self.is_cancelled:
             why = {"error": _CRASHED, "crashed": True}
-            return self._given_up(why, now, heard and self.policy.tries > 0)
+            return self._given_up(why, now, has_callback and self.policy.tries > 0)
         tried = self.tried + (not self._is_last_attempt)
         due = now + min(self.policy.pause(crashes, draw), DEFAULT.pause(crashes, draw))
         return replace(self, tried=tried, crashes=crashes, error=_CRASHED, due=due)
 
-    def _given_up(self, why: Mapping[str, Value], now: int, heard: bool) -> Job:
-        """Return the job for its `_failed` handler if it is `heard`, or else as a dead letter."""
+    def _given_up(self, why: Mapping[str, Value], now: int, has_callback: bool) -> Job:
+        """Return the job for its `_failed` handler if it has one, or else as a dead letter."""
         tried = self.tried + 1
         job = replace(self, tried=tried, crashes=0, error=public_error(why))
-        if self.stage == CALL and heard:
+        if self.stage == CALL and has_callback:
             callback = storable({**why, "tries": tried})
             return replace(job, stage=FAILURE, tried=0, told=callback, due=now)
         return replace(job, stopped=True)

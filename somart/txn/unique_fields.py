@@ -84,5 +84,5 @@ class UniqueFields:
         keys: Collection[Key] = own
         for column, _, value in conditions:
             if pending is not None and not (index := pending.column(column)).sorts & OTHER:
-                keys = min(keys, index.by_place.get(index_key(value)[0], {}), key=len)
+                keys = min(keys, index.by_index_key.get(index_key(value)[0], {}), key=len)
         yield from ((key, entry) for key in keys if (entry := own[key]) is not None)

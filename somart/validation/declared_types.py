@@ -23,7 +23,7 @@ from ..values.decimals import PATTERN, parse_decimal
 from ..values.json_codec import InvalidJSON, parse_json, to_json, written_digits
 from .work_budget import spend
 
-Place = tuple[str | int, ...]
+FieldPath = tuple[str | int, ...]
 Schema = dict[str, Any]
 Fields = tuple[tuple[str, str], ...]
 
@@ -38,17 +38,17 @@ _WORD = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_.]*|[<>,?])")
 
 
 class TypeMismatch(ValueError):
-    """A value does not match its declared type. `place` is its path within the argument."""
+    """A value does not match its declared type. `location` is its path within the argument."""
 
-    def __init__(self, wanted: str, got: str, place: Place = ()) -> None:
+    def __init__(self, wanted: str, got: str, location: FieldPath = ()) -> None:
         super().__init__(f"expected {wanted}, got {got}")
         self.wanted = wanted
         self.got = got
-        self.place = place
+        self.location = location
 
     def inside(self, key: str | int) -> TypeMismatch:
         """Return this error with `key` prepended to its path."""
-        return TypeMismatch(self.wanted, self.got, (key, *self.place))
+        return TypeMismatch(self.wanted, self.got, (key, *self.location))
 
 
 def preview_value(value: Value) -> str:

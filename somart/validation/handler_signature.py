@@ -342,8 +342,8 @@ class _ArgumentBinder:
         try:
             self._given[name] = convert(kind, given)
         except TypeMismatch as mismatch:
-            place = ".".join(map(str, (name, *mismatch.place)))
-            self._problems.append(FieldError(place, mismatch.got, mismatch.wanted))
+            location = ".".join(map(str, (name, *mismatch.location)))
+            self._problems.append(FieldError(location, mismatch.got, mismatch.wanted))
 
     def _reject_unknown(self, names: Iterable[str]) -> None:
         params = self._contract.params
@@ -434,7 +434,7 @@ def takes_maps(kind: Type) -> bool:
     try:
         kind.accept({})
     except TypeMismatch as mismatch:
-        return bool(mismatch.place)  # a record with required fields
+        return bool(mismatch.location)  # a record with required fields
     return True
 
 

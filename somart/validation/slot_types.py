@@ -51,9 +51,9 @@ class SlotTypes:
         try:
             _check(wanted, value, self._is_added)
         except TypeMismatch as mismatch:
-            path = "".join(f"[{at}]" if type(at) is int else f".{at}" for at in mismatch.place)
-            place = f"{path.removeprefix('.')}: " if path else ""
-            raise type_error(f"slot '{slot}' holds {declared}: {place}{mismatch}") from None
+            path = "".join(f"[{at}]" if type(at) is int else f".{at}" for at in mismatch.location)
+            location = f"{path.removeprefix('.')}: " if path else ""
+            raise type_error(f"slot '{slot}' holds {declared}: {location}{mismatch}") from None
         return value
 
     def _is_added(self, record: str, field: str) -> bool:

@@ -35,8 +35,8 @@ def escaped(plain: str) -> str:
 
 def sum_of(a: Value, b: Value) -> Value:
     """Concatenate two values as markup, escaping Strings. Return None for any other type."""
-    pieces = [_html_fragment(a), _html_fragment(b)]
-    return None if None in pieces else markup_of("".join(map(str, pieces)))
+    parts = [_html_fragment(a), _html_fragment(b)]
+    return None if None in parts else markup_of("".join(map(str, parts)))
 
 
 def _html_fragment(value: Value) -> str | None:

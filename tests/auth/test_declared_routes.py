@@ -137,7 +137,7 @@ def test_the_fast_path_uses_the_success_status_and_is_counted():
 
     async def main():
         request = Request("POST", "/tickets?name=a")
-        assert site.answer(request, site.attempt(request)).status == 201
+        assert site.finish_attempt(request, site.attempt(request)).status == 201
         assert site.attempt(Request("GET", "/my/orders")) is None
         await site.respond(Request("POST", "/tickets"), True)
         return (await site.respond(Request("GET", "/__soma/metrics"), True)).body.decode()

@@ -50,8 +50,8 @@ def test_a_remote_client_gets_a_fixed_text_and_the_id_of_a_log_line(client, caps
     request = Request("GET", "/fail", **options)
     bodies = (
         get(site, "/fail", local, **options).body,
-        site.answer(request, site.attempt(request), None, "", local).body,
-        trio.run(SocketAccess(site, request, "", local).answer, "hello"),
+        site.finish_attempt(request, site.attempt(request), None, "", local).body,
+        trio.run(SocketAccess(site, request, "", local).handle_message, "hello"),
     )
     log = capsys.readouterr().err.splitlines()
     for body in map(json.loads, bodies):
@@ -90,7 +90,7 @@ def test_an_outage_keeps_its_retry_fields_and_hides_the_database(local, monkeypa
     reason = 'the database postgresql://db7:5432/shop is unavailable: no route to "db7"'
     error = SomaError(reason, UNAVAILABLE)
     error.stored = 3
-    body = json.loads(site.answer(request, site.attempt(request), error, "", local).body)
+    body = json.loads(site.finish_attempt(request, site.attempt(request), error, "", local).body)
     assert body["error"] == ("the database is unavailable" if local else "service unavailable")
     assert (body["definite"], body["stored"]) == (True, 3)
     monkeypatch.setattr(site, "_unready_reason", lambda: reason)

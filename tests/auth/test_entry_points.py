@@ -95,7 +95,7 @@ def by_fast_path(served, name, caller, value):
     async def send(sent):
         if (ended := served.site.attempt(sent)) is None:
             return await served.site.respond(sent, False)
-        return served.site.answer(sent, ended)
+        return served.site.finish_attempt(sent, ended)
 
     trio.run(send, request(served, caller, f"/{name}", value))
 
@@ -111,7 +111,7 @@ def by_websocket(served, name, caller, value):
     handshake.headers[b"upgrade"] = b"websocket"
     if served.site.has_socket:
         with suppress(RequestRejected):
-            trio.run(SocketAccess(served.site, handshake, "", False).answer, str(value))
+            trio.run(SocketAccess(served.site, handshake, "", False).handle_message, str(value))
 
 
 def by_bus(dialled, served, name, caller, value):

@@ -91,5 +91,5 @@ def test_event_streams_live_and_resumed(target, user, expected):
 def test_websockets(edition, handlers, user, expected):
     site = Served(f"cell A {{ {handlers} }}", edition=edition).site
     socket = SocketAccess(site, request("/", user), "", False)
-    trio.run(socket.answer, "ordered")
+    trio.run(socket.handle_message, "ordered")
     assert [name for name in EVENTS if trio.run(socket.receives, Event(name, ()))] == expected

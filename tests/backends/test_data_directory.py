@@ -131,7 +131,7 @@ def test_a_handler_sees_all_rows_of_a_table_that_is_still_loading(folder: Path) 
 
 def loaded(folder: Path, lines: list[str]) -> App:
     engine = StandaloneEngine(folder)
-    engine.tell = lines.append
+    engine.notify = lines.append
     app = App(SPEC, engine)
     trio.run(engine.load)
     return app

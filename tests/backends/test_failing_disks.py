@@ -95,7 +95,7 @@ def test_a_definitely_rejected_write_never_reappears(tmp_path: Path, disk: Faili
 def test_an_unknown_outcome_is_reported_as_such(tmp_path: Path, disk: FailingDisk) -> None:
     folder, copy, lines = tmp_path / "data", tmp_path / "copy", list[str]()
     with App(SPEC, StandaloneEngine(folder)) as app:
-        app.engine.tell = lines.append
+        app.engine.notify = lines.append
         app.call("Book", "put", ["x", 1])
         disk.fault = lambda what, file, _: (
             broken() if what == "sync" and file.parent == folder else None
@@ -151,7 +151,7 @@ def test_a_node_on_a_full_disk_serves_reads_and_recovers(tmp_path: Path, disk: F
         app.call("Book", "put", ["x", 1])
     disk.fault = lambda what, *_: full() if what == "write" else None
     engine = StandaloneEngine(tmp_path)
-    engine.tell = lines.append
+    engine.notify = lines.append
     with App(SPEC, engine) as app:
         assert app.call("Book", "all") == {"x": 1}
         assert refused(app, "x", 2).definite is None

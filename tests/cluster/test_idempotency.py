@@ -15,7 +15,7 @@ from somart.backends.sqlite.engine import StandaloneEngine
 from somart.errors import CONFLICT, DEPOSED, NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError
 from somart.http.access_log import ServerLog
 from somart.http.application import Site, SiteOptions
-from somart.http.idempotency import KEPT_MS, LARGEST_ANSWER, NEAR, IdempotencyStore
+from somart.http.idempotency import MAX_RESPONSE_BYTES, NEAR, RETENTION_MS, IdempotencyStore
 from somart.http.message import Request, Response
 from somart.model.slot_properties import SlotRules
 
@@ -44,7 +44,7 @@ class Purse(Cell):
         if amount == 13:
             raise SomaError("unlucky")
         if amount == 99:
-            return "x" * (LARGEST_ANSWER + 1)
+            return "x" * (MAX_RESPONSE_BYTES + 1)
         return self.total.get("all")
 
     @handler("show")
@@ -156,11 +156,11 @@ def test_responses_survive_a_restart(tmp_path: Path, clock: Clock) -> None:
 
 def test_responses_expire_after_a_day(purses: Purses, clock: Clock) -> None:
     purses.ask("/give/5", "one")
-    clock.now += KEPT_MS - 1
+    clock.now += RETENTION_MS - 1
     assert purses.ask("/give/5", "one").body == b'{"result": 5}'
     clock.now += 1
     assert purses.ask("/give/5", "one").body == b'{"result": 10}'
-    clock.now += KEPT_MS
+    clock.now += RETENTION_MS
     purses.engine.sweep()
     assert not purses.engine.table(NEAR, SlotRules()).visible()
 

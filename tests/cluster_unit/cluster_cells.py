@@ -144,7 +144,7 @@ class Node:
     def call(self, handler: str, *args: Any) -> Any:
         return self.app.call("Shop", handler, args)
 
-    def tell(self, other: Node) -> None:
+    def notify(self, other: Node) -> None:
         """Gives another node everything, as a full synchronisation would."""
         for table in self.replica.tables:
             for segment in self.replica.segments(table):

@@ -142,7 +142,7 @@ class Linked(Running):
         assert app.links is not None
         self.app, self.links = app, app.links
         self.board: Any = app.top_level[0]
-        self.aside: Any = app.top_level[1]
+        self.quarantine: Any = app.top_level[1]
 
     async def emit(self, name: str, *args: Value) -> None:
         await self.app.invoke("Board", "say", [name, list(args)])
@@ -291,9 +291,9 @@ def test_outbound_links_reach_all_cells_and_inbound_links_the_served_one() -> No
             await until(lambda: b.links.open)
             await b.emit("aside", 1)
             await a.emit("aside", 2)
-            await until(lambda: len(a.aside.heard) == 2 and b.log)
-            assert sorted(a.aside.heard) == [1, 2]  # its own one, and that of b
-            assert b.aside.heard == [1]  # its own one only
+            await until(lambda: len(a.quarantine.heard) == 2 and b.log)
+            assert sorted(a.quarantine.heard) == [1, 2]  # its own one, and that of b
+            assert b.quarantine.heard == [1]  # its own one only
             assert b.log == ["warning: [bus] no handler for 'aside'"]
 
     run(test)

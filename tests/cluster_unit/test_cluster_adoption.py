@@ -78,8 +78,8 @@ def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
     assert inventory.total == 37
     assert str(inventory).startswith("37 entries (Shop.#machine.order: 1, Shop.")
     other.call("put", "notes", "a", "of the cluster")
-    node.tell(other)
-    other.tell(node)
+    node.notify(other)
+    other.notify(node)
     assert node.same_as(other)
     for one in (node, other):
         assert one.call("get", "notes", "a") == "of the cluster"
@@ -112,7 +112,7 @@ def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> 
     assert node.call("fresh") == 4
     node.call("say", "in the cluster")
     node.call("put", "notes", "c", "in the cluster")
-    node.tell(other)
+    node.notify(other)
     node.close()
     with alone(tmp_path) as app:
         heard = [f"line {index}" for index in range(30)] + ["in the cluster"]
@@ -123,8 +123,8 @@ def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> 
         assert app.call("Shop", "get", ["notes", "c"]) == "in the cluster"
         assert app.call("Shop", "fresh") == 5
     again = Node("a", tmp_path, ManualClock(2_000_000))
-    again.tell(other)
-    other.tell(again)
+    again.notify(other)
+    other.notify(again)
     assert again.same_as(other)
     for one in (again, other):
         assert one.call("everything", "notes") == {"a": "changed alone", "c": "in the cluster"}

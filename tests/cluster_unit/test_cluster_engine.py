@@ -43,8 +43,8 @@ def test_two_nodes_converge_in_any_order() -> None:
         node.call("add", "hits", "page", 5 + index)
         node.call("say", f"hello {index}")
         node.call("move", "o1", "paid")
-    a.tell(b)
-    b.tell(a)
+    a.notify(b)
+    b.notify(a)
     assert a.same_as(b)
     for node in (a, b):
         assert node.call("get", "notes", "k") == "of 1"
@@ -59,12 +59,12 @@ def test_rows_and_versions_survive_a_restart(tmp_path: Path) -> None:
     node.call("cut", "notes", "gone")
     node.call("add", "stock", "n", 3)
     node.call("say", "first")
-    node.tell(other)
+    node.notify(other)
     node.close()
     again = Node("a", tmp_path)
     assert again.same_as(other)
     again.call("add", "stock", "n", 4)
-    again.tell(other)
+    again.notify(other)
     assert other.call("get", "stock", "n") == 7
     assert other.call("get", "notes", "gone") is None
     again.close()
@@ -118,7 +118,7 @@ def test_durability_callbacks_run_in_ticket_order(tmp_path: Path) -> None:
 def test_reserved_keys_are_replicated_but_not_listed() -> None:
     a, b = Node("a"), Node("b")
     a.call("put", "notes", "__sys", "x")
-    a.tell(b)
+    a.notify(b)
     assert b.call("get", "notes", "__sys") == "x"
     assert b.call("everything", "notes") == {}
     (segment,) = b.replica.segments("Shop.notes")
@@ -135,7 +135,7 @@ def test_a_merge_conflicts_with_a_concurrent_reader() -> None:
         value = await slot.get("k")
         runs.append(value)
         if len(runs) == 1:
-            b.tell(a)
+            b.notify(a)
         await slot.set("copy", value)
         return str(value)
 
@@ -164,7 +164,7 @@ def test_increments_in_one_handler_are_coalesced() -> None:
     assert versions["k"] is not None
     assert versions["k"].added == {f"{a.engine.shared.origin}!1": (1, 1)}
     assert all(v is not None and v.added is None for k, v in versions.items() if k != "k")
-    a.tell(b)
+    a.notify(b)
     assert b.call("everything", "stock") == {"gone": 5, "k": 11, "plain": 2}
 
 
@@ -188,6 +188,6 @@ def test_previous_values_are_kept_under_timestamps() -> None:
     a, b = Node("a"), Node("b")
     for value in (1, 2, 3):
         a.call("put", "prices", "k", value)
-    a.tell(b)
+    a.notify(b)
     history = b.engine.table("Shop.prices#versions", b.app.Shop.prices.rules)  # type: ignore[attr-defined]
     assert [entry.value["value"] for _, entry in history.items()] == [1, 2]

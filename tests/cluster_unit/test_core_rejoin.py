@@ -260,7 +260,7 @@ def test_quarantined_entries_are_not_visible() -> None:
     three.start()
     net.run(3_000)
     assert three.core.membership.me.ring == "joining"
-    assert len(three.core.aside) > 0
+    assert len(three.core.quarantine) > 0
     assert three.held("notes") == {}
     for key, value in (("k7", None), ("k8", TEXT)):
         answers = three.ask(lambda done, key=key: three.core.reads.get(NOTES, key, done))  # type: ignore[misc]
@@ -269,7 +269,7 @@ def test_quarantined_entries_are_not_visible() -> None:
     net.watch = lambda one, other, message: True
     net.until(lambda: net.formed() and net.same())
     assert "k7" not in three.held("notes")
-    assert len(three.core.aside) == 0
+    assert len(three.core.quarantine) == 0
     assert [note for note in three.notes if "entries were up to date" in note]
 
 

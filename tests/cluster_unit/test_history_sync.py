@@ -52,20 +52,20 @@ def stream(node: Node, other: Node) -> list[tuple[str, str]]:
 
 
 @settings(deadline=None, max_examples=25)
-@given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.tell, stream]))
-def test_histories_converge(actions: list[tuple[str, str]], tell) -> None:
+@given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.notify, stream]))
+def test_histories_converge(actions: list[tuple[str, str]], notify) -> None:
     clock = ManualClock()
     nodes = {name: Node(name, clock=clock) for name in NAMES}
     for number, (name, action) in enumerate(actions):
         clock.now += number % 2
         if action.isupper():
-            (tell if number % 3 else Node.tell)(nodes[name], nodes[action.lower()])
+            (notify if number % 3 else Node.notify)(nodes[name], nodes[action.lower()])
         else:
             move(nodes[name], action)
     for _ in NAMES:
         for one in nodes.values():
             for other in nodes.values():
-                tell(one, other)
+                notify(one, other)
     for entity in ("o1", "o2"):
         first, *others = (history(node, entity) for node in nodes.values())
         assert others == [first, first]
@@ -96,7 +96,7 @@ def test_a_batch_reveals_a_missed_transition() -> None:
 def test_a_history_that_came_from_another_node_is_stored(tmp_path: Path) -> None:
     node, other = Node("a"), Node("b", tmp_path)
     node.call("move", "o1", "paid")
-    node.tell(other)
+    node.notify(other)
     other.close()
     again = Node("b", tmp_path)
     assert history(again, "o1") == history(node, "o1") != []

@@ -15,7 +15,7 @@ from somart.protocols.wire import handshake
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.frames import FrameReader, FrameWriter
 from somart.protocols.wire.handshake import NONCE_BYTES, Handshake, Hello
-from somart.protocols.wire.large_message_queue import PIECE_BYTES, WHOLE_BYTES, LargeMessageQueue
+from somart.protocols.wire.large_message_queue import CHUNK_BYTES, WHOLE_BYTES, LargeMessageQueue
 from somart.protocols.wire.messages import Alive, Message, Signal
 from somart.protocols.wire.transport_security import BusSecurity
 
@@ -83,7 +83,7 @@ def test_older_peers_get_one_frame() -> None:
 
 
 def test_one_message_may_exceed_the_queue_limit() -> None:
-    config = ClusterConfig(queue_bytes=1024 * 1024, frame_bytes=PIECE_BYTES * 2)
+    config = ClusterConfig(queue_bytes=1024 * 1024, frame_bytes=CHUNK_BYTES * 2)
     assert talk([LARGE, AFTER, BEAT], pieces=True, config=config)[1] == ""
     found, reason = talk([LARGE, LARGE, AFTER], pieces=True, config=config)
     assert found == []
@@ -91,19 +91,19 @@ def test_one_message_may_exceed_the_queue_limit() -> None:
 
 
 def test_a_queued_message_is_sent_chunk_by_chunk() -> None:
-    writer = FrameWriter(2 * PIECE_BYTES, KEY)
+    writer = FrameWriter(2 * CHUNK_BYTES, KEY)
     held = LargeMessageQueue(writer, pieces=True)
     assert held.most == WHOLE_BYTES
     assert not LargeMessageQueue(writer, pieces=False).most < 2**60
     size = held.add(writer.body(LARGE))
     held.add(writer.body(AFTER))
     reader, found, frames = FrameReader(100), [], 0
-    reader.begin(2 * PIECE_BYTES, KEY)
+    reader.begin(2 * CHUNK_BYTES, KEY)
     while held.bodies:
         reader.feed(held.next_frame())
         found += reader.messages()
         frames += 1
     assert [message for message, _ in found] == [LARGE, AFTER]
-    assert frames == size // PIECE_BYTES + 2
+    assert frames == size // CHUNK_BYTES + 2
     with pytest.raises(ValueError, match="cannot be sent"):
         held.add(bytes(256 * 1024 * 1024 + 1))

@@ -148,7 +148,7 @@ def test_an_increment_applies_to_the_value_of_the_owners() -> None:
     owner.call("put", "stock", "k", 10)
     node.call("add", "stock", "k", 5)
     owner.call("add", "stock", "k", 1)
-    node.tell(owner)
+    node.notify(owner)
     assert owner.call("get", "stock", "k") == 16
 
 

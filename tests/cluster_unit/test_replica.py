@@ -144,7 +144,7 @@ def test_a_timestamp_from_far_in_the_future_is_rejected_as_a_whole() -> None:
 def test_expiry_needs_no_message() -> None:
     a, b = two()
     a.call("put", "brief", "k", 1)
-    a.tell(b)
+    a.notify(b)
     a.clock.now += 5_000
     assert a.call("get", "brief", "k") is b.call("get", "brief", "k") is None
     assert a.same_as(b)
@@ -184,8 +184,8 @@ def test_records_join_in_the_order_of_their_timestamps() -> None:
         a.clock.now += 10
         b.call("say", f"b{index}")
         a.clock.now += 10
-    a.tell(b)
-    b.tell(a)
+    a.notify(b)
+    b.notify(a)
     heard = a.call("trail_", 0)
     assert heard == b.call("trail_", 0) == ["a0", "b0", "a1", "b1", "a2", "b2"]
 
@@ -225,11 +225,11 @@ def test_replicas_converge_after_receiving_all_writes(
     for index, action, key, amount in steps:
         node = nodes[index]
         if action == "tell":
-            node.tell(nodes[amount % 3])
+            node.notify(nodes[amount % 3])
         else:
             node.call(action, "stock", key, *([] if action == "cut" else [amount]))
     for one, other in [*permutations(nodes, 2)] * 2:
-        one.tell(other)
+        one.notify(other)
     assert nodes[0].same_as(nodes[1])
     assert nodes[1].same_as(nodes[2])
     assert len({str(node.call("everything", "stock")) for node in nodes}) == 1
@@ -240,7 +240,7 @@ def test_an_increment_after_tombstone_collection_is_not_deleted_again(tmp_path: 
     a, b = Node("a", tmp_path, clock), Node("b", clock=clock)
     a.call("add", "stock", "k", 5)
     a.call("cut", "stock", "k")
-    a.tell(b)
+    a.notify(b)
     deleted = b.replica.writes_of(STOCK, ["k"])
     settled = a.replica.tick()
     assert a.replica.collect(settled) == 1

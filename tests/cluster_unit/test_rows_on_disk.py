@@ -43,8 +43,8 @@ class World:
                 self.here.engine.sweep()
                 return self.here.replica.collect(self.here.replica.now())
             case 8:
-                self.here.tell(self.there)
-                self.there.tell(self.here)
+                self.here.notify(self.there)
+                self.there.notify(self.here)
                 return self.here.same_as(self.there)
             case 9:
                 return self.here.replica.forget("Shop.stock", [key])

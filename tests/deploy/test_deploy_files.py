@@ -201,7 +201,7 @@ def test_no_file_has_the_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.parametrize(
-    ("source", "way_out"),
+    ("source", "remedy"),
     [
         (ALONE, "add `scale"),
         (ALONE + CLUSTER, "'Notes.notes' is stored on a node's disk"),
@@ -209,11 +209,11 @@ def test_no_file_has_the_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     ],
 )
 def test_stateless_nodes_cannot_have_a_disk(
-    source: str, way_out: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    source: str, remedy: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "app.cell").write_text(source, encoding="utf-8")
     assert deploy("kubernetes", tmp_path, "--postgres") == 1
-    assert way_out in capsys.readouterr().err
+    assert remedy in capsys.readouterr().err
     assert not (tmp_path / "Dockerfile").exists()
 
 

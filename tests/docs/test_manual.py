@@ -80,7 +80,7 @@ def test_the_code_tour_names_files_that_exist() -> None:
         ("Key on PostgreSQL", f"{runtime.POSTGRES_KEY_BYTES:,} bytes"),
         ("Connections per node", f"{runtime.POSTGRES_CONNECTIONS + runtime.POSTGRES_SNAPSHOTS},"),
         ("Prepared transactions per node and database", f"{runtime.SHARD_CONNECTIONS},"),
-        ("Age of a prepared transaction", f"{runtime.SHARD_PATIENCE_SECONDS} s"),
+        ("Age of a prepared transaction", f"{runtime.SHARD_DECISION_SECONDS} s"),
         ("Frame", f"{ClusterConfig().frame_bytes >> 20} MiB"),
         ("Source file", f"{compiler.FILE_CHARACTERS:,} characters"),
     ],

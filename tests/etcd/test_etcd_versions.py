@@ -117,7 +117,7 @@ def test_large_rows_are_loaded_and_replicated(
     spec: ProgramSpec, tmp_path: Path, program: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """etcd limits pages by rows and watches by revisions, so either can be too large."""
-    monkeypatch.setattr(connection, "MAX_ANSWER", 6_000_000)
+    monkeypatch.setattr(connection, "MAX_RESPONSE_BYTES", 6_000_000)
     member = Members(tmp_path, 1, program=program)
     prefix, rows, size = fresh_prefix(), 12, 1_000_000
 

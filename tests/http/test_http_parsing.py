@@ -71,19 +71,21 @@ SMUGGLING = {
 def test_ambiguous_framing_is_rejected(name: str, step: int) -> None:
     data = SMUGGLING[name]
     parser = parse(*(data[i : i + step] for i in range(0, len(data), step)))
-    assert parser.refusal is not None
-    assert parser.refusal.status == (501 if parser.refusal.reason.startswith("unknown tr") else 400)
+    assert parser.rejection is not None
+    assert parser.rejection.status == (
+        501 if parser.rejection.reason.startswith("unknown tr") else 400
+    )
     assert not parser.requests
 
 
 def test_a_bus_handshake_is_recognized() -> None:
     parser = parse(opening_of_a_bus())
-    assert parser.refusal is not None
-    assert (parser.refusal.status, parser.refusal.silent) == (400, True)
-    assert "the bus listens on this port + 2" in parser.refusal.reason
+    assert parser.rejection is not None
+    assert (parser.rejection.status, parser.rejection.silent) == (400, True)
+    assert "the bus listens on this port + 2" in parser.rejection.reason
     other = parse(SMUGGLING["TLS"])
-    assert other.refusal is not None
-    assert not other.refusal.silent
+    assert other.rejection is not None
+    assert not other.rejection.silent
 
 
 def test_a_smuggled_request_is_never_seen() -> None:
@@ -98,8 +100,8 @@ def test_a_smuggled_request_is_never_seen() -> None:
 
 def test_gzip_transfer_encoding_is_unknown() -> None:
     parser = parse(POST + b"Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n")
-    assert parser.refusal is not None
-    assert parser.refusal.status == 501
+    assert parser.rejection is not None
+    assert parser.rejection.status == 501
 
 
 @pytest.mark.parametrize(
@@ -118,24 +120,24 @@ def test_gzip_transfer_encoding_is_unknown() -> None:
 )
 def test_limits(data: bytes, status: int) -> None:
     parser = parse(*(data[i : i + 65_536] for i in range(0, len(data), 65_536)))
-    assert parser.refusal is not None
-    assert parser.refusal.status == status
+    assert parser.rejection is not None
+    assert parser.rejection.status == status
 
 
 def test_a_chunked_body_has_the_same_limit() -> None:
     limits = ServeLimits(body_bytes=10)
     body = b"8\r\n01234567\r\n8\r\n01234567\r\n0\r\n\r\n"
     parser = parse(POST + CHUNKED + b"\r\n" + body, limits=limits)
-    assert parser.refusal is not None
-    assert parser.refusal.status == 413
+    assert parser.rejection is not None
+    assert parser.rejection.status == 413
 
 
 def test_framing_cannot_outgrow_the_body() -> None:
     parser = parse(POST + CHUNKED + b"\r\n")
     for _ in range(200):
         parser.feed(b"1;" + b"x" * 8000 + b"\r\na\r\n")
-    assert parser.refusal is not None
-    assert parser.refusal.status == 400
+    assert parser.rejection is not None
+    assert parser.rejection.status == 400
 
 
 def test_trailers_are_counted_and_dropped() -> None:
@@ -144,13 +146,13 @@ def test_trailers_are_counted_and_dropped() -> None:
     assert request.body == b"abc"
     assert b"t" not in request.headers
     many = parse(POST + CHUNKED + b"\r\n0\r\n" + b"T: v\r\n" * 200 + b"\r\n")
-    assert many.refusal is not None
+    assert many.rejection is not None
 
 
 def test_requests_before_a_rejection_are_kept() -> None:
     parser = parse(b"GET /a HTTP/1.1\r\n" + HOST + b"\r\nnonsense\r\n\r\n")
     assert [request.target for request in parser.requests] == ["/a"]
-    assert parser.refusal is not None
+    assert parser.rejection is not None
     parser.feed(b"GET /b HTTP/1.1\r\n" + HOST + b"\r\n")
     assert len(parser.requests) == 1
 
@@ -171,7 +173,7 @@ def test_a_request_that_offers_another_protocol_keeps_its_body(size: int, framed
     parser = RequestParser(ServeLimits())
     for at in range(0, len(sent), size):
         parser.feed(sent[at : at + size])
-    assert parser.refusal is None
+    assert parser.rejection is None
     found = [(request.target, request.body, request.keep_alive) for request in parser.requests]
     assert found == [("/a", b'{"amount":5}', True), ("/b", b"", True)]
 
@@ -231,7 +233,7 @@ def test_splits_do_not_matter(
     data = b"".join(message for message, _ in sent)
     edges = sorted({0, len(data), *(cut for cut in cuts if cut < len(data))})
     parser = parse(*(data[a:b] for a, b in pairwise(edges)))
-    assert parser.refusal is None
+    assert parser.rejection is None
     got = [(request.path.encode(), request.body) for request in parser.requests]
     assert got == [wanted for _, wanted in sent]
     assert not parser.receiving
@@ -242,7 +244,7 @@ def test_splits_do_not_matter(
 @settings(max_examples=80, deadline=None)
 def test_garbage_is_a_request_or_a_rejection(data: bytes) -> None:
     parser = parse(b"GET / HTTP/1.1\r\n" + data)
-    assert parser.refusal is None or 400 <= parser.refusal.status < 600
+    assert parser.rejection is None or 400 <= parser.rejection.status < 600
 
 
 BODIES = st.sampled_from([b"", b"abc", b"xyz", b"{}", b"GET / HTTP/1.1\r\n\r\n"])
@@ -273,4 +275,4 @@ def test_a_cached_head_does_not_hide_what_follows() -> None:
     parser = parse(request, request + request, request[:-1], b"d" + request)
     assert [r.body for r in parser.requests] == [b"abc", b"abc", b"abc", b"abd", b"abc"]
     parser = parse(request, POST + b"Content-Length: 3\r\nContent-Length: 4\r\n\r\nabc")
-    assert parser.refusal is not None
+    assert parser.rejection is not None

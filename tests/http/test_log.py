@@ -152,7 +152,7 @@ def test_trace_headers_follow_the_standard(header: str, known: bool) -> None:
 def test_the_location_of_a_rejection_is_not_logged_as_an_error():
     stream = io.StringIO()
     log = ServerLog(stream=stream)
-    log.place("app.cell:1:1", 404)
-    log.place("app.cell:2:1", 500)
+    log.location("app.cell:1:1", 404)
+    log.location("app.cell:2:1", 500)
     log.close()
     assert [line.split()[2] for line in stream.getvalue().splitlines()] == ["info:", "error:"]

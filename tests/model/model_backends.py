@@ -102,7 +102,7 @@ class SqliteProcess(StandaloneProcess):
         if self.machine.life % 3 == 2:
             drop_index_files(self._next)
         for mismatch in index_mismatches(self.app.engine):
-            self.machine.complain(mismatch, self.id)
+            self.machine.report_violation(mismatch, self.id)
         self.app.close()
 
 

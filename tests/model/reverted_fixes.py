@@ -63,11 +63,11 @@ def bug(backend, symptom, first):
 def timeout_of_an_earlier_visit(patch):
     """State timeouts trust the due times of their last scan."""
 
-    async def run(self, runs, tell):
+    async def run(self, runs, notify):
         now = self._app.engine.clock()
         for due in vars(self).get("scanned", ()):
             if due.at <= now:
-                await self._run_for(runs, tell, arrival_key(due.instance))
+                await self._run_for(runs, notify, arrival_key(due.instance))
         self.scanned = sorted(self.waiting())
         return max(1, self.scanned[0].at - now) if self.scanned else self._info.milliseconds
 

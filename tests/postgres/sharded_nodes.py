@@ -70,7 +70,7 @@ cell Bank {
 def compiled(source=BANK, edition=None):
     loaded = load_text(source, "bank.cell")
     assert loaded.program is not None, loaded.diagnostics
-    program = replace(loaded.program, edition=edition, answers={}) if edition else loaded.program
+    program = replace(loaded.program, edition=edition, analyses={}) if edition else loaded.program
     return load_in_memory(generate(program, Manifest(), runtime="somart"))
 
 
@@ -91,7 +91,7 @@ class Node:
 async def node(urls, source=BANK, data=None, key_file=None, edition=None):
     spec, log = compiled(source, edition), []
     store = store_of(spec, DatabaseSettings(DatabaseUrl.of(urls), data, key_file, 1 << 24))
-    store.tell = log.append
+    store.notify = log.append
     with App(spec, store) as app:
         async with store.running(app.events):
             yield Node(app, log)

@@ -19,7 +19,7 @@ from somart import App, SomaError
 from somart.backends.postgres import maintenance
 from somart.backends.postgres.committer import Committer
 from somart.backends.postgres.connection import Connection, DatabaseError
-from somart.backends.postgres.index_layout import END, encode_place
+from somart.backends.postgres.index_layout import END, encode_index_key
 from somart.backends.postgres.reader import PostgresReader
 from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
@@ -106,9 +106,9 @@ scalars = st.one_of(
 def test_encoded_index_keys_keep_their_order(values):
     places = [index_key(value)[0] for value in values]
     left, right = ([(isinstance(p, str), p) for p in pair] for pair in (places[:2], places[2:]))
-    one, other = (b"".join(map(encode_place, pair)) for pair in (places[:2], places[2:]))
+    one, other = (b"".join(map(encode_index_key, pair)) for pair in (places[:2], places[2:]))
     assert (one < other, one == other) == (left < right, left == right)
-    assert one < encode_place(places[0]) + END
+    assert one < encode_index_key(places[0]) + END
 
 
 ROWS = """

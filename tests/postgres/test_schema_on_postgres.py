@@ -30,7 +30,7 @@ DECLARED = (
 
 
 def opened(text, url):
-    program = replace(load_text(text).program, edition="2027", answers={})
+    program = replace(load_text(text).program, edition="2027", analyses={})
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     return open_app(spec, None, database=url)
 

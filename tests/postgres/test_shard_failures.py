@@ -77,7 +77,7 @@ def transferred(before):
 def test_another_node_finishes_the_commit_of_one_that_dies_at_any_step(
     shard_urls, at, moments, monkeypatch
 ):
-    monkeypatch.setattr(limits, "SHARD_PATIENCE_SECONDS", 0)
+    monkeypatch.setattr(limits, "SHARD_DECISION_SECONDS", 0)
     monkeypatch.setattr(limits, "SHARD_RECOVERY_SECONDS", 1000)
 
     async def die_at(moment, ids):
@@ -112,7 +112,7 @@ def test_another_node_finishes_the_commit_of_one_that_dies_at_any_step(
 
 @at_moments
 def test_a_database_is_killed_at_a_step_of_the_commit(servers, at, moments, monkeypatch):
-    monkeypatch.setattr(limits, "SHARD_PATIENCE_SECONDS", 1)
+    monkeypatch.setattr(limits, "SHARD_DECISION_SECONDS", 1)
     urls = [server.create_database() for server in servers]
 
     async def transfer_with_kill(bank, ids, moment):
@@ -148,7 +148,7 @@ def test_a_database_is_killed_at_a_step_of_the_commit(servers, at, moments, monk
 
 @pytest.mark.parametrize("when", ["before", pytest.param("after", marks=pytest.mark.soak)])
 def test_resharding_dies_while_the_new_database_decides_to_join(shard_urls, at, when, monkeypatch):
-    monkeypatch.setattr(limits, "SHARD_PATIENCE_SECONDS", 1)
+    monkeypatch.setattr(limits, "SHARD_DECISION_SECONDS", 1)
     first, second, _ = shard_urls
 
     async def test():

@@ -68,7 +68,7 @@ def start(database_url, tmp_path):
     def run(*calls, source=SOURCE, spec=None):
         spec, lines = spec or compiled(source), []
         store = PostgresStore(spec, DatabaseUrl(database_url), key_file=tmp_path / "key")
-        store.tell = lines.append
+        store.notify = lines.append
 
         async def serve():
             with App(spec, store) as app:

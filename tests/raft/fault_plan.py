@@ -14,7 +14,7 @@ from somart.protocols.raft.service import ServiceConfig
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 CONFIG = ServiceConfig(
-    give_up_ms=1_500, resend_ms=200, log_entries=40, kept_entries=10, chunk_bytes=100
+    give_up_ms=1_500, resend_ms=200, log_entries=40, retained_entries=10, chunk_bytes=100
 )
 
 

@@ -131,10 +131,10 @@ class Ending:
     """Tells what came of a call."""
 
     number: int
-    tell: Callable[..., None]
+    notify: Callable[..., None]
 
     def __call__(self, outcome: str, result: Any = None) -> None:
-        self.tell(outcome, result)
+        self.notify(outcome, result)
 
 
 @dataclass

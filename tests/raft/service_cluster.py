@@ -182,7 +182,7 @@ class World:
     ) -> None:
         self.seed, self.rng, self.now = seed, Random(seed), 0
         self.raft = raft or RaftConfig(election_ms=300, heartbeat_ms=50)
-        self.config = config or ServiceConfig(log_entries=40, kept_entries=10, chunk_bytes=100)
+        self.config = config or ServiceConfig(log_entries=40, retained_entries=10, chunk_bytes=100)
         self.make_disk = make_disk
         self.queue: list[tuple[int, int, Callable[[], None]]] = []
         self.sequence = 0

@@ -14,7 +14,7 @@ from somart.protocols.raft.service import ServiceConfig
 
 NAMES = ("a", "b", "c")
 LONG_LOG = ServiceConfig()
-SHORT_LOG = ServiceConfig(log_entries=12, kept_entries=2, flush_ms=20)
+SHORT_LOG = ServiceConfig(log_entries=12, retained_entries=2, flush_ms=20)
 
 
 def elect(world: World) -> Node:

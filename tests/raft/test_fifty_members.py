@@ -37,7 +37,7 @@ def work(world: World, clients: Clients, calls: int) -> list[str]:
 
 @pytest.mark.slow
 def test_fifty_members() -> None:
-    config = ServiceConfig(log_entries=100, kept_entries=20)
+    config = ServiceConfig(log_entries=100, retained_entries=20)
     world = World(NAMES, 26, config, RaftConfig())
     clients = Clients(world)
     world.until(lambda: world.leader() is not None)

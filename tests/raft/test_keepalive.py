@@ -102,7 +102,7 @@ def test_a_log_of_large_entries_is_compacted_by_size() -> None:
 
 
 def test_small_writes_compact_earlier_large_entries_one_at_a_time() -> None:
-    config = ServiceConfig(log_entries=20, kept_entries=2, cut_bytes=1_000, flush_ms=10)
+    config = ServiceConfig(log_entries=20, retained_entries=2, cut_bytes=1_000, flush_ms=10)
     world = World(("a",), 1, config)
     world.until(lambda: world.leader() is not None)
     log, sizes = world.nodes["a"].service.raft.log, []

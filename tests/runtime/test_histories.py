@@ -195,8 +195,8 @@ def test_after_a_restart_past_transitions_set_the_typical_duration(
 
 def test_a_leader_change_is_reported_readably() -> None:
     with App(SPEC) as app:
-        app.news.tell("node 'n2' (3 nodes, leader: no)")
-        app.news.tell("node 'n2' (1 nodes, leader: yes)")
+        app.node_events.notify("node 'n2' (3 nodes, leader: no)")
+        app.node_events.notify("node 'n2' (1 nodes, leader: yes)")
         told = {one["what"] for one in state_of(app, {}, None)["changes"]}
     assert told == {"3 nodes are up; n2 does not lead", "1 node is up; n2 leads"}
 

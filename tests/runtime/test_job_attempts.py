@@ -176,8 +176,8 @@ def test_a_node_that_runs_no_jobs_does_not_delay_them(run):
     async def body(cluster):
         app = cluster.nodes["a"].app
         app.runs_jobs = False
-        for tell in app.operator_actions.on_change:
-            tell()
+        for notify in app.operator_actions.on_change:
+            notify()
         await trio.sleep(1)
         start, ids = trio.current_time(), await cluster.submit(20)
         await cluster.drained()

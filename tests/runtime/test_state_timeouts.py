@@ -134,7 +134,7 @@ def test_timeouts_support_async_blocks_and_several_machines(machine: Machine) ->
 
 
 def test_timeouts_fire_in_order_of_entry(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somart.base.limits.STAYS_AT_ONCE", 4)
+    monkeypatch.setattr("somart.base.limits.STATE_TIMEOUT_RETRIES", 4)
     spec = compiled("""
         cell Shop {
             memory { notes: Log<Int> [persistent] }

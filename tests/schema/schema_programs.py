@@ -16,7 +16,7 @@ from somart.schema.check import check_schema_blocking
 def compiled(text, edition="2027"):
     loaded = load_text(text)
     assert not loaded.diagnostics, loaded.diagnostics
-    program = replace(loaded.program, edition=edition, answers={})
+    program = replace(loaded.program, edition=edition, analyses={})
     assert not list(former_name_errors(program))
     return load_in_memory(generate(program, Manifest(), runtime="somart"))
 

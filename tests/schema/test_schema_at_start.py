@@ -62,13 +62,13 @@ BREAKING = [
 ]
 
 
-@pytest.mark.parametrize(("changes", "said", "way_out"), BREAKING)
-def test_a_program_that_would_lose_or_misread_rows_does_not_start(tmp_path, changes, said, way_out):
+@pytest.mark.parametrize(("changes", "said", "remedy"), BREAKING)
+def test_a_program_that_would_lose_or_misread_rows_does_not_start(tmp_path, changes, said, remedy):
     fill(tmp_path)
     with pytest.raises(SchemaMismatch) as refused, started(tmp_path, changed(SHOP, changes)):
         pass
     (line,) = [line for line in str(refused.value).splitlines() if said in line][:1]
-    assert way_out in line
+    assert remedy in line
     with started(tmp_path, SHOP) as app:
         assert app.warnings == []
 

@@ -73,7 +73,7 @@ class IndexedMember(SimulatedMember):
     def stop(self):
         super().stop()
         for mismatch in index_mismatches(self.engine.local):
-            self.machine.complain(mismatch, self.id)
+            self.machine.report_violation(mismatch, self.id)
         self.close_index_files()
 
     def close_index_files(self):

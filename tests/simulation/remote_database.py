@@ -155,7 +155,8 @@ class RemoteDatabase:
                 ranks[key] = 0, self.next_number()
             if isinstance(entry, TransitionEntry):
                 steps = [
-                    HistoryRecord(at, to, c.handler, c.by, n) for _, to, at, c, n in entry.news
+                    HistoryRecord(at, to, c.handler, c.by, n)
+                    for _, to, at, c, n in entry.transitions
                 ]
                 self.histories.setdefault((table.name, key), []).extend(steps)
         if (most := table.rules.keep_newest) is not None:

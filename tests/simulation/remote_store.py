@@ -187,7 +187,7 @@ class RemoteEntities:
     def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         pending = transaction.writes.get(self._table)
         own = None if pending is None else pending.data.get(move[0])
-        earlier = own.news if isinstance(own, TransitionEntry) else ()
+        earlier = own.transitions if isinstance(own, TransitionEntry) else ()
         return TransitionEntry(move[1], move[2], (*earlier, move))
 
     def forget(self, transaction: Overlay[TableHandle], entity: str) -> None:
@@ -329,7 +329,7 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
         finally:
             self._in_flight.pop(ticket).set()
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
         return False
 
     def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:

@@ -40,7 +40,7 @@ class Stage(Simulation):
                 self._nursery = nursery
                 self.clients.begin(self)
                 for machine in self.machines:
-                    machine.complain = self.fail
+                    machine.report_violation = self.fail
                     machine.start()
                 await script(self)
                 nursery.cancel_scope.cancel()

@@ -78,7 +78,7 @@ class Database:
     async def prepared(self):
         now = trio.current_time
         return await self._answer(
-            lambda: {t: now() > p.at + t.patience for t, p in self.gids.items()}
+            lambda: {t: now() > p.at + t.timeout for t, p in self.gids.items()}
         )
 
     async def verdict(self, transaction):

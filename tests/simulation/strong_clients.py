@@ -18,7 +18,7 @@ from somart.sim.history_file import CallHistory, HistoryCall, freeze
 from somart.sim.machine import Machine
 from somart.values import Value
 
-SHORT_LOG = ServiceConfig(log_entries=40, kept_entries=10, chunk_bytes=500)
+SHORT_LOG = ServiceConfig(log_entries=40, retained_entries=10, chunk_bytes=500)
 """Logs that are cut every now and then, so that who was away needs a snapshot, in many pieces."""
 OUTCOMES = {OK: histories.OK, ERROR: histories.FAIL, UNKNOWN: histories.UNKNOWN}
 

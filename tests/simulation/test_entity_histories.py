@@ -31,7 +31,7 @@ LAMPS = [f"lamp {number}" for number in range(8)]
 @pytest.fixture
 def run(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "BACKLOG_BYTES", 3_000)
-    service = ServiceConfig(log_entries=8, kept_entries=2, chunk_bytes=500)
+    service = ServiceConfig(log_entries=8, retained_entries=2, chunk_bytes=500)
     monkeypatch.setattr("scripted.SimulatedMember", partial(SimulatedMember, service=service))
 
     def run(consistency, seed, script):

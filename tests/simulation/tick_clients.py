@@ -50,7 +50,7 @@ class Pulse(StrongClients):
     """
 
     name = "pulse"
-    service = ServiceConfig(log_entries=40, kept_entries=10)
+    service = ServiceConfig(log_entries=40, retained_entries=10)
 
     def __init__(self) -> None:
         super().__init__()

@@ -190,7 +190,7 @@ class Causal(Bundled):
         ring = member.core.membership.ring.ids
         having = [life for life in self.lives.values() if life.replica.version(*place) is not None]
         inside = [life for life in having if life.id in ring and not self._just_back(life)]
-        aside = any(life.core.aside.has(*place) for life in self.lives.values())
+        aside = any(life.core.quarantine.has(*place) for life in self.lives.values())
         return not inside and (bool(having) or aside)
 
     def _just_back(self, life: SimulatedMember) -> bool:

@@ -142,7 +142,7 @@ def test_linked_peers_exchange_events(capsys: pytest.CaptureFixture[str]) -> Non
     assert "[bus] no handler for '_hidden'" in errors
     assert "[bus] error in 'broken': no luck" in errors
     assert "[bus] error in 'tick': tick() expected 1 argument, got 2" in errors
-    assert "[bus] error in 'tick': no list of arguments" in errors
+    assert "[bus] error in 'tick': arguments must be a list" in errors
 
 
 def _websocket_server(script: list[str], received: list[str]) -> Serve:

@@ -18,7 +18,7 @@ LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 def loaded(text, edition="2027"):
     result = load_text(text)
     assert result.program is not None, result.diagnostics
-    return replace(result.program, edition=edition, answers={})
+    return replace(result.program, edition=edition, analyses={})
 
 
 def rejections(text, edition="2027"):

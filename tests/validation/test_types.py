@@ -89,7 +89,7 @@ def test_valid_values_are_converted(declared, sent, wanted):
 def test_invalid_values_are_reported(declared, sent, place, message):
     with pytest.raises(TypeMismatch) as refused:
         type_of(declared, RECORDS).accept(sent)
-    assert refused.value.place == place
+    assert refused.value.location == place
     assert str(refused.value) == message
 
 

@@ -52,7 +52,7 @@ EVERY = Term("database", "all shards")
 ANY = Term("database", "any database")
 _KEYED = frozenset({"get", "has", "set", "delete"})
 
-Places = Iterator[tuple[Term, str]]
+Shards = Iterator[tuple[Term, str]]
 """The places that one operation uses, each with a reason unless it is obvious."""
 
 
@@ -116,9 +116,9 @@ def routings(program: Program) -> tuple[Routing, ...]:
     """Return the verdicts on a program's handlers and timers; none if it has no `shard`."""
     if not any(map(shards_of, program.all_cells)):
         return ()
-    found = program.answers.get(_Analysis)
+    found = program.analyses.get(_Analysis)
     if not isinstance(found, _Analysis):
-        found = program.answers[_Analysis] = _Analysis(program)
+        found = program.analyses[_Analysis] = _Analysis(program)
     return found.routings
 
 
@@ -138,21 +138,21 @@ class _Summary:
         """Add accesses, and return whether that changed anything."""
         before = dict(self.accesses)
         for access in accesses:
-            place = placed(access.place)
-            is_full = len(self.accesses) >= SHARD_PLACES and place.kind != "database"
-            if place.varies or (is_full and place not in self.accesses):
-                place = VARYING
-            known = self.accesses.get(place, access)
+            location = placed(access.place)
+            is_full = len(self.accesses) >= SHARD_PLACES and location.kind != "database"
+            if location.varies or (is_full and location not in self.accesses):
+                location = VARYING
+            known = self.accesses.get(location, access)
             pairs = zip(known.branches, access.branches, strict=False)
             shared = tuple(one for one, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
-            self.accesses[place] = known._replace(place=place, branches=shared)
+            self.accesses[location] = known._replace(place=location, branches=shared)
         return self.accesses != before
 
     def routing(self, body: Body) -> Routing:
         head = body.cell.name, body.name, (body.handler or body.root).span
-        for place, scope in ((EVERY, ALL), (VARYING, SEVERAL)):
-            if place in self.accesses:
-                return Routing(*head, scope, causes=(self.accesses[place],))
+        for location, scope in ((EVERY, ALL), (VARYING, SEVERAL)):
+            if location in self.accesses:
+                return Routing(*head, scope, causes=(self.accesses[location],))
         fixed = [access for access in self.accesses.values() if access.place is not ANY]
         for pair in combinations(fixed, 2):
             if not _exclude_each_other(*pair):
@@ -217,10 +217,10 @@ class _Analysis:
         for access in self.summaries[id(edge.callee.root)].accesses.values():
             inner = () if repeated else tuple(((site, at), arm) for at, arm in access.branches)
             branches = (*terms.branches[id(edge.node)], *inner)
-            place = access.place
-            if place.kind != "database":
-                place = substituted(place, leaf)
-            yield access._replace(place=place, branches=branches)
+            location = access.place
+            if location.kind != "database":
+                location = substituted(location, leaf)
+            yield access._replace(place=location, branches=branches)
 
     def _arguments(self, edge: CallEdge, terms: BodyTerms) -> dict[Hashable, Term]:
         """Return the terms of the callee's parameters that are known, by position."""
@@ -250,11 +250,11 @@ class _Analysis:
             one = self.effects.at(body, node)
             if one is None or one.effects & self.ignored:
                 continue
-            for place, why in (*self._places(one, terms), *self._enforced(one, terms)):
+            for location, why in (*self._places(one, terms), *self._enforced(one, terms)):
                 what = f"`{source_text(node)}`"
-                yield Access(place, what, why, node.span, terms.branches[id(node)])
+                yield Access(location, what, why, node.span, terms.branches[id(node)])
 
-    def _places(self, one: Operation, terms: BodyTerms) -> Places:
+    def _places(self, one: Operation, terms: BodyTerms) -> Shards:
         body, node = one.body, one.node
         if one.slot and isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
             yield from self._slot_operation(one.slot, terms, node)
@@ -268,7 +268,7 @@ class _Analysis:
         else:
             yield from self._builtin(body.cell, terms, one.effects, one.args)
 
-    def _enforced(self, one: Operation, terms: BodyTerms) -> Places:
+    def _enforced(self, one: Operation, terms: BodyTerms) -> Shards:
         """Yield what the enforced rules read when they check a write before its commit."""
         if not (one.effects & (Effect.WRITE_SLOT | Effect.WRITE_STATE) and one.args):
             return
@@ -278,8 +278,8 @@ class _Analysis:
             affected = {read.rows for read in reads if id(read.member) in written}
             key = terms.term(one.args[0]) if affected == {"key"} else VARYING
             for read in reads if affected else ():
-                if (place := self._rule_read(read, key)) is not None:
-                    yield place, f'to enforce rule "{name}"'
+                if (location := self._rule_read(read, key)) is not None:
+                    yield location, f'to enforce rule "{name}"'
 
     def _rule_read(self, read: Read, key: Term) -> Term | None:
         if isinstance(read.member, n.Slot):
@@ -303,7 +303,7 @@ class _Analysis:
         is_reference = REFERENCE in written and reference_conflict(cell, slot) is None
         return "reference" if is_reference else "first"
 
-    def _whole_slot(self, slot: FoundSlot, operation: str) -> Places:
+    def _whole_slot(self, slot: FoundSlot, operation: str) -> Shards:
         storage = self._storage(slot)
         if storage == "sharded":
             yield EVERY, ""
@@ -314,7 +314,7 @@ class _Analysis:
 
     def _slot_operation(
         self, found: FoundSlot, terms: BodyTerms, node: n.Field | n.Method
-    ) -> Places:
+    ) -> Shards:
         slot, storage, operation = found[1], self._storage(found), OPERATIONS[node.name]
         args = node.args if isinstance(node, n.Method) else ()
         written = {prop.name for prop in slot.properties}
@@ -341,16 +341,16 @@ class _Analysis:
             if operation.name != "delete" and "capacity" in written:
                 yield EVERY, "to check `capacity`"
 
-    def _counted_by_invariant(self, body: Body, slot: FoundSlot, node: n.Node) -> Places:
+    def _counted_by_invariant(self, body: Body, slot: FoundSlot, node: n.Node) -> Shards:
         for edge in self.graph.edges_at(body, node):
             variables = self.resolution.scopes(edge.callee).all_variables
             if any(var.name == "_slot_len" and var.reads for var in variables):
-                for place, _ in self._whole_slot(slot, "len"):
-                    yield place, "for `_slot_len` in an invariant"
+                for location, _ in self._whole_slot(slot, "len"):
+                    yield location, "for `_slot_len` in an invariant"
 
     def _builtin(
         self, cell: n.Cell, terms: BodyTerms, effects: Effect, args: tuple[n.Expr, ...]
-    ) -> Places:
+    ) -> Shards:
         owner = self.resolution.machine_cell(cell)
         if effects & Effect.STATE and args and owner is not None and is_shared(self.program, owner):
             yield terms.term(args[0]) if shards_of(owner) else FIRST, ""
@@ -366,7 +366,7 @@ class _Analysis:
 
     # --- Jobs and timers --------------------------------------------------------------------------
 
-    def _job(self, cell: n.Cell, terms: BodyTerms, node: n.Later) -> Places:
+    def _job(self, cell: n.Cell, terms: BodyTerms, node: n.Later) -> Shards:
         if isinstance(node, n.Cancel):
             for job in self.jobs:
                 if is_shared(self.program, job.caller.cell):
@@ -387,7 +387,7 @@ class _Analysis:
     def _has_key(terms: BodyTerms, node: n.Later) -> bool:
         return bool(node.args) and terms.has_type(node.args[0], "Int", "String")
 
-    def _job_status(self) -> Places:
+    def _job_status(self) -> Shards:
         for job in self.jobs:
             if is_unique(job.node) and is_shared(self.program, job.caller.cell):
                 yield FIRST, "for the status of unique jobs"
@@ -398,15 +398,15 @@ class _Analysis:
         """Yield what the runtime writes in the transaction that runs a timer or a job."""
         if body.kind != "handler" and is_shared(self.program, body.cell):
             is_keyed = body.params and shards_of(body.cell)
-            place = Term("param", body.params[0], (), 0) if is_keyed else FIRST
-            yield Access(place, "the timer", "for its own state", body.root.span)
+            location = Term("param", body.params[0], (), 0) if is_keyed else FIRST
+            yield Access(location, "the timer", "for its own state", body.root.span)
         for at, job in enumerate(self.jobs):
             if any(one and one.root is body.root for one in (job.callee, job.done, job.failed)):
-                for place, why in self._job_row(job, body):
+                for location, why in self._job_row(job, body):
                     what = f"running as the job `{source_text(job.node)}`"
-                    yield Access(place, what, why, job.node.span, (("job", at),))
+                    yield Access(location, what, why, job.node.span, (("job", at),))
 
-    def _job_row(self, job: JobCall, body: Body) -> Places:
+    def _job_row(self, job: JobCall, body: Body) -> Shards:
         cell = job.caller.cell
         if not is_shared(self.program, cell):
             return

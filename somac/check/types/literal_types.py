@@ -51,9 +51,9 @@ class LiteralTypes(Declarations):
 
 def type_mismatches(wanted: n.TypeRef, value: n.Node, program: Program) -> Iterator[Misfit]:
     """Yield the parts of `value` that definitely do not match the type `wanted`."""
-    types = program.answers.get(LiteralTypes)
+    types = program.analyses.get(LiteralTypes)
     if not isinstance(types, LiteralTypes):
-        types = program.answers[LiteralTypes] = LiteralTypes(program)
+        types = program.analyses[LiteralTypes] = LiteralTypes(program)
     return types.misfits(value, types.type(wanted))
 
 

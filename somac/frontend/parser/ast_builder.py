@@ -685,8 +685,8 @@ class AstBuilder:
     def visit_require(self, tree: ParseTree) -> n.Require:
         constraint, otherwise = tree.kids
         if otherwise.name == "refusal":
-            refusal = self.build(otherwise)
-            return n.Require(self.build(constraint), "", refusal, span=self.span(tree))
+            rejection = self.build(otherwise)
+            return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
         is_text = otherwise.name == "string"
         text = self.plain_string(otherwise) if is_text else word(otherwise)
         return n.Require(self.build(constraint), text, span=self.span(tree))

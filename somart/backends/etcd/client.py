@@ -200,12 +200,12 @@ class EtcdClient:
     # --- streams ---------------------------------------------------------------------------------
 
     async def watch(
-        self, first: str, last: str, revision: int, heard: Callable[[], None] = lambda: None
+        self, first: str, last: str, revision: int, received: Callable[[], None] = lambda: None
     ) -> AsyncGenerator[Json, None]:
         """Yield the results of a watch on the keys from `first` to `last` (base64), from
         `revision`.
 
-        Ends or raises EtcdError when the stream breaks. `heard` is called whenever data arrives.
+        Ends or raises EtcdError when the stream breaks. `received` is called whenever data arrives.
         Long results arrive in fragments, all but the last with `fragment` set, and the events of
         one revision may be spread over several.
         """
@@ -229,7 +229,9 @@ class EtcdClient:
             self.fail_over_from(endpoint)
             raise EtcdError(f"{endpoint}: {error}", sent=False) from error
         try:
-            async with aclosing(connection.stream("/v3/watch", body, self._token, heard)) as lines:
+            async with aclosing(
+                connection.stream("/v3/watch", body, self._token, received)
+            ) as lines:
                 async for line in lines:
                     yield _check_response(endpoint, 200, line)["result"]
         except TransportError as error:

@@ -13,7 +13,7 @@ from .settings import Endpoint
 
 CONNECT_SECONDS = 1.0
 """The timeout for TCP and TLS together. Members are nearby, and there are others to try."""
-MAX_ANSWER = 64 * 1024 * 1024
+MAX_RESPONSE_BYTES = 64 * 1024 * 1024
 """The maximum size of a response or stream message. Pages and fragments stay far below it."""
 _CHUNK = 256 * 1024
 
@@ -81,30 +81,30 @@ class EtcdConnection:
     # --- exchanges -------------------------------------------------------------------------------
 
     async def post(
-        self, path: str, body: bytes, token: str, heard: Callable[[], None]
+        self, path: str, body: bytes, token: str, received: Callable[[], None]
     ) -> tuple[int, bytes]:
         """Send a request, and return the response's status and body. Raises TransportError.
 
-        `heard` is called for each chunk, so that a long response does not count as silence.
+        `received` is called for each chunk, so that a long response does not count as silence.
         """
         await self._send(path, body, token)
         while not self._complete:
             await self._receive()
-            heard()
+            received()
         response = bytes(self._body)
         assert self._parser is not None
         status = self._parser.get_status_code()
         return status, response
 
     async def stream(
-        self, path: str, body: bytes, token: str, heard: Callable[[], None]
+        self, path: str, body: bytes, token: str, received: Callable[[], None]
     ) -> AsyncGenerator[bytes, None]:
         """Send a request, and yield the lines of its streamed response. See `post`."""
         await self._send(path, body, token)
         while True:
             searched = len(self._body)  # the buffered data has no newline
             await self._receive()
-            heard()
+            received()
             end = self._body.rfind(b"\n", searched)
             if end >= 0:
                 lines, self._body = self._body[:end], self._body[end + 1 :]
@@ -145,7 +145,7 @@ class EtcdConnection:
         ) as error:
             self.alive = False
             raise TransportError(f"{self._host}: connection lost", sent=True) from error
-        if not data or len(self._body) > MAX_ANSWER:
+        if not data or len(self._body) > MAX_RESPONSE_BYTES:
             self.alive = False
             reason = "response too long" if data else "connection closed"
             raise TransportError(f"{self._host}: {reason}", sent=True)

@@ -268,16 +268,16 @@ class EtcdSequencer:
             left = max(0.01, readers[0][1] - trio.current_time())
             before = self.revision  # the watch may overtake the response
             try:
-                answer = await self._client.ask("kv/range", message, left)
+                response = await self._client.ask("kv/range", message, left)
             except EtcdError as error:
                 self._fail_readers(readers, str(error))
                 continue
             except trio.Cancelled:  # `run` fails these reads
                 self._readers[:0] = readers
                 raise
-            if int(answer["header"]["revision"]) < before:
+            if int(response["header"]["revision"]) < before:
                 self._reset_mirror()
-            pairs = answer.get("kvs", [])
+            pairs = response.get("kvs", [])
             revision = int(pairs[0]["mod_revision"]) if pairs else 0
             if revision <= self.revision and self.loaded.is_set():
                 for ready, _ in readers:

@@ -69,8 +69,8 @@ class VersionsOnDisk:
         self._ending = 0
         """The number of expiring versions written since the last sweep."""
         self._moments: WeakSet[_DiskVersionSnapshot] = WeakSet()
-        for place, entry in self._range(_NUMBERS, limits.ROWS_PER_PAGE):
-            segment = int(place, 16)
+        for location, entry in self._range(_NUMBERS, limits.ROWS_PER_PAGE):
+            segment = int(location, 16)
             numbers = [int(number, 16) for number in entry.value.split()]
             self.digests[segment], self.present[segment], self._sizes[segment] = numbers
 

@@ -434,13 +434,16 @@ class ReplicatedStore:
         assert version is not None
         row = None if table.rules.encrypted else changes.get((table.name, key))
         if entry.__class__ is TransitionEntry and table.beside is not None:
-            past, entry.news = table.beside.tell(entry.news), ()  # stored locally as the same lines
+            past, entry.transitions = (
+                table.beside.encode_transitions(entry.transitions),
+                (),
+            )  # stored locally as the same lines
             wire, after = to_wire(version), version_ordinal(versions.get(key))
             return Write(
                 table.name, key, wire, "string", entry.value, entry.written, 0, past, after
             )
         if entry is None and table.beside is not None:
-            past = table.beside.tell([table.beside.ending(key)])
+            past = table.beside.encode_transitions([table.beside.ending(key)])
             return write_from(table.name, key, version, None, past=past)
         if row is None:
             return write_from(table.name, key, version, entry)

@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeVar
 
 from ...base import limits
 from ...model.query import QueryCondition
-from ...storage.index_keys import Place, column_index_key, comparable, may_match
+from ...storage.index_keys import IndexKey, column_index_key, comparable, may_match
 from ...values import Value
 from ..tables.index_sql import Position as Position
 from ..tables.table import Table
@@ -46,8 +46,8 @@ class ShardQuery(NamedTuple):
 
     def position(self, key: str, row: Value) -> tuple[Position, int]:
         """Return a row's position, and the type flags of its sort field."""
-        place, sort = column_index_key(self.order, key, row, "") if self.order else (0, 0)
-        return (place, key), sort
+        location, sort = column_index_key(self.order, key, row, "") if self.order else (0, 0)
+        return (location, key), sort
 
     def precedes(self, one: Position, other: Position) -> bool:
         """Return whether position `one` comes strictly before `other`."""
@@ -68,7 +68,7 @@ class ShardQuery(NamedTuple):
         return self.descending and not self.order
 
 
-def _rank(place: Place) -> tuple[bool, Place]:
+def _rank(place: IndexKey) -> tuple[bool, IndexKey]:
     """Return a sort key that orders index keys as SQLite does: numbers before strings."""
     return isinstance(place, str), place
 

@@ -135,7 +135,7 @@ class VersionStore:
         if not self._is_large(kept):
             self._movable[table] = rows
             return
-        self._local.tell(f"cluster: building the version index of '{table.name}' on disk")
+        self._local.notify(f"cluster: building the version index of '{table.name}' on disk")
         try:
             self.tables[table] = self._copy_all(kept, rows)
         except SomaError:

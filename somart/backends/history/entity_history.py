@@ -66,7 +66,9 @@ class EntityHistory:
             self._backlog.ready()  # report any corruption to this call
         pending = transaction.writes.get(states)
         if pending is not None and isinstance(own := pending.data.get(instance), TransitionEntry):
-            return TransitionEntry(state, now, (*own.news[:1], *own.news[1:][-self._keep :], move))
+            return TransitionEntry(
+                state, now, (*own.transitions[:1], *own.transitions[1:][-self._keep :], move)
+            )
         if pending is not None and instance in pending.data and pending.data[instance] is None:
             return TransitionEntry(state, now, (self._backlog.ending(instance), move))
         return TransitionEntry(state, now, (move,))

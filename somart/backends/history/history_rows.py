@@ -63,9 +63,9 @@ class HistoryRows:
             row = transaction.get(self.table, instance)
             past = f"{'' if row is None else row.value}{now}\t{state}\t"
             past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
-            kept = join_lines(past.split("\n")[-self.keep - 1 : -1])
+            retained = join_lines(past.split("\n")[-self.keep - 1 : -1])
             end = (now // _DAY_MS + 1) * _DAY_MS + self.life  # shared by all rows of one day
-            transaction.write(self.table, instance, TableEntry(kept, now, end))
+            transaction.write(self.table, instance, TableEntry(retained, now, end))
         return TableEntry(state, now)
 
     def delete(self, transaction: Overlay[TableHandle], instance: str) -> None:

@@ -123,7 +123,7 @@ class StateCounts:
             stay = new.written - since
             durations = self._durations.get(state)
             if durations is None:
-                durations = self._durations[state] = deque(maxlen=limits.STAYS_KNOWN)
+                durations = self._durations[state] = deque(maxlen=limits.STATE_DURATION_SAMPLES)
             durations.append(stay if stay <= _SHORT_MS else (stay, key, new.written))
 
     def sample(self) -> set[Key]:
@@ -133,7 +133,7 @@ class StateCounts:
     def learn(self, state: str, stays: Iterable[int]) -> None:
         """Seed a state's typical durations, unless enough have been observed since the start."""
         if self.usual(state) is None:
-            self._durations[state] = deque(stays, maxlen=limits.STAYS_KNOWN)
+            self._durations[state] = deque(stays, maxlen=limits.STATE_DURATION_SAMPLES)
 
     def usual(self, state: str) -> TypicalDuration | None:
         """Return the typical time in a state, or None while too few entities have left it."""
@@ -149,7 +149,7 @@ class StateCounts:
         ]
         if len(found) < len(durations):  # they may have displaced all the others
             self.learnt = False
-        self._durations[state] = deque(found, maxlen=limits.STAYS_KNOWN)
+        self._durations[state] = deque(found, maxlen=limits.STATE_DURATION_SAMPLES)
         return found
 
     def oldest(self, state: str) -> tuple[Key, int] | None:
@@ -179,7 +179,7 @@ class StateCounts:
 def typical_duration(durations: Iterable[int]) -> TypicalDuration | None:
     """Return the typical one of the times spent in a state, or None if there are too few."""
     stays = _without_outliers(sorted(durations))
-    if len(stays) < limits.STAYS_LEAST:
+    if len(stays) < limits.STATE_DURATION_SAMPLES_MIN:
         return None
     return TypicalDuration(stays[len(stays) // 2], _overdue_threshold(stays))
 
@@ -195,9 +195,11 @@ def _without_outliers(stays: list[int]) -> list[int]:
     They would otherwise hide entities that are still overdue. If there are more than a few, they
     count as typical.
     """
-    for few in range(limits.STAYS_LEAST - 1, 0, -1):
+    for few in range(limits.STATE_DURATION_SAMPLES_MIN - 1, 0, -1):
         others = stays[:-few]
-        if len(others) >= limits.STAYS_LEAST and stays[-few] > _overdue_threshold(others):
+        if len(others) >= limits.STATE_DURATION_SAMPLES_MIN and stays[-few] > _overdue_threshold(
+            others
+        ):
             return others
     return stays
 

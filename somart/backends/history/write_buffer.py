@@ -114,7 +114,7 @@ class HistoryBuffer:
     """A `table.HistorySink` that retains `keep` lines per entity, each for `life` ms."""
 
     def __init__(
-        self, states: str, cell: str, keep: int, life: int, clock: Callable[[], int]
+        self, states: str, cell: str, keep: int, retention_ms: int, clock: Callable[[], int]
     ) -> None:
         self.pages = Table(states + PAGES, _DURABLE, log=True)
         self.shelves = Table(states + SHELVES, _DURABLE)
@@ -122,7 +122,7 @@ class HistoryBuffer:
         """The largest mark seen."""
         self.unread = False
         """Whether `ready` still has to load the pages."""
-        self._cell, self._keep, self._retention_ms, self._clock = cell, keep, life, clock
+        self._cell, self._keep, self._retention_ms, self._clock = cell, keep, retention_ms, clock
         self._database: BackingDatabase | None = None
         self._buckets: HistoryStore | None = None
         self._reset()
@@ -237,15 +237,15 @@ class HistoryBuffer:
         """See `HistorySink.ending`."""
         return entity, "", self._clock(), CallContext("", ""), ""
 
-    def tell(self, transitions: Sequence[Move]) -> str:
-        """See `HistorySink.tell`."""
+    def encode_transitions(self, transitions: Sequence[Move]) -> str:
+        """See `HistorySink.encode_transitions`."""
         lines, self.mark = encode_transitions(transitions, self._cell, self.mark)
         return lines
 
     def add(self, news: Sequence[Move] | str, ticket: int) -> None:
         """See `HistorySink.add`."""
         if self._database is None:
-            self._keep_in_memory(news if isinstance(news, str) else self.tell(news))
+            self._keep_in_memory(news if isinstance(news, str) else self.encode_transitions(news))
         elif isinstance(news, str):
             self._own.append((ticket, news))
         else:
@@ -256,7 +256,7 @@ class HistoryBuffer:
         waiting, self._transitions = self._transitions, []
         if waiting and waiting[-1][0] <= ticket:
             waiting = [(ticket, [move for _, transitions in waiting for move in transitions])]
-        self._own += [(own, self.tell(transitions)) for own, transitions in waiting]
+        self._own += [(own, self.encode_transitions(transitions)) for own, transitions in waiting]
 
     def hear(self, lines: str) -> None:
         """See `HistorySink.hear`."""

@@ -21,7 +21,7 @@ from ..placement import ANSWERS, STRONG
 from ..sqlite.encryption import SEALED
 from .catalog import DECISIONS, PLACEMENT
 from .connection import Blocking
-from .conversion import COUNTER, NEAR_ANSWERS, RecordCipher, StoredRow, due_row
+from .conversion import COUNTER, LOCAL_RESPONSES, RecordCipher, StoredRow, due_row
 from .meta import read_meta
 from .schema import FORMAT
 
@@ -82,7 +82,7 @@ class DatabaseSnapshot:
     def _targets(self, name: str, rows: Source) -> Iterator[tuple[str, Source]]:
         """Yield the tables of an embedded node that a table's rows belong in."""
         if name == ANSWERS and STRONG not in self._consistency.values():
-            yield NEAR_ANSWERS, rows
+            yield LOCAL_RESPONSES, rows
         elif name.endswith(HISTORY):  # an eventual cluster replicates only buckets
             yield name.removesuffix(HISTORY) + SHELVES, lambda: self._buckets(rows())
         elif name.endswith(TICKS):  # whether consensus will run the timers is unknown

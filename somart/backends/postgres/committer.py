@@ -121,9 +121,9 @@ class Committer:
     def _advance(self) -> None:
         """Tell the held members that have reached the front."""
         for member in at_front(self._sending, self._queue) if self._has_held else ():
-            tell, member.on_front = member.on_front, None
-            assert tell is not None
-            tell()
+            notify, member.on_front = member.on_front, None
+            assert notify is not None
+            notify()
 
     def _take(self) -> list[Member]:
         """Remove the next batch from the queue."""

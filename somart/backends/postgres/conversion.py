@@ -18,7 +18,7 @@ from ..placement import ANSWERS
 from ..sqlite.encryption import Cipher, check_key, load_key
 
 COUNTER = ".#next_id"
-NEAR_ANSWERS = f"{ANSWERS}.near"
+LOCAL_RESPONSES = f"{ANSWERS}.near"
 """The saved responses of an embedded node that are not strong. PostgreSQL has only `ANSWERS`."""
 SERVED = "served "
 """The prefix of a schedule's key in `#ticks`."""

@@ -79,7 +79,7 @@ class Database:
         connection: Blocking,
         spec: ProgramSpec,
         key_file: Path | None,
-        tell: Callable[[str], None],
+        notify: Callable[[str], None],
     ) -> None:
         """Like `open`, and load the key of encrypted tables and publish the program."""
         self.open(connection)
@@ -89,7 +89,7 @@ class Database:
             cipher = load_cipher(connection, key_file, encrypted)
             for table in self._stored().values():
                 table.cipher = cipher
-        publish_program(connection, spec, self._stored(), tell)
+        publish_program(connection, spec, self._stored(), notify)
 
     def _stored(self) -> dict[str, PostgresTable]:
         return {name: table for name, table in self.tables.items() if table.ids is None}
@@ -100,12 +100,12 @@ class Database:
             ((applied,),) = connection.execute("select soma.fence(%s, %s)", (committer, number))
         return bool(applied)
 
-    def start(self, nursery: trio.Nursery, events: EventHub, tell: Callable[[str], None]) -> None:
+    def start(self, nursery: trio.Nursery, events: EventHub, notify: Callable[[str], None]) -> None:
         """Start the tasks that read, commit and follow the other nodes."""
         self.snapshots.nursery = nursery
         self.fetcher.start(nursery)
         nursery.start_soon(self.committer.run)
-        nursery.start_soon(self.feed.run, events, tell, self.name == FIRST)
+        nursery.start_soon(self.feed.run, events, notify, self.name == FIRST)
         nursery.start_soon(self._refresh)
 
     async def reload(self) -> None:

@@ -29,7 +29,7 @@ from ...txn.transaction import fetched
 from ..history.history_rows import HistoryRows, durations_by_state
 from ..history.state_counts import SAMPLE, typical_duration
 from .connection import BEGIN_SNAPSHOT, COMMIT, Pool, Rows, Statement
-from .index_layout import END, VALUE, WRITTEN, encode_place
+from .index_layout import END, VALUE, WRITTEN, encode_index_key
 from .table import PostgresTable
 
 _FRESH_SECONDS = 1.0
@@ -177,13 +177,13 @@ def _entities(
 ) -> str:
     """Return the SQL for the first entities in a state, by the time at which they entered."""
     layout = table.layout
-    place = f"places[{layout.indexes.index((VALUE, WRITTEN)) + 1}]"
-    low = layout.prefix + encode_place(index_key(state)[0])
-    high = low + (encode_place(before) if before else END)
+    sort_key = f"places[{layout.indexes.index((VALUE, WRITTEN)) + 1}]"
+    low = layout.prefix + encode_index_key(index_key(state)[0])
+    high = low + (encode_index_key(before) if before else END)
     order = " desc" if newest else ""
     return (
-        f"(select key, written from soma.rows where {place} >= '\\x{low.hex()}' and "
-        f"{place} < '\\x{high.hex()}' order by {place}{order}, key{order} limit {limit}) e"
+        f"(select key, written from soma.rows where {sort_key} >= '\\x{low.hex()}' and "
+        f"{sort_key} < '\\x{high.hex()}' order by {sort_key}{order}, key{order} limit {limit}) e"
     )
 
 

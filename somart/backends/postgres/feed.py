@@ -96,7 +96,7 @@ class Feed:
     def _wake(self) -> None:
         self._woken.set()
 
-    async def run(self, hub: EventHub, tell: Callable[[str], None], is_first: bool) -> None:
+    async def run(self, hub: EventHub, notify: Callable[[str], None], is_first: bool) -> None:
         """Poll until cancelled. Progress streams are in the database that `is_first`."""
         self._committer.on_events = lambda: self._wake() if hub.has_subscribers else None
         if is_first:
@@ -108,7 +108,7 @@ class Feed:
                     await trio.sleep(limits.POSTGRES_URGENT_POLL_SECONDS)
                     await self._woken.wait()
                 self._woken = trio.Event()
-                await self._try_poll(hub, tell)
+                await self._try_poll(hub, notify)
                 self._events.is_down = bool(self.problem)
                 self._order.deliver(hub)
         finally:
@@ -122,21 +122,21 @@ class Feed:
         is_urgent = hub.urgent and is_first
         return limits.POSTGRES_URGENT_POLL_SECONDS if is_urgent else limits.POSTGRES_POLL_SECONDS
 
-    async def _try_poll(self, hub: EventHub, tell: Callable[[str], None]) -> None:
+    async def _try_poll(self, hub: EventHub, notify: Callable[[str], None]) -> None:
         """Poll, and log when the database fails, turns out to be another one, or is back."""
         try:
-            await self._poll(hub, tell)
+            await self._poll(hub, notify)
         except SomaError as error:
             is_replaced = isinstance(error, DatabaseError) and error.state == REPLACED
             if not self.problem or (is_replaced and error.message != self.problem):
-                tell(f"{'error' if is_replaced else 'warning'}: {error.message}")
+                notify(f"{'error' if is_replaced else 'warning'}: {error.message}")
             self.problem = error.message
         else:
             if self.problem:
-                tell(f"the database {self._pool.url} is available again")
+                notify(f"the database {self._pool.url} is available again")
             self.problem = ""
 
-    async def _poll(self, hub: EventHub, tell: Callable[[str], None]) -> None:
+    async def _poll(self, hub: EventHub, notify: Callable[[str], None]) -> None:
         """Read the new rows. The position advances last, so that a failure loses none."""
         order, events = self._order, self._events
         if events.waiting:
@@ -147,7 +147,7 @@ class Feed:
         now, position, server, *_ = rows[0]
         self._clock.observe(sent, now)
         if has_restarted := self._server not in (None, server):
-            await self._on_restart(tell)
+            await self._on_restart(notify)
         is_late = time.monotonic() - self._polled > limits.POSTGRES_FEED_SECONDS / 2
         is_incomplete = has_restarted or is_late or len(rows) == limits.POSTGRES_FEED_ROWS
         order.is_wanted |= hub.has_subscribers
@@ -167,13 +167,13 @@ class Feed:
                 for key in keys if name in self._tables else ():
                     self._tables[name].notify(key)
 
-    async def _on_restart(self, tell: Callable[[str], None]) -> None:
+    async def _on_restart(self, notify: Callable[[str], None]) -> None:
         """Allow for a restarted, promoted or recovered server, which may lack recent commits."""
         for table in self._tables.values():
             if table.ids is not None:
                 table.ids.discard()
         if await self._pool.execute(_APPLIED, self._committer.id, self._committer.applied):
-            tell(
+            notify(
                 f"error: the database {self._pool.url} has lost acknowledged commits: it was "
                 "restored to an earlier time, or a lagging standby was promoted"
             )

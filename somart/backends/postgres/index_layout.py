@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from struct import Struct
 
 from ...model.query import Columns, field_columns
-from ...storage.index_keys import SORTS, Place, column_index_key, index_key
+from ...storage.index_keys import SORTS, IndexKey, column_index_key, index_key
 from ...storage.rows import Key, TableEntry, is_reserved_key
 
 VALUE, WRITTEN = "#value", "#written"
@@ -32,7 +32,7 @@ _DOUBLE, _NUMBER = Struct(">d"), Struct(">BQH")
 _SIGN, _ALL_BITS = 1 << 63, (1 << 64) - 1
 
 
-def encode_place(place: Place) -> bytes:
+def encode_index_key(place: IndexKey) -> bytes:
     """Encode a place so that numbers sort by value, before all strings, and none is a prefix."""
     if isinstance(place, str):
         return b"\x02" + place.encode().replace(b"\0", b"\0\xff") + b"\0\0"
@@ -73,22 +73,26 @@ class IndexLayout:
         """Return a row's shape and index keys. States are not in the keys: they are joined."""
         if not self.indexes or is_reserved_key(key):
             return None, []
-        places, flags = {}, bytearray(self.prefix)
+        sort_keys, flags = {}, bytearray(self.prefix)
         for column in self.columns:
             if column in (VALUE, WRITTEN):
-                place, sort = index_key(entry.value if column == VALUE else entry.written)
+                sort_key, sort = index_key(entry.value if column == VALUE else entry.written)
             else:
-                place, sort = column_index_key(column, key, entry.value, "")
-            places[column] = encode_place(place)
+                sort_key, sort = column_index_key(column, key, entry.value, "")
+            sort_keys[column] = encode_index_key(sort_key)
             flags.append(sort)
         prefix = self.prefix
-        keys = [prefix + b"".join([places[c] for c in one]) for one in self._keyed]
+        keys = [prefix + b"".join([sort_keys[c] for c in one]) for one in self._keyed]
         room = _ENTRY_BYTES - len(str(key).encode("utf-8", "surrogatepass"))
         if max(map(len, keys)) > room:  # this shape makes queries scan, so none misses the row
             return prefix + bytes([sum(SORTS)] * len(self.columns)), [one[:room] for one in keys]
         return bytes(flags), keys
 
 
-def array_literal(places: Sequence[bytes]) -> str | None:
+def array_literal(sort_keys: Sequence[bytes]) -> str | None:
     """Return index keys as the string form of a `bytea[]`, since arrays cannot be ragged."""
-    return "{" + ",".join([f"\\\\x{place.hex()}" for place in places]) + "}" if places else None
+    return (
+        "{" + ",".join([f"\\\\x{sort_key.hex()}" for sort_key in sort_keys]) + "}"
+        if sort_keys
+        else None
+    )

@@ -111,7 +111,7 @@ class Maintenance:
         page = await self._pool.execute(_UNINDEXED, table.id, layout.number)
         if not page:
             return False
-        keys, versions, shapes, places = [], [], [], []
+        keys, versions, shapes, sort_keys = [], [], [], []
         for _, stored, *row in page:
             if stored is not None:
                 key = table.decode_key(stored)
@@ -119,7 +119,7 @@ class Maintenance:
                 keys.append(stored)
                 versions.append(row[0])
                 shapes.append(shape)
-                places.append(array_literal(index_keys))
+                sort_keys.append(array_literal(index_keys))
         built_to = keys[-1] if len(keys) == _PAGE else None
         position = table.id, layout.number, page[0][0], built_to
-        return bool(await self._locked(table, _INDEX, *position, keys, versions, shapes, places))
+        return bool(await self._locked(table, _INDEX, *position, keys, versions, shapes, sort_keys))

@@ -105,10 +105,10 @@ class NodeState:
         if ticket != DURABLE:
             await self.local.wait_durable(ticket)
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
         """See `Store.when_decided`."""
         outcome = self._outcomes.get(ticket)
         if outcome is None or outcome.done:
             return False
-        outcome.when_done(tell)
+        outcome.when_done(notify)
         return True

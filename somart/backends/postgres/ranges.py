@@ -16,7 +16,7 @@ from ...model.query import EQUAL, Columns, field_columns, is_state
 from ...storage.index_keys import index_key
 from ...storage.interface import KeyRange, Query
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
-from .index_layout import END, GENERATION, VALUE, encode_place
+from .index_layout import END, GENERATION, VALUE, encode_index_key
 from .schema import VISIBLE
 from .table import PostgresTable, Write
 
@@ -221,19 +221,19 @@ class IndexRead(RangeRead):
         query = self._query
         states = None if machine is None else machine.layout.position((VALUE,))
         if machine and states is not None and not has_fields and self._states[0] != query.initial:
-            first = machine.layout.prefix + encode_place(index_key(self._states[0])[0])
+            first = machine.layout.prefix + encode_index_key(index_key(self._states[0])[0])
             return (
                 f"select {_ROW} from soma.rows m, lateral (select * from soma.rows r where "
                 f"r.table_id = {table.id} and r.key = m.key{alive} limit 1) r "
                 f"where m.places[{states + 1}] = {_literal(first)} order by m.key"
             )
-        place = f"places[{self._position + 1}]"
+        sort_key = f"places[{self._position + 1}]"
         if self._low == self._high:
-            where, order = f"{place} = {_literal(self._low)}", "key"
+            where, order = f"{sort_key} = {_literal(self._low)}", "key"
         else:
-            where = f"{place} between {_literal(self._low)} and {_literal(self._high)}"
+            where = f"{sort_key} between {_literal(self._low)} and {_literal(self._high)}"
             # The expression keeps the planner from trying to read in key order.
-            order = f"{place}{' desc' * query.descending}, key" if query.order else "key || ''"
+            order = f"{sort_key}{' desc' * query.descending}, key" if query.order else "key || ''"
         if machine is not None:
             state = _literal(str(self._states[0]).encode("utf-8", "surrogatepass"))
             where += (
@@ -258,13 +258,13 @@ class IndexRead(RangeRead):
             return True
         if write.table is not self.tables[0]:
             return write.entry is None or write.entry.value in self._states
-        places = write.index_row(self._layout)[1]
-        if not places or not self._low <= (place := places[self._position]) <= self._high:
+        sort_keys = write.index_row(self._layout)[1]
+        if not sort_keys or not self._low <= (sort_key := sort_keys[self._position]) <= self._high:
             return False
         if self.is_exhausted or not self.rows:
             return self.is_exhausted
-        if self._last and place != self._last:
-            return (place > self._last) == self._query.descending
+        if self._last and sort_key != self._last:
+            return (sort_key > self._last) == self._query.descending
         return bool(write.key < self.rows[-1][0])
 
     def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
@@ -274,17 +274,17 @@ class IndexRead(RangeRead):
             return _CutRead(self, by_key, lambda other, _entry: bool(other <= key))
 
         def place_of(key: Key, entry: Any) -> bytes:
-            places = self._layout.index_row(key, entry)[1]
-            return places[self._position] if places else b""
+            sort_keys = self._layout.index_row(key, entry)[1]
+            return sort_keys[self._position] if sort_keys else b""
 
         def is_within(other: Key, entry: TableEntry) -> bool:
-            place = place_of(other, entry)
-            return bool(other <= key) if place == last else (place > last) == descending
+            sort_key = place_of(other, entry)
+            return bool(other <= key) if sort_key == last else (sort_key > last) == descending
 
-        last, place = place_of(key, entry), f"places[{self._position + 1}]"
+        last, sort_key = place_of(key, entry), f"places[{self._position + 1}]"
         condition = (
-            f"(select {place} {'>' if descending else '<'} {_literal(last)} or "
-            f"({place} = {_literal(last)} and {by_key}) from soma.rows "
+            f"(select {sort_key} {'>' if descending else '<'} {_literal(last)} or "
+            f"({sort_key} = {_literal(last)} and {by_key}) from soma.rows "
             f"where table_id = {table.id} and key = q.key)"
         )
         return _CutRead(self, condition, is_within)
@@ -293,12 +293,12 @@ class IndexRead(RangeRead):
 def _bounds(prefix: bytes, columns: Columns, query: Query) -> tuple[bytes, bytes]:
     """Return the first and last index key that a row may have if it meets the conditions."""
     for column in columns:
-        places: dict[str, list[bytes]] = {"=": [], "<": [], ">": []}
+        sort_keys: dict[str, list[bytes]] = {"=": [], "<": [], ">": []}
         for name, op, value in query.conditions:
             if name == column:
-                places[op[0]].append(encode_place(index_key(value)[0]))
-        if not places["="]:
-            low, high = max(places[">"], default=b""), min(places["<"], default=END)
+                sort_keys[op[0]].append(encode_index_key(index_key(value)[0]))
+        if not sort_keys["="]:
+            low, high = max(sort_keys[">"], default=b""), min(sort_keys["<"], default=END)
             return prefix + low, prefix + high
-        prefix += places["="][0]
+        prefix += sort_keys["="][0]
     return prefix, prefix

@@ -393,11 +393,11 @@ def _index_for(table: PostgresTable, query: Query) -> Columns | None:
         return None
     if any(is_state(column) and op != EQUAL for column, op, _ in query.conditions):
         return None
-    asked = [(column, op) for column, op, _ in query.conditions]
+    requested = [(column, op) for column, op, _ in query.conditions]
     if query.order:
-        columns = index_columns_for(asked, query.order)
+        columns = index_columns_for(requested, query.order)
     else:
-        columns = best_declared_index(asked, table.declared)
+        columns = best_declared_index(requested, table.declared)
     if table.layout.position(columns) is not None:
         return columns
     if columns in table.layout.indexes and table.estimate > limits.POSTGRES_UNINDEXED_ROWS:

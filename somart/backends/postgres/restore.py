@@ -30,7 +30,7 @@ from ..program_facts import FACTS
 from ..sqlite.encryption import SEALED
 from .catalog import install_schema
 from .connection import Blocking, connect
-from .conversion import COUNTER, NEAR_ANSWERS, SERVED, RecordCipher, StoredRow, served_row
+from .conversion import COUNTER, LOCAL_RESPONSES, SERVED, RecordCipher, StoredRow, served_row
 from .meta import write_meta
 from .schema import VISIBLE
 from .url import DatabaseUrl
@@ -140,7 +140,7 @@ class _Loader:
             self._copy(name.removesuffix(SHELVES) + HISTORY, self._histories(rows), _JOINED)
         elif name.endswith(HISTORY):
             self._copy(name, rows, _JOINED)
-        elif name in (ANSWERS, NEAR_ANSWERS):
+        elif name in (ANSWERS, LOCAL_RESPONSES):
             self._copy(ANSWERS, rows, _NEWEST)
         elif log:
             self._copy(name, (self._record(name, row) for row in rows), _NUMBERED)

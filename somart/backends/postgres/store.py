@@ -57,7 +57,7 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
     """What the stores on one and on several databases share: declarations and local tables.
 
     `data` is the directory of persistent local tables, `key_file` has the key of encrypted ones in
-    the database, and `cache` bounds the memory for rows. `tell` receives log lines. Transactions
+    the database, and `cache` bounds the memory for rows. `notify` receives log lines. Transactions
     can run only within `running`.
     """
 
@@ -74,7 +74,7 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
         cache: int,
     ) -> None:
         self.url = url
-        self.tell: Callable[[str], None] = lambda _line: None
+        self.notify: Callable[[str], None] = lambda _line: None
         self.tables: dict[str, S | PostgresTable] = {}
         self.node = node = NodeState(data, cache)
         self.clock: Callable[[], int] = node.clock
@@ -166,8 +166,8 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
     async def wait_durable(self, ticket: int, /) -> None:
         await self.node.wait_durable(ticket)
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
-        return self.node.when_decided(ticket, tell)
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
+        return self.node.when_decided(ticket, notify)
 
     def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
         """See `Store.flush`. Only an event loop can wait for the database."""
@@ -248,7 +248,7 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
                     "and this program has no `shard`: restore it, or first move all data into "
                     "the first database with `soma reshard --drain`"
                 )
-            self.first.open_for(connection, self._spec, self._key_file, self.tell)
+            self.first.open_for(connection, self._spec, self._key_file, self.notify)
         self.node.open(lambda _name, committer, number: self.first.fence(committer, number))
 
     @asynccontextmanager
@@ -256,7 +256,7 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
         """Run the tasks that talk to the database, and exchange `events` with the other nodes."""
         self._share_events(events, lambda: self.first.committer)
         async with trio.open_nursery() as nursery:
-            self.first.start(nursery, events, lambda line: self.tell(line))
+            self.first.start(nursery, events, lambda line: self.notify(line))
             yield
             with trio.move_on_after(limits.POSTGRES_SECONDS):
                 await self.first.committer.drain()

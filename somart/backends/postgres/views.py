@@ -44,7 +44,7 @@ def publish_program(
     connection: Blocking,
     spec: ProgramSpec,
     tables: Mapping[str, PostgresTable],
-    tell: Callable[[str], None],
+    notify: Callable[[str], None],
 ) -> None:
     """Record the program's facts for backups, and create the views that are missing or changed."""
     if read_meta(connection).get("facts") != (facts := json.dumps(facts_of(spec))):
@@ -64,14 +64,14 @@ def publish_program(
             raise
         warnings = [f"the SQL views in {SCHEMA} were not updated: {_reason(error)}"]
     for warning in warnings:
-        tell(f"warning: {warning}; the next node that starts tries again")
+        notify(f"warning: {warning}; the next node that starts tries again")
 
 
 def _reason(error: psycopg.Error) -> str:
     if isinstance(error, psycopg.errors.LockNotAvailable):
         return "another transaction is using it"
-    said = filter(None, (error.diag.message_primary, error.diag.message_detail))
-    return " ".join(": ".join(said).split())
+    message = filter(None, (error.diag.message_primary, error.diag.message_detail))
+    return " ".join(": ".join(message).split())
 
 
 def _digest(view: View) -> str:

@@ -43,21 +43,21 @@ class Databases:
         url: DatabaseUrl,
         node: NodeState,
         set_up: Callable[[Shard, Blocking], None],
-        tell: Callable[[str], None],
+        notify: Callable[[str], None],
     ) -> None:
         self.node = node
         self.placement: Placement
         self.first = Shard(url, node, FIRST)
         self.shards = {FIRST: self.first}
         self.urls = list(url.all)
-        self.positions = Positions(self._reachable_members, tell)
+        self.positions = Positions(self._reachable_members, notify)
         self._url = url
         self._joinable: list[str] = []
         """The identities of the joining databases that this process has just reached."""
         self._missing: set[str] = set()
         """The databases that recovery needs and that are not yet in `_former`."""
         self._set_up = set_up
-        self._tell = tell
+        self._notify = notify
         self._snapshots: dict[Names, Snapshots] = {}
         self._former: dict[str, Pool] = {}
         """Connections to joining and drained databases, which may have decided commits."""
@@ -84,7 +84,7 @@ class Databases:
         """Return the members whose positions can be compared. A single database has none."""
         members = self.placement.members
         shards = [self.shards[name] for name in members] if members[1:] else []
-        return [shard for shard in shards if not (shard.trouble or shard.feed.problem)]
+        return [shard for shard in shards if not (shard.failure or shard.feed.problem)]
 
     # --- opening ----------------------------------------------------------------------------------
 
@@ -95,16 +95,16 @@ class Databases:
         if placement is None:
             raise SomaError(f"no program with `shard` has run on the database {self._url}")
         self.placement = placement
-        for name, url in match_urls(self.urls, placement, self._tell).items():
+        for name, url in match_urls(self.urls, placement, self._notify).items():
             shard = self.shards.setdefault(name, Shard(url, self.node, name))
             try:
                 self._open(shard, placement)
             except SomaError as error:
                 if name == FIRST or error.kind != UNAVAILABLE:
                     raise
-                self._note_trouble(shard, error)
+                self._record_failure(shard, error)
             else:
-                shard.trouble = ""
+                shard.failure = ""
 
     def _open(self, shard: Shard, placement: Placement) -> None:
         with connect(shard.url) as connection:
@@ -114,25 +114,25 @@ class Databases:
             upgrade_schema(connection)
             self._set_up(shard, connection)
 
-    def _note_trouble(self, shard: Shard, error: SomaError) -> None:
-        if shard.trouble != error.message:
-            self._tell(f"warning: {error.message}")
-        shard.trouble = error.message
+    def _record_failure(self, shard: Shard, error: SomaError) -> None:
+        if shard.failure != error.message:
+            self._notify(f"warning: {error.message}")
+        shard.failure = error.message
 
     async def attach(self, name: str, placement: Placement) -> None:
         """Open and start a member that is new or was unavailable. A failure becomes its trouble."""
         if name not in self.shards:
             self.shards[name] = Shard(self._url.at(placement.addresses[name]), self.node, name)
-        if (shard := self.shards[name]).trouble:
+        if (shard := self.shards[name]).failure:
             try:
                 shard.url = await self._locate(name, placement)
                 await trio.to_thread.run_sync(self._open, shard, placement)
             except SomaError as error:
-                self._note_trouble(shard, error)
+                self._record_failure(shard, error)
                 return
             await self.positions.check(shard)
-            shard.trouble = ""
-            self._tell(f"shard {name} is {shard.url}")
+            shard.failure = ""
+            self._notify(f"shard {name} is {shard.url}")
             await self.nursery.start(self._run_shard, shard)
             for table in shard.tables.values():
                 table.notify(None)
@@ -140,7 +140,7 @@ class Databases:
     async def _locate(self, name: str, placement: Placement) -> DatabaseUrl:
         """Find a database among the unused URLs, or at its last address with known credentials."""
         address = placement.addresses[name]
-        used = {s.url.secret for s in self.shards.values() if not s.trouble and s.name != name}
+        used = {s.url.secret for s in self.shards.values() if not s.failure and s.name != name}
         unused = [url for url in self.urls if url.secret not in used]
         unused.sort(key=lambda url: url.address != address)
         candidates = list(dict.fromkeys([*unused, self._url.at(address)]))
@@ -169,7 +169,7 @@ class Databases:
     ) -> None:
         """Run a database's tasks until it has been drained, and its last requests have ended."""
         async with trio.open_nursery() as nursery:
-            shard.start(nursery, self._events, self._tell)
+            shard.start(nursery, self._events, self._notify)
             nursery.start_soon(shard.maintain)
             task_status.started()
             await shard.drained.wait()
@@ -184,7 +184,7 @@ class Databases:
             await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
             await self.refresh(self.available(self.placement.members)[:1])
             for name in self.placement.members:
-                if self.shards[name].trouble:
+                if self.shards[name].failure:
                     async with self._changing:
                         await self.attach(name, self.placement)
             await self._probe_joining()

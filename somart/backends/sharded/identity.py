@@ -210,7 +210,7 @@ def _expected(placement: Placement) -> str:
 
 
 def match_urls(
-    urls: Sequence[DatabaseUrl], placement: Placement, tell: Callable[[str], None]
+    urls: Sequence[DatabaseUrl], placement: Placement, notify: Callable[[str], None]
 ) -> dict[str, DatabaseUrl]:
     """Return the URL of each member. Raises SomaError for a missing, misplaced or foreign one.
 
@@ -222,7 +222,7 @@ def match_urls(
         expected = next((name for name in placement.members if name not in found), None)
         name = _name_of(url, names, placement, expected)
         if name is None or name not in placement.members:
-            tell(
+            notify(
                 f"warning: the database {url} is not a shard now, and is unused: see `soma reshard`"
             )
         elif name == expected:

@@ -78,7 +78,7 @@ class Shard(Database):
         self.part_pool = Pool(url, limits.SHARD_CONNECTIONS)
         self.pools.append(self.part_pool)
         self.stale = ""
-        self.trouble = f"the database {url} has not been opened"
+        self.failure = f"the database {url} has not been opened"
         self.drained = trio.Event()
         self.tables[PLACEMENT] = PostgresTable(PLACEMENT, SlotRules(persistent=True), False)
         self.tables[DECISIONS] = PostgresTable(DECISIONS, _DECISION_RULES, False)
@@ -89,12 +89,12 @@ class Shard(Database):
     @property
     def problem(self) -> str:
         """Why it cannot be used, or ""."""
-        return self.trouble or self.feed.problem or self.stale
+        return self.failure or self.feed.problem or self.stale
 
 
 def _gid(transaction: TransactionId, database: str) -> str:
     """Return the name of a prepared transaction, which must be unique in its server."""
-    return f"soma:{transaction.token}:{transaction.decider}:{transaction.patience}:{database}"
+    return f"soma:{transaction.token}:{transaction.decider}:{transaction.timeout}:{database}"
 
 
 def _ending(gid: str, commit: bool) -> Statement:
@@ -210,8 +210,8 @@ async def run_parts(parts: Sequence[DatabasePart], outcome: Outcome) -> None:
                 stack.push_async_exit(part.borrowed)
             if any(member.writes or member.uses or member.local_writes for member in members):
                 rows = sum(member.rows_read + len(member.writes) for member in members)
-                patience = limits.SHARD_PATIENCE_SECONDS + rows // limits.POSTGRES_ROWS_PER_SECOND
-                transaction = TransactionId(secrets.token_hex(12), parts[-1].name, ceil(patience))
+                timeout = limits.SHARD_DECISION_SECONDS + rows // limits.POSTGRES_ROWS_PER_SECOND
+                transaction = TransactionId(secrets.token_hex(12), parts[-1].name, ceil(timeout))
                 await two_phase.commit(transaction, parts)
             else:
                 await two_phase.validate(parts)

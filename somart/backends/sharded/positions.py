@@ -49,9 +49,11 @@ def require_current(connections: Mapping[str, Blocking], urls: Mapping[str, Data
 class Positions:
     """Compares and advances the positions of the reachable `shards`. Their feeds report outages."""
 
-    def __init__(self, shards: Callable[[], Sequence[Shard]], tell: Callable[[str], None]) -> None:
+    def __init__(
+        self, shards: Callable[[], Sequence[Shard]], notify: Callable[[str], None]
+    ) -> None:
         self._shards = shards
-        self._tell = tell
+        self._notify = notify
         self._highest: dict[str, int] = {}
         self._recorded: dict[Shard, int] = {}
         """The value of `Committer.writes` that each shard's position covers."""
@@ -70,7 +72,7 @@ class Positions:
                     shard.stale = ""
                 elif not shard.stale:
                     shard.stale = _STALE.format(url=shard.url, name=shard.name)
-                    self._tell(f"error: {shard.stale}")
+                    self._notify(f"error: {shard.stale}")
 
     async def _read(self, shard: Shard) -> int:
         found: dict[str, int] = dict((await shard.pool.run(_READ))[0])

@@ -289,12 +289,12 @@ class ShardedReader:
         if machine is not None and not self._is_beside(machine, table):
             return None
 
-        def ask(part: PostgresReader, own: PostgresTable) -> QueryResult | None:
+        def send_request(part: PostgresReader, own: PostgresTable) -> QueryResult | None:
             name = next(name for name, one in table.parts.items() if one is own)
             states = machine.parts[name] if isinstance(machine, ShardedTable) else None
             return part.query(own, query._replace(machine=states))
 
-        results, record = self._each_range(table, self._sources(table, None), ask)
+        results, record = self._each_range(table, self._sources(table, None), send_request)
         found = [one for one in results if one is not None]
         sorts = reduce(or_, (one.sorts for one in found), 0)
         if len(found) < len(results) or not sortable(sorts):

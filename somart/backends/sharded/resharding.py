@@ -74,12 +74,12 @@ class Resharding:
     """Changes the databases of `url`. Its methods raise SomaError, and can then be repeated."""
 
     def __init__(
-        self, url: DatabaseUrl, added: Sequence[DatabaseUrl], tell: Callable[[str], None]
+        self, url: DatabaseUrl, added: Sequence[DatabaseUrl], notify: Callable[[str], None]
     ) -> None:
         self.progress = Progress()
         self.has_begun = False
         self._added = added
-        self._tell = tell
+        self._notify = notify
         self._indexes: dict[str, list[list[str]]] = {}
         self._meta: dict[str, str] = {}
         node = NodeState(None, limits.SHARD_MOVE_CACHE_BYTES)
@@ -131,7 +131,9 @@ class Resharding:
             shard = databases.shards.get(await self._name_of(one, "--accept-stale"))
             if shard is not None and shard.stale:
                 await databases.positions.accept(shard)
-                self._tell(f"shard {shard.name} is in use again, without the commits that it lost")
+                self._notify(
+                    f"shard {shard.name} is in use again, without the commits that it lost"
+                )
         for name in databases.placement.members:
             databases.get(name)
         leaving = [await self._name_of(one, "--drain") for one in drained]

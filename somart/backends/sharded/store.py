@@ -46,7 +46,7 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
         super().__init__(spec, url, data, key_file, cache)
         self._kinds = distribution_of(spec)
         self._stored: dict[str, ShardedTable] = {}
-        self.databases = Databases(url, self.node, self._set_up, lambda line: self.tell(line))
+        self.databases = Databases(url, self.node, self._set_up, lambda line: self.notify(line))
         self.first = self.databases.first
         self.admission: ShardedAdmission = ShardedAdmission(self.databases)
         self._runs = ShardedTransactions(self.databases)
@@ -89,7 +89,7 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
 
     def _set_up(self, shard: Shard, connection: Blocking) -> None:
         shard.tables.update((name, table.part(shard.name)) for name, table in self._stored.items())
-        shard.open_for(connection, self._spec, self._key_file, self.tell)
+        shard.open_for(connection, self._spec, self._key_file, self.notify)
 
     def _fence(self, name: str, committer: int, number: int) -> bool:
         if name not in self.databases.shards:
@@ -107,7 +107,7 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
             await self.databases.start(nursery, events)
             names = set(self._stored).difference(_dropped_tables(self._spec))
             kinds = {name: self._kinds.get(name, IN_FIRST) for name in sorted(names)}
-            await declare_kinds(self.databases, kinds, self.tell)
+            await declare_kinds(self.databases, kinds, self.notify)
             yield
             with trio.move_on_after(limits.POSTGRES_SECONDS):
                 await self.databases.drain()

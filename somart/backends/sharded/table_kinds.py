@@ -27,7 +27,7 @@ _WHERE = {IN_FIRST: "in the first database", SHARDED: "sharded", REFERENCE: "in 
 
 
 async def declare_kinds(
-    databases: Databases, kinds: Mapping[str, str], tell: Callable[[str], None]
+    databases: Databases, kinds: Mapping[str, str], notify: Callable[[str], None]
 ) -> None:
     """Give their kinds to the tables whose rows need not move, and warn of the others."""
     for _ in range(limits.COMMIT_RUNS):
@@ -37,13 +37,15 @@ async def declare_kinds(
         except Conflict:
             await databases.refresh(databases.placement.members)
         except SomaError as error:
-            tell(f"warning: the placement of tables was not updated: {error.message}")
+            notify(f"warning: the placement of tables was not updated: {error.message}")
             return
     for name, kind in kinds.items():
         if (stored := databases.placement.final.kind(name)) != kind:
             movable = (stored, kind) in MOVABLE
             fix = "run `soma reshard`" if movable else "restore a backup into new databases"
-            tell(f"warning: '{name}' stays {_WHERE[stored]}, since it has rows: {fix} to move them")
+            notify(
+                f"warning: '{name}' stays {_WHERE[stored]}, since it has rows: {fix} to move them"
+            )
 
 
 async def _change_kinds(databases: Databases, kinds: Mapping[str, str]) -> None:

@@ -16,12 +16,12 @@ from ...storage.interface import Conflict
 class TransactionId(NamedTuple):
     """A transaction whose outcome is recorded in the database `decider`.
 
-    Others may abort it once a part of it has been prepared for `patience` seconds.
+    Others may abort it once a part of it has been prepared for `timeout` seconds.
     """
 
     token: str
     decider: str
-    patience: int
+    timeout: int
 
 
 class Part(Protocol):
@@ -49,7 +49,7 @@ class Site(Protocol):
     """A database, as recovery sees it. Methods raise SomaError."""
 
     async def prepared(self) -> Mapping[TransactionId, bool]:
-        """Return the prepared transactions, and whether each one's patience is over."""
+        """Return the prepared transactions, and whether each one's timeout is over."""
 
     async def verdict(self, transaction: TransactionId) -> bool:
         """Return whether a transaction has committed. If it has not, it never will."""

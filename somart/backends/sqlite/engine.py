@@ -113,7 +113,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         self._besides: list[HistorySink] = []
         self.revision = 1
         """The number of commits of this process."""
-        self.tell: Callable[[str], None] = _ignore_line
+        self.notify: Callable[[str], None] = _ignore_line
         """Receives log lines about disk problems."""
         self._reported: list[str] = []
         self._journal: IndexJournal | None = None
@@ -329,7 +329,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             lines = self.database.condition.report(self.database.path)
             for line in lines:
                 if line not in self._reported:
-                    self.tell(line)
+                    self.notify(line)
             self._reported = lines
 
     # --- commits ---------------------------------------------------------------------------------
@@ -424,13 +424,13 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                     undo.append((table, key, table.put(key, entry), entry))
                     if (
                         entry.__class__ is TransitionEntry
-                        and entry.news
+                        and entry.transitions
                         and table.beside is not None
                     ):
-                        table.beside.add(entry.news, self.commits.last + 1)
-                        entry.news = ()
+                        table.beside.add(entry.transitions, self.commits.last + 1)
+                        entry.transitions = ()
         if (uses := transaction.base.uses) is not None:
-            ranks.update((place, before) for place, (before, _) in uses.items())
+            ranks.update((location, before) for location, (before, _) in uses.items())
         return EvictionOrderUndo(undo, ranks) if ranks else undo
 
     def enqueue(
@@ -532,7 +532,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             self.check(ticket)
         return True
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
         """Nobody else decides on commits of this node."""
         return False
 

@@ -29,7 +29,7 @@ from ..intents import Writes, decode_writes, encode_writes
 from ..sqlite.engine import LocalCommit, StandaloneEngine
 from ..tables.table import Table
 from .order_interface import Sequencer
-from .pending_transaction import Place
+from .pending_transaction import RowKey
 from .tables import row_of
 from .tickets import Outcome, error_of
 
@@ -107,7 +107,7 @@ class LocalHalves:
             return error
         return None
 
-    def marker(self) -> tuple[Place, Row]:
+    def marker(self) -> tuple[RowKey, Row]:
         """Return the row that the intent's proposal must read and write."""
         assert self._intent is not None
         return (self._markers.name, self._intent.node), row_of(TableEntry(self._intent.id))
@@ -194,7 +194,9 @@ class LocalHalves:
             else:
                 self.abandon()
         except SomaError as error:
-            self._local.tell(f"error: the local writes of a committed transaction failed: {error}")
+            self._local.notify(
+                f"error: the local writes of a committed transaction failed: {error}"
+            )
         unblock()
 
 
@@ -216,5 +218,5 @@ def _combined(old: TableEntry | None, new: TableEntry | None) -> TableEntry | No
             return IncrementEntry(new.value, old.amount + new.amount, old.default, old.base)
         return TableEntry(new.value)
     if isinstance(new, TransitionEntry) and isinstance(old, TransitionEntry):
-        return TransitionEntry(new.value, new.written, (*old.news, *new.news))
+        return TransitionEntry(new.value, new.written, (*old.transitions, *new.transitions))
     return new

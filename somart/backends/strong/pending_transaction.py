@@ -31,7 +31,7 @@ from .tickets import Outcome, too_many_rows
 FEW_WRITES = WINDOW_KEYS // WINDOW
 """Proposals that write no more keys never fill the window of changes."""
 
-Place = tuple[str, Key]
+RowKey = tuple[str, Key]
 """A table's name and a key."""
 
 
@@ -72,11 +72,11 @@ class PendingTransaction:
         self.outcome = Outcome()
         self.tick: Tick | None = None
         self.events: tuple[Emitted, ...] = ()
-        self.keys: dict[Place, None] = {}
+        self.keys: dict[RowKey, None] = {}
         self.shapes: tuple[str, ...] = ()
         self.wholes: tuple[str, ...] = ()
         self.spans: list[RangeRead] = []
-        self.rows: dict[Place, Row | None] = {}
+        self.rows: dict[RowKey, Row | None] = {}
         self.steps: list[Steps] = []
         self.size = 0
         self.sources: dict[PendingTransaction, None] = {}
@@ -131,13 +131,15 @@ class PendingTransaction:
                     row = rows[name, key] = row_of(entry)
                     size += len(row[0])
                     if entry.__class__ is TransitionEntry:
-                        transitions += entry.news
+                        transitions += entry.transitions
                 elif not _is_provisional(key):
                     rows[name, key] = None
                     if table.beside is not None:
                         transitions.append(table.beside.ending(key))
             if transitions and table.beside is not None:
-                self.steps.append((name, table.beside.tell(transitions), table.beside.mark))
+                self.steps.append(
+                    (name, table.beside.encode_transitions(transitions), table.beside.mark)
+                )
         self.size = size + sum([len(key) for _, key in (*rows, *self.keys) if key.__class__ is str])
 
     def changed_table(self, change: RevisionChange, tables: Mapping[str, Table]) -> str | None:
@@ -159,14 +161,14 @@ class PendingTransaction:
 
 
 def merged_proposal(
-    group: Sequence[PendingTransaction], order: Sequencer, marker: tuple[Place, Row] | None = None
+    group: Sequence[PendingTransaction], order: Sequencer, marker: tuple[RowKey, Row] | None = None
 ) -> Make:
     """Return one proposal with the effect of a group's transactions in their order.
 
     Their reads must be valid at the current revision. `marker` is one more row to read and write.
     """
-    keys: dict[Place, None] = {}
-    rows: dict[Place, Row | None] = {}
+    keys: dict[RowKey, None] = {}
+    rows: dict[RowKey, Row | None] = {}
     for member in group:
         keys.update(member.keys)
         rows.update(member.rows)

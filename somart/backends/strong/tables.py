@@ -129,7 +129,7 @@ class StrongTables:
         if storage is not None:
             self._rows[table, key] = storage.stored_form(found, key, entry, row)
 
-    def tell(self, table: str, lines: str, mark: int) -> None:
+    def add_history(self, table: str, lines: str, mark: int) -> None:
         """Add lines to the histories of a table's entities, if this build has its state machine."""
         found = self.tables.get(table)
         if found is not None and found.beside is not None:
@@ -245,13 +245,13 @@ class StrongTables:
 
     def replace(self, rows: Iterable[tuple[str, Key, Row]], revision: int) -> None:
         """Replace all rows with those of a snapshot."""
-        kept: dict[str, dict[Key, Row]] = {}
+        retained: dict[str, dict[Key, Row]] = {}
         for name, key, row in rows:
-            kept.setdefault(name, {})[key] = row
+            retained.setdefault(name, {})[key] = row
         for name, table in self.tables.items():
-            self._drop_all_but(kept.get(name, {}), table, revision)
-        self.expect(set(kept))
-        for name, wanted in kept.items():
+            self._drop_all_but(retained.get(name, {}), table, revision)
+        self.expect(set(retained))
+        for name, wanted in retained.items():
             for key, row in with_keepalive(wanted.items(), self._keepalive):
                 self.write(name, key, row, revision)
 

@@ -52,11 +52,11 @@ class Tickets:
         self._outcomes[self._last] = outcome
         return self._last
 
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
         """See `Store.when_decided`."""
         if ticket >= 0 or (outcome := self._outcomes[ticket]).done:
             return False
-        outcome.listeners.append(tell)
+        outcome.listeners.append(notify)
         return True
 
     def collect(self, ticket: int) -> Outcome:

@@ -378,9 +378,9 @@ class DiskTable:
         del self._tickets[key]
         entry = self._unstored.pop(key)
         if entry is not None and row is not None:
-            kept = CachedRow(entry.value, entry.written, entry.expires, size_of(row[2], row[1]))
-            kept.revision = entry.revision
-            self._cache_row(self._clean[_bucket(key)], key, kept)
+            retained = CachedRow(entry.value, entry.written, entry.expires, size_of(row[2], row[1]))
+            retained.revision = entry.revision
+            self._cache_row(self._clean[_bucket(key)], key, retained)
 
     def take_back(self, revision: int) -> None:
         """Discard all unflushed writes. `revision` must be one that no commit has used."""

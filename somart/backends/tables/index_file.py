@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any
 from ...base import limits
 from ...base.atomic_files import private_opener
 from ...errors import SomaError
-from ...storage.index_keys import Place
+from ...storage.index_keys import IndexKey
 from ...storage.rows import Key
 from .index_journal import PREFIX, IndexJournal
 from .table import Table
@@ -44,7 +44,7 @@ _FORMAT = 4
 Files of any other format are rebuilt. Those of format 3 may lack rows although marked as complete.
 """
 
-IndexKeys = tuple[Place | None, ...]
+IndexKeys = tuple[IndexKey | None, ...]
 Step = tuple[int, IndexKeys | None, IndexKeys | None]
 """A change to one index: its number, and a row's index keys before and after."""
 

@@ -95,9 +95,9 @@ class IndexJournal:
     def begin(self, database: IndexedDatabase, tables: Iterable[Table]) -> None:
         """Once the database is open, adopt the valid index files and delete the others."""
         self.database = database
-        kept = {table.indexes.adopt() for table in tables if table.indexes is not None}
+        retained = {table.indexes.adopt() for table in tables if table.indexes is not None}
         for path in self.folder.glob(f"{PREFIX}*"):
-            if not any(one is not None and path.name.startswith(one.name) for one in kept):
+            if not any(one is not None and path.name.startswith(one.name) for one in retained):
                 path.unlink(missing_ok=True)
 
     @property

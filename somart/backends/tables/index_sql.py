@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ...model.query import STATE, STATE_OF, Columns, is_state
-from ...storage.index_keys import ABSENT, Place
+from ...storage.index_keys import ABSENT, IndexKey
 from ...storage.rows import Key
 from ...values import Value
 
 _PLAIN = (str, int, bool, type(None))
 """The types whose equal values have the same index key, type flags and string form."""
 
-Position = tuple[Place, Key]
+Position = tuple[IndexKey, Key]
 """A row's position in a query: the index key of its sort field (0 without one), and its key."""
 
 
@@ -35,7 +35,7 @@ class SqlIndex:
         self.by_state = bool(self._states)
         self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
 
-    def in_state(self, parts: tuple[Place, ...], state: str) -> tuple[Place, ...]:
+    def in_state(self, parts: tuple[IndexKey, ...], state: str) -> tuple[IndexKey, ...]:
         """Return a row's index keys after a change of only its state.
 
         A state column stays ABSENT if the row refers to another entity.
@@ -95,7 +95,7 @@ class IndexRange:
     __slots__ = ("by_key", "order", "sql", "values")
 
     def __init__(
-        self, sql: RangeSql, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
+        self, sql: RangeSql, values: tuple[IndexKey, ...], by_key: bool, order: tuple[str, bool]
     ) -> None:
         self.order = order
         """The sort column, and whether it is descending. Without a column, rows are sorted by key.

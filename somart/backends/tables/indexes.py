@@ -27,7 +27,7 @@ from ...storage.index_keys import (
     NUMERAL,
     ROUGH,
     TEXT,
-    Place,
+    IndexKey,
     column_index_key,
     comparable,
     index_key,
@@ -293,7 +293,7 @@ class TableIndexes:
                 sorts[name] = sorts.get(name, 0) | sort
                 self._forms = {}
 
-    def _index_keys(self, tree: SqlIndex, key: Key, row: Value, state: str) -> tuple[Place, ...]:
+    def _index_keys(self, tree: SqlIndex, key: Key, row: Value, state: str) -> tuple[IndexKey, ...]:
         found, sorts = [], self._sorts
         plain = not tree.by_state and row.__class__ is dict
         for column in tree.columns:
@@ -582,7 +582,7 @@ class TableIndexes:
         start = (after[0], *after) if found.order[0] else after[1:]
         return self._select(found.sql.positions_after, (*found.values, *start, most))
 
-    def _select(self, sql: str, values: tuple[Place, ...]) -> list[Any] | None:
+    def _select(self, sql: str, values: tuple[IndexKey, ...]) -> list[Any] | None:
         if self._memory is None:
             return None
         try:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from ...base import limits
-from ...storage.index_keys import OTHER, Place, index_key
+from ...storage.index_keys import OTHER, IndexKey, index_key
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...values import Value
 from .table import Table
@@ -24,7 +24,7 @@ class ItemIndex:
 
     def __init__(self, table: Table, field: str) -> None:
         self._field = field
-        self._keys: dict[Place | None, set[Key]] = {}
+        self._keys: dict[IndexKey | None, set[Key]] = {}
         self._size = 0
         self.built = False
         self.too_large = False
@@ -41,10 +41,10 @@ class ItemIndex:
 
     def candidates(self, item: Value) -> list[Key] | None:
         """Return the keys of the rows that may contain `item`, in order; None if all may."""
-        place, sort = index_key(item)
+        sort_key, sort = index_key(item)
         if not self.built or sort & OTHER:
             return None
-        return sorted({*self._keys.get(place, ()), *self._keys.get(_UNKNOWN, ())})
+        return sorted({*self._keys.get(sort_key, ()), *self._keys.get(_UNKNOWN, ())})
 
     def _changed(
         self, _table: Table, key: Key, old: TableEntry | None, new: TableEntry | None
@@ -53,12 +53,12 @@ class ItemIndex:
             self._clear()
         if not self.built or is_reserved_key(key):
             return
-        for place in () if old is None else self._item_keys(old.value):
-            if key in (keys := self._keys.get(place, set())):
+        for sort_key in () if old is None else self._item_keys(old.value):
+            if key in (keys := self._keys.get(sort_key, set())):
                 keys.remove(key)
                 self._size -= 1
                 if not keys:
-                    del self._keys[place]
+                    del self._keys[sort_key]
         if new is not None:
             self._add(key, new)
 
@@ -70,7 +70,7 @@ class ItemIndex:
             self._clear()
             self.too_large = True
 
-    def _item_keys(self, row: Value) -> Collection[Place | None]:
+    def _item_keys(self, row: Value) -> Collection[IndexKey | None]:
         items = row.get(self._field) if type(row) is dict else row
         if items is None and type(row) is dict:
             return ()

@@ -90,7 +90,7 @@ class HistorySink(Protocol):
     def purge(self, write: Callable[[StoredRows], None]) -> Iterator[None]:
         """Remove the stored lines of deleted entities, in steps. Nothing else may be written."""
 
-    def tell(self, transitions: Sequence[Move]) -> str:
+    def encode_transitions(self, transitions: Sequence[Move]) -> str:
         """Encode transitions as lines, for replication to other nodes."""
 
     def add(self, news: Sequence[Move] | str, ticket: int) -> None:

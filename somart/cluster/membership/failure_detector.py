@@ -35,7 +35,7 @@ class ProbeContext(Protocol):
     def is_linked(self, id: str) -> bool:
         """Return whether the member is connected."""
 
-    def news(self, receiver: str) -> list[MemberState]:
+    def updates_for(self, receiver: str) -> list[MemberState]:
         """Return the updates to piggyback on a message to `receiver`."""
 
     def send(self, to: str, message: Message) -> None:
@@ -104,11 +104,11 @@ class Prober:
 
     def probe_now(self, peer: str) -> None:
         """Probe a peer immediately, outside the round."""
-        self._around.send(peer, Heartbeat(self._next_sequence(), self._around.news(peer)))
+        self._around.send(peer, Heartbeat(self._next_sequence(), self._around.updates_for(peer)))
 
     def answer(self, peer: str, number: int) -> None:
         """Acknowledge a probe."""
-        self._around.send(peer, Alive(number, self._me, self._around.news(peer)))
+        self._around.send(peer, Alive(number, self._me, self._around.updates_for(peer)))
 
     def relay(self, peer: str, request: ProbeRequest) -> None:
         """Probe a member on behalf of `peer` (SWIM's ping-req)."""
@@ -118,7 +118,9 @@ class Prober:
         number = self._next_sequence()
         until = self._clock.monotonic() + self._config.heartbeat_ms
         self._relayed[number] = _RelayedProbe(peer, request.number, request.target, until)
-        self._around.send(request.target, Heartbeat(number, self._around.news(request.target)))
+        self._around.send(
+            request.target, Heartbeat(number, self._around.updates_for(request.target))
+        )
 
     def answered(self, alive: Alive) -> str:
         """Handle an acknowledgement, forwarding it if the probe was indirect.
@@ -127,8 +129,8 @@ class Prober:
         """
         relayed = self._relayed.pop(alive.number, None)
         if relayed is not None and relayed.target == alive.subject:
-            news = self._around.news(relayed.requester)
-            self._around.send(relayed.requester, Alive(relayed.number, relayed.target, news))
+            updates = self._around.updates_for(relayed.requester)
+            self._around.send(relayed.requester, Alive(relayed.number, relayed.target, updates))
             return relayed.target
         if alive.number == self._number and alive.subject == self._target:
             self._responded = True
@@ -136,8 +138,8 @@ class Prober:
         return ""
 
     def _heartbeat(self) -> None:
-        news = self._around.news(self._target)
-        self._around.send(self._target, Heartbeat(self._number, news))
+        updates = self._around.updates_for(self._target)
+        self._around.send(self._target, Heartbeat(self._number, updates))
 
     def _probe_indirectly(self, number: int) -> None:
         if self._responded or number != self._number:
@@ -147,8 +149,8 @@ class Prober:
         helpers = self._around.indirect_probers(self._target)
         chosen = self._rng.sample(helpers, min(len(helpers), self._config.indirect_probes))
         for helper in chosen:
-            news = self._around.news(helper)
-            self._around.send(helper, ProbeRequest(self._number, self._target, news))
+            updates = self._around.updates_for(helper)
+            self._around.send(helper, ProbeRequest(self._number, self._target, updates))
 
     def _next_target(self) -> str:
         for _ in range(2):

@@ -571,7 +571,7 @@ class Membership:
         """Return the connected live members that could probe `target`."""
         return [id for id in self._links if id != target and self.is_candidate(id)]
 
-    def news(self, receiver: str) -> list[MemberState]:
+    def updates_for(self, receiver: str) -> list[MemberState]:
         """Return the updates to piggyback. A receiver not marked alive gets its own state first."""
         most = self.config.gossip_entries
         is_new = self._gossip_queue.take(receiver, most, self.members.known)
@@ -597,7 +597,7 @@ class Membership:
         self._gossip_from = self._now() + self.config.gossip_ms
         live = [id for id in self._links if self.is_candidate(id)]
         for peer in self._rng.sample(live, min(len(live), self.config.gossip_fanout)):
-            is_new = self.news(peer)
+            is_new = self.updates_for(peer)
             if is_new:
                 self._outputs.append(Send(peer, Gossip(is_new)))
         self._gossiping = bool(self._gossip_queue)

@@ -65,8 +65,8 @@ class SyncResponder:
         elif message.table in known:
             mine = self._digests.within(peer, message.table, message.within)
             numbers = differing(mine, dict(message.digests))
-        settled = self._collecting.tell() if message.settled is not None else None
-        answer = SyncDiffers(
+        settled = self._collecting.settled_report() if message.settled is not None else None
+        response = SyncDiffers(
             message.request,
             tables,
             numbers,
@@ -77,7 +77,7 @@ class SyncResponder:
             self._retained_writes.released,
             self._context.fingerprint(),
         )
-        self._context.send(peer, answer)
+        self._context.send(peer, response)
 
     def _summary(self, message: SyncRequest) -> SyncSummary:
         """Build the key-level response for as many segments as fit, but at least one."""

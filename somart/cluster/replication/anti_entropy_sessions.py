@@ -100,7 +100,7 @@ class SyncSessions:
     def _merge(self, writes: list[Write]) -> int | None:
         """Merge entries and return the commit's ticket, or None if they are rejected."""
         self._listener.merging(writes)
-        merged = self._context.replica.merge(self._context.news(writes))
+        merged = self._context.replica.merge(self._context.unseen_writes(writes))
         if merged.refused:
             self._context.note(f"warning: cluster: {merged.refused}")
             return None

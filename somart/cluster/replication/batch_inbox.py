@@ -153,7 +153,7 @@ class BatchInbox:
     def _apply(self, batch: Batch) -> bool:
         origin, number = batch.origin, batch.number
         rows = {(RECEIVED, origin): str(number)}
-        merged = self._context.replica.merge(self._context.news(batch.writes), rows)
+        merged = self._context.replica.merge(self._context.unseen_writes(batch.writes), rows)
         if merged.refused:
             self._reject(merged.refused)
             return False

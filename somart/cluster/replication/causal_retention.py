@@ -76,8 +76,8 @@ class RetainedWrites:
         if batch.ring != context.fingerprint():  # its origin waits for a different member set
             self._handoff.wrote(foreign)
             return
-        kept = _RetainedBatch(batch.number, context.clock.monotonic(), foreign)
-        self._batches.setdefault(batch.origin, deque()).append(kept)
+        retained = _RetainedBatch(batch.number, context.clock.monotonic(), foreign)
+        self._batches.setdefault(batch.origin, deque()).append(retained)
         self._row_ids.update((write.table, write.key) for write in foreign)
 
     def everywhere(self, message: Everywhere) -> None:
@@ -132,10 +132,10 @@ class RetainedWrites:
     def step(self) -> None:
         """Hand off expired writes and drop a bounded number of released keys. Call repeatedly."""
         before = self._context.clock.monotonic() - MOST_MS
-        for kept in self._batches.values():
-            while kept and kept[0].at < before:
-                self._handoff.wrote(kept[0].writes)
-                self._pop_batch(kept)
+        for retained in self._batches.values():
+            while retained and retained[0].at < before:
+                self._handoff.wrote(retained[0].writes)
+                self._pop_batch(retained)
         self._persist()
         keys: dict[str, list[str]] = {}
         while self._done and sum(map(len, keys.values())) < DROPPED_AT_ONCE:

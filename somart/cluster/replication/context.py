@@ -52,7 +52,9 @@ class ReplicationContext:
         self.clock = clock
         self.rng = rng
         self.replica = replica
-        self.causal = any(place.consistency == "causal" for place in replica.placements.values())
+        self.causal = any(
+            location.consistency == "causal" for location in replica.placements.values()
+        )
         self.consistency = "causal" if self.causal else "eventual"
         self.ring = HashRing.of((me,), config.virtual_nodes)
         self.ready_ring = self.ring
@@ -186,7 +188,7 @@ class ReplicationContext:
         ring = self.ready_ring
         return ring.ids if copies is None else ring.owners(segment, copies)
 
-    def news(self, writes: list[Write]) -> list[Write]:
+    def unseen_writes(self, writes: list[Write]) -> list[Write]:
         """Return `writes` without the tombstones that have already been purged here."""
         floor = self.floor
         if floor is BEGINNING:

@@ -106,8 +106,8 @@ class ClusterCore:
         )
         self.inbox = BatchInbox(context, store, seen, self)
         self.causality = causality = Causality(context, store, seen, self.inbox)
-        self.aside = aside = Quarantine(engine.replica)
-        self.comparisons = comparisons = SyncSessions(context, store, causality, aside, self)
+        self.quarantine = quarantine = Quarantine(engine.replica)
+        self.comparisons = comparisons = SyncSessions(context, store, causality, quarantine, self)
         self.handoff = handoff = SegmentHandoff(context, store, comparisons.begin, self)
         self.outbox = BatchOutbox(context, journal, store, handoff, self._on_journal_gap)
         self.retained_writes = retained_writes = RetainedWrites(context, store, seen, handoff)
@@ -118,10 +118,20 @@ class ClusterCore:
             context, journal, self.fetching, handoff, retained_writes, store
         )
         self.orphans = OrphanSegments(
-            context, aside, comparisons.start_orphan_sync, comparisons.take, self.collecting.latest
+            context,
+            quarantine,
+            comparisons.start_orphan_sync,
+            comparisons.take,
+            self.collecting.latest,
         )
         self.answers = SyncResponder(
-            context, causality, aside, comparisons, retained_writes, self.fetching, self.collecting
+            context,
+            causality,
+            quarantine,
+            comparisons,
+            retained_writes,
+            self.fetching,
+            self.collecting,
         )
         self.reads = ReadCoordinator(context, causality, self.fetching, handoff)
         self.history_sync = HistorySync(context)
@@ -398,17 +408,17 @@ class ClusterCore:
 
     def _move_to_quarantine(self) -> None:
         sent = {(w.table, w.key) for batch in self.journal.batches.values() for w in batch.writes}
-        self.aside.seen = self.causality.vector()
+        self.quarantine.seen = self.causality.vector()
         self.retained_writes.before_drop_any()
-        kept = self.aside.fill(lambda w: (w.table, w.key) in sent or self.journal.lacks(w))
-        if kept:
-            self.causality.shows(self.aside.seen)
+        retained = self.quarantine.fill(lambda w: (w.table, w.key) in sent or self.journal.lacks(w))
+        if retained:
+            self.causality.shows(self.quarantine.seen)
         self.store.record({(RECEIVED, origin): None for origin in self.store.rows(RECEIVED)})
         self.inbox.reset()
         self.context.note(
             f"warning: cluster: this node {self._anew} and is rejoining: comparing "
-            f"{len(self.aside)} entries with other replicas, and sending {kept} unreplicated "
-            "writes"
+            f"{len(self.quarantine)} entries with other replicas, and sending {retained} "
+            "unreplicated writes"
         )
 
     # --- commits ---------------------------------------------------------------------------------
@@ -442,8 +452,8 @@ class ClusterCore:
         if not peers or not self.fetching.complete:
             return
         first = [peer for peer in self.standing.to_meet if peer in peers]
-        asked = first or [peer for peer in self.collecting.waiting_for if peer in peers]
-        self.compare(self.context.rng.choice(asked or peers))
+        requested = first or [peer for peer in self.collecting.waiting_for if peer in peers]
+        self.compare(self.context.rng.choice(requested or peers))
 
     def compare(self, peer: str) -> None:
         """Start an anti-entropy session with `peer`."""
@@ -462,7 +472,7 @@ class ClusterCore:
             elif comparison.first_has is not None and self.causality.stuck(comparison.first_has):
                 self.behind()
 
-        comparison.compare(self.context.replica.tables, end, self.collecting.tell())
+        comparison.compare(self.context.replica.tables, end, self.collecting.settled_report())
 
     def _on_journal_gap(self, peer: str) -> None:
         """Fall back to anti-entropy for a peer that needs evicted batches (`eventual` only)."""
@@ -494,11 +504,11 @@ class ClusterCore:
     def on_segment_unavailable(self, table: str, segment: int) -> None:
         """Reinstate the quarantined entries of a segment that no other member holds."""
         writes = list(
-            self.aside.take_surviving(table, segment, self.collecting.latest(table, segment))
+            self.quarantine.take_surviving(table, segment, self.collecting.latest(table, segment))
         )
         if writes:
-            self.comparisons.take(writes, self.aside.seen)
-        self.aside.discard(table, segment)  # peers are waiting for this decision
+            self.comparisons.take(writes, self.quarantine.seen)
+        self.quarantine.discard(table, segment)  # peers are waiting for this decision
 
     def fetched(self, seen: Vector) -> None:
         """Finish a completed fetch and resume the batch streams."""

@@ -40,7 +40,7 @@ class HistorySync:
         linked = (
             [peer for peer in context.others() if peer in context.linked] if self._lacking else []
         )
-        for entity in list(islice(self._lacking, limits.ASKED_HISTORIES if linked else 0)):
+        for entity in list(islice(self._lacking, limits.HISTORY_GAPS if linked else 0)):
             peer = self._lacking[entity] = self._lacking.pop(entity)
             request = context.number()
             self._requested[request] = entity

@@ -76,9 +76,9 @@ class Quarantine:
         """Return a log line on the entries reinstated and dropped since the last call, or ""."""
         if not self.taken and not self.dropped:
             return ""
-        told = f"cluster: {self.taken} entries were up to date, {self.dropped} were not"
+        reported = f"cluster: {self.taken} entries were up to date, {self.dropped} were not"
         self.taken = self.dropped = 0
-        return told
+        return reported
 
     def digests(self, table: str) -> Mapping[int, int]:
         """Return per-segment digests of the replica and the quarantine combined.

@@ -184,7 +184,7 @@ class KeyRead:
         if found is None or context.causal:
             return
         if context.owns(self._table, self._segment):
-            context.replica.merge(context.news([found]))
+            context.replica.merge(context.unseen_writes([found]))
         for peer, version in self._versions.items():
             if lacks(version, found.version) and context.owned_by(peer, self._table, self._segment):
                 context.send(peer, SyncEntries(0, [found], self._table, [], {}))

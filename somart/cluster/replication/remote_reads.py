@@ -111,9 +111,9 @@ class ReadCoordinator:
     def disconnected(self, peer: str) -> None:
         """Tell the open reads that `peer` will not respond."""
         for request in list(self.open):
-            question = self.open.get(request)  # finishing one read can finish others
-            if question is not None:
-                question.lost(peer)
+            query = self.open.get(request)  # finishing one read can finish others
+            if query is not None:
+                query.lost(peer)
 
     def plan(self, table: str, copies: int) -> ScanPlan:
         """Return where to read each segment of `table`, and which owners to check it against.
@@ -131,11 +131,11 @@ class ReadCoordinator:
         checked: dict[str, list[int]] = {}
         known: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
         placements = zip(context.ready_ring.table(copies), context.ring.table(copies), strict=True)
-        for segment, place in enumerate(placements):
-            if place not in known:
-                owners = dict.fromkeys((*place[0], *place[1]))
-                known[place] = [o for o in owners if o in context.linked and o != context.me]
-            others = known[place]
+        for segment, location in enumerate(placements):
+            if location not in known:
+                owners = dict.fromkeys((*location[0], *location[1]))
+                known[location] = [o for o in owners if o in context.linked and o != context.me]
+            others = known[location]
             if segment in served:
                 local.append(segment)
             elif others:

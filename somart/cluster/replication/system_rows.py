@@ -118,9 +118,9 @@ class SystemRowCache:
         if ticket == DURABLE:
             ticket = max(DURABLE, self._engine.next_ticket - 1)
 
-        def told(ok: bool) -> None:
+        def reported(ok: bool) -> None:
             if not ok:
                 self._tables.clear()
             callback(ok)
 
-        self._engine.on_durable(ticket, told)
+        self._engine.on_durable(ticket, reported)

@@ -68,7 +68,7 @@ class TombstoneCollector:
         retained = self._retained_writes.earliest_timestamp()
         return own if retained is None else min(own, retained)
 
-    def tell(self) -> Settled:
+    def settled_report(self) -> Settled:
         """Return this node's low watermark as a message."""
         return Settled((*self.settled(),), self._ring)
 

@@ -29,13 +29,13 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     Other cells that have data under this id get a record with only the data. The list is empty if
     the id is unknown.
     """
-    found, told = [], []
+    found, fields = [], []
     for cell, machine in machines_of(app):
         entry, history = await fetched(_state_and_history, machine, entity, app.engine.hints())
         if entry is None and not await fetched(machine.entities.is_new, entity):
             continue
         state = machine.decl.state_of(entry)
-        told.append(cell)
+        fields.append(cell)
         found.append(
             {
                 "id": entity,
@@ -49,7 +49,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
             }
         )
     for cell in app.cells.values():
-        if cell not in told and (data := await _data(app, cell, entity)):
+        if cell not in fields and (data := await _data(app, cell, entity)):
             found.append({"id": entity, "cell": cell.soma_path, "data": data})
     return found
 
@@ -60,8 +60,8 @@ def _state_and_history(
     return reader.get(machine.table, entity), machine.entities.history(reader, entity)
 
 
-def _targets(arrows: Any, state: str) -> list[str]:
-    return [arrow.target for arrow in arrows if arrow.source in (state, "*")]
+def _targets(transitions: Any, state: str) -> list[str]:
+    return [transition.target for transition in transitions if transition.source in (state, "*")]
 
 
 async def _data(app: App, cell: Cell, entity: str) -> Json:

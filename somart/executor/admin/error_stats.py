@@ -76,8 +76,8 @@ def _is_shared(app: App, cell: Cell) -> bool:
 
 def encode_report(report: NodeReport) -> str:
     """Encode a report as JSON. Fields are named so that later versions can add more."""
-    troubles = [trouble._asdict() for trouble in report.troubles]
-    return json.dumps({**report._asdict(), "troubles": troubles})
+    failures = [failure._asdict() for failure in report.troubles]
+    return json.dumps({**report._asdict(), "troubles": failures})
 
 
 def decode_report(text: str) -> NodeReport | None:
@@ -86,13 +86,13 @@ def decode_report(text: str) -> NodeReport | None:
     fields = list(zip(ErrorStat._fields, kinds, strict=True))
     try:
         sent = json.loads(text)
-        troubles = [
+        failures = [
             ErrorStat(*(kind(one[name]) for name, kind in fields)) for one in sent["troubles"]
         ]
         well = {name: int(at) for name, at in sent["well"].items()}
         unready = None if sent["unready"] is None else str(sent["unready"])
         queues = tuple((str(cell), str(what)) for cell, what in sent.get("queues", ()))
-        return NodeReport(str(sent["build"]), unready, troubles, well, queues)
+        return NodeReport(str(sent["build"]), unready, failures, well, queues)
     except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
         return None
 
@@ -130,8 +130,8 @@ def _error_stats(app: App) -> Iterator[ErrorStat]:
         often = seen.refused >= max(limits.REFUSALS_LEAST, seen.calls * limits.REFUSALS_SHARE)
         fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.refusal)
         pressing = app.call_metrics.handlers[name].ill if timer else fresh
-        told = errors.message, errors.count, errors.first, errors.last
-        yield ErrorStat(name.cell, name.handler, at, timer, errors.refusal, pressing, *told)
+        fields = errors.message, errors.count, errors.first, errors.last
+        yield ErrorStat(name.cell, name.handler, at, timer, errors.refusal, pressing, *fields)
 
 
 def urgent_errors(reports: Mapping[str, NodeReport]) -> Iterator[tuple[ErrorStat, list[str]]]:
@@ -154,15 +154,15 @@ def faults(reports: Mapping[str, NodeReport]) -> Iterator[ErrorStat]:
     return (one for one, _ in _merge_errors(found) if not one.refusal)
 
 
-def _is_resolved(trouble: ErrorStat, report: NodeReport) -> bool:
-    return report.well.get(f"{trouble.cell}.{trouble.handler}", 0) > trouble.last
+def _is_resolved(failure: ErrorStat, report: NodeReport) -> bool:
+    return report.well.get(f"{failure.cell}.{failure.handler}", 0) > failure.last
 
 
 def _merge_errors(found: Iterable[tuple[str, ErrorStat]]) -> Iterator[tuple[ErrorStat, list[str]]]:
-    places: dict[Any, dict[str, ErrorStat]] = {}
+    locations: dict[Any, dict[str, ErrorStat]] = {}
     for node, one in found:
-        places.setdefault((one.cell, one.handler, one.at), {})[node] = one
-    for alike in places.values():
+        locations.setdefault((one.cell, one.handler, one.at), {})[node] = one
+    for alike in locations.values():
         number = sum(one.number for one in alike.values())
         since = min(one.since for one in alike.values())
         newest = max(alike.values(), key=lambda one: one.last)

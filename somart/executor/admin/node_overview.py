@@ -52,8 +52,8 @@ def state_of(
     time that this raises `NotFetched`, and leave out the `stored` data if it cannot be fetched.
     """
     hints = hints or app.engine.hints()
-    heard = {node: report for node, report in (others or {}).items() if report is not None}
-    reports = {**heard, str(cluster.get("node")): report_of(app, build, unready)}
+    received = {node: report for node, report in (others or {}).items() if report is not None}
+    reports = {**received, str(cluster.get("node")): report_of(app, build, unready)}
     members = cluster.get("members", [])
     now = app.engine.clock()
     recent = app.call_metrics.recent()
@@ -62,10 +62,10 @@ def state_of(
     kinds = (True, False) if stored else ()
     failing = [alert for dead in kinds for alert in _readable(_failing_jobs(app, hints, dead))]
     actions = _readable(app.operator_actions.actions(hints)) if stored else []
-    news = _readable(app.news.steps(hints)) if stored else []
+    updates = _readable(app.node_events.steps(hints)) if stored else []
     migrations = [*app.migrations.status.values()] if app.migrations else []
     attention = [
-        *_lagging_nodes(members, heard, now),
+        *_lagging_nodes(members, received, now),
         *map(_failing_loop, app.loops.failing()),
         *_overdue(lifecycles),
         *failing,
@@ -95,8 +95,8 @@ def state_of(
         "leader": cluster.get("leader"),
         "nodes": [_node(member, reports.get(member["id"])) for member in members],
         **{key: cluster[key] for key in _SHARD_KEYS if key in cluster},
-        "unheard": sorted((others or {}).keys() - heard.keys()),
-        "changes": _changes(news, actions, reports),
+        "unheard": sorted((others or {}).keys() - received.keys()),
+        "changes": _changes(updates, actions, reports),
     }
 
 
@@ -191,7 +191,7 @@ def _machine_summary(cell: Cell, machine: Machine, now: int) -> Json:
         "initial": decl.initial,
         "total": sum(summary.number for summary in summaries.values()),
         "states": [_state(cell, machine, name, one, now) for name, one in summaries.items()],
-        "arrows": [[arrow.source, arrow.target] for arrow in decl.arrows],
+        "arrows": [[transition.source, transition.target] for transition in decl.arrows],
     }
 
 
@@ -216,14 +216,14 @@ def _state(cell: Cell, machine: Machine, state: str, summary: StateSummary, now:
 
 
 def _overdue(lifecycles: list[Json]) -> Iterator[Json]:
-    for life in lifecycles:
-        for state in life["states"]:
+    for machine in lifecycles:
+        for state in machine["states"]:
             if state.get("late"):
                 yield {
                     "kind": "stuck",
                     "level": BAD,
-                    "cell": life["cell"],
-                    "lifecycle": life["name"],
+                    "cell": machine["cell"],
+                    "lifecycle": machine["name"],
                     "state": state["name"],
                     "count": state["late"],
                     "at_least": state["late"] >= limits.LATE_COUNTED,
@@ -253,9 +253,9 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
 
 def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
     """Yield alerts for errors by handler and line, naming the nodes if there are `many`."""
-    told = {(alert["cell"], alert["handler"]) for alert in failing}
+    fields = {(alert["cell"], alert["handler"]) for alert in failing}
     for one, nodes in urgent_errors(reports):
-        if (one.cell, one.handler) not in told:  # otherwise reported as a failed job
+        if (one.cell, one.handler) not in fields:  # otherwise reported as a failed job
             yield {
                 "kind": "timer" if one.timer else "errors",
                 "level": WARN if one.refusal and not one.timer else BAD,
@@ -346,10 +346,10 @@ def _node(member: Json, report: NodeReport | None) -> Json:
 
 
 def _lagging_nodes(
-    members: list[Json], heard: Mapping[str, NodeReport], now: int
+    members: list[Json], received: Mapping[str, NodeReport], now: int
 ) -> Iterator[Json]:
     for member in members:
-        report = heard.get(member["id"])
+        report = received.get(member["id"])
         why = None if report is None else report.unready
         lag = member.get("lag_ms") or 0
         away = member.get("status") in _FAR

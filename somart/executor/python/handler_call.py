@@ -120,9 +120,9 @@ class PythonBridge:
         try:
             found = wanted.accept(value)
         except TypeMismatch as mismatch:
-            place = "".join(f"[{part!r}]" for part in mismatch.place)
+            location = "".join(f"[{part!r}]" for part in mismatch.location)
             raise type_error(
-                f"{target} has yielded {mismatch.got}{f' at {place}' if place else ''}, and"
+                f"{target} has yielded {mismatch.got}{f' at {location}' if location else ''}, and"
                 f" {info.name}() declares {mismatch.wanted}"
             ) from None
         return as_data(found) if type(found) is dict else found

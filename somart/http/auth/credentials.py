@@ -123,17 +123,17 @@ def _keys(
 ) -> ApiKeyStore | None:
     if not reference:
         return None
-    place = "[auth] keys"
+    setting = "[auth] keys"
     path = file_of(reference)
     try:
         if path is not None:
             return ApiKeyStore(keys_in_file(path, log))
-        found = parse_keys(secret_of(reference, place, environment), reference)
+        found = parse_keys(secret_of(reference, setting, environment), reference)
     except FileNotFoundError:
         hint = "`soma auth new NAME --keys FILE` creates a key and the file"
-        raise MissingSecret(f"{place} in soma.toml: '{path}' does not exist: {hint}") from None
+        raise MissingSecret(f"{setting} in soma.toml: '{path}' does not exist: {hint}") from None
     except (OSError, ValueError) as error:
-        raise MissingSecret(f"{place} in soma.toml: {error}") from None
+        raise MissingSecret(f"{setting} in soma.toml: {error}") from None
     return ApiKeyStore(lambda: found)
 
 
@@ -159,8 +159,8 @@ def _used_webhooks(spec: ProgramSpec, manifest: ManifestSpec) -> dict[str, Mappi
 def _webhook(
     name: str, section: Mapping[str, Any], environment: Mapping[str, str] | None
 ) -> WebhookVerifier:
-    place = f"[webhooks.{name}] secret"
-    secret = secret_of(section.get("secret", ""), place, environment)
+    setting = f"[webhooks.{name}] secret"
+    secret = secret_of(section.get("secret", ""), setting, environment)
     window = float(section.get("window", WINDOW))
     try:
         return WebhookVerifier(

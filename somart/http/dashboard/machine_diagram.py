@@ -17,15 +17,15 @@ def machine_svg(machine: MachineDecl) -> str:
     The initial state has a thick border and guarded transitions are dashed. Wildcard (`*`)
     transitions start at the center and have a different color.
     """
-    places = {"*": (float(_MIDDLE), float(_MIDDLE))}
+    locations = {"*": (float(_MIDDLE), float(_MIDDLE))}
     for index, state in enumerate(machine.states):
         angle = 2 * pi * index / len(machine.states) - pi / 2
-        places[state] = (_MIDDLE + _RADIUS * cos(angle), _MIDDLE + _RADIUS * sin(angle))
-    arrows = "".join(_arrow(arrow, places) for arrow in machine.arrows)
-    wild = any(arrow.source == "*" for arrow in machine.arrows)
+        locations[state] = (_MIDDLE + _RADIUS * cos(angle), _MIDDLE + _RADIUS * sin(angle))
+    transitions = "".join(_arrow(transition, locations) for transition in machine.arrows)
+    wild = any(transition.source == "*" for transition in machine.arrows)
     states = "".join(
-        _state(name, place, name == machine.initial)
-        for name, place in places.items()
+        _state(name, location, name == machine.initial)
+        for name, location in locations.items()
         if wild or name != "*"
     )
     head = escape(f"head-{machine.name}")
@@ -35,7 +35,7 @@ def machine_svg(machine: MachineDecl) -> str:
         f'aria-label="state machine {escape(machine.name)}"><defs><marker id="{head}" '
         'viewBox="0 0 8 8" refX="8" refY="4" markerWidth="8" markerHeight="8" orient="auto">'
         '<path d="M0 0 8 4 0 8"/></marker></defs>'
-        f'<g marker-end="url(#{head})">{arrows}</g>{states}</svg>'
+        f'<g marker-end="url(#{head})">{transitions}</g>{states}</svg>'
     )
 
 
@@ -49,9 +49,9 @@ def _state(name: str, place: tuple[float, float], initial: bool) -> str:
     )
 
 
-def _arrow(arrow: Arrow, places: dict[str, tuple[float, float]]) -> str:
-    kinds = ["wildcard"] * (arrow.source == "*") + ["guarded"] * (arrow.guard is not None)
-    (x1, y1), (x2, y2) = places[arrow.source], places[arrow.target]
+def _arrow(transition: Arrow, locations: dict[str, tuple[float, float]]) -> str:
+    kinds = ["wildcard"] * (transition.source == "*") + ["guarded"] * (transition.guard is not None)
+    (x1, y1), (x2, y2) = locations[transition.source], locations[transition.target]
     length = ((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5
     if length == 0:  # self-loop, drawn at the upper right
         path = f"M{x1 + 8:.0f} {y1 - 22:.0f} c10 -26 36 -8 16 14"

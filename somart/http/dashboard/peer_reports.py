@@ -10,12 +10,12 @@ import trio
 
 from ...executor.admin.error_stats import NodeReport, decode_report
 
-Ask = Callable[[str, str], Awaitable[str | None]]
+QueryPeer = Callable[[str, str], Awaitable[str | None]]
 """Fetches a member's encoded report, given its id and address; returns None on failure."""
 
 _FRESH_SECONDS = 2.0
 """How long reports are cached."""
-_HURRIED_SECONDS, _PATIENT_SECONDS = 0.1, 1.0
+_HURRIED_SECONDS, _WAIT_SECONDS = 0.1, 1.0
 """Timeouts for fetching reports: for the initial page load, and for later updates."""
 
 
@@ -23,7 +23,7 @@ class PeerReports:
     """A cache of reports by member. A member that did not respond maps to None."""
 
     def __init__(self) -> None:
-        self.ask: Ask | None = None
+        self.ask: QueryPeer | None = None
         """None on a standalone node."""
         self.reports: dict[str, NodeReport | None] = {}
         self._asked = -_FRESH_SECONDS
@@ -37,20 +37,20 @@ class PeerReports:
             return False
         self._asked, status = monotonic(), cluster()
         others = dict(_alive(status.get("members", ()), status.get("node")))
-        heard: dict[str, NodeReport | None] = dict.fromkeys(others)
+        received: dict[str, NodeReport | None] = dict.fromkeys(others)
 
-        async def fetch_one(ask: Ask, member: str) -> None:
-            text = await ask(member, others[member])
-            heard[member] = None if text is None else decode_report(text)
+        async def fetch_one(query: QueryPeer, member: str) -> None:
+            text = await query(member, others[member])
+            received[member] = None if text is None else decode_report(text)
 
-        with trio.move_on_after(_HURRIED_SECONDS if hurried else _PATIENT_SECONDS) as limit:
+        with trio.move_on_after(_HURRIED_SECONDS if hurried else _WAIT_SECONDS) as limit:
             async with trio.open_nursery() as nursery:
                 for member in others:
                     nursery.start_soon(fetch_one, self.ask, member)
         if hurried and limit.cancelled_caught:
-            heard = {member: heard[member] or self.reports.get(member) for member in others}
+            received = {member: received[member] or self.reports.get(member) for member in others}
             self._asked = -_FRESH_SECONDS
-        self.reports = heard
+        self.reports = received
         return True
 
 

@@ -55,13 +55,13 @@ class Worker(ShutdownController):
 
     def request(self) -> None:
         """Ask the supervisor to stop this worker, so that no connection is sent here too late."""
-        self._tell(RETIRING)
+        self._send_to_supervisor(RETIRING)
 
     def fail(self, reason: str) -> None:
         """Leave the reason for a failure to the supervisor, which logs it once for all workers."""
-        self._tell(FAILED + reason.encode(errors="replace")[:_REASON_BYTES])
+        self._send_to_supervisor(FAILED + reason.encode(errors="replace")[:_REASON_BYTES])
 
-    def _tell(self, message: bytes) -> None:
+    def _send_to_supervisor(self, message: bytes) -> None:
         with suppress(OSError):  # the supervisor is gone, which `run` notices
             self._channel.send(message)
 
@@ -69,7 +69,7 @@ class Worker(ShutdownController):
         """Receive connections until the supervisor stops this worker, and serve its metrics."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.metrics.serve, own_metrics)
-            self._tell(ACCEPTING)
+            self._send_to_supervisor(ACCEPTING)
             while received := await next_stream(self._channel):
                 await self._listeners[received[0]].sender.send(received[1])
             super().request()

@@ -55,7 +55,7 @@ class StateTables(Protocol):
     def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
         """Store a row, or delete the key if `row` is None."""
 
-    def tell(self, table: str, lines: str, mark: int) -> None:
+    def add_history(self, table: str, lines: str, mark: int) -> None:
         """Append lines to the histories of a table's entities. They never affect a decision."""
 
 
@@ -228,7 +228,7 @@ class ReplicatedState:
                 shapes[table] = None
             self.tables.write(table, key, row, revision)
         for table, lines, mark in proposal.steps:
-            self.tables.tell(table, lines, mark)
+            self.tables.add_history(table, lines, mark)
         self._record_change(RevisionChange(revision, tuple(keys), tuple(shapes)))
         if isinstance(proposal, RangeProposal):
             while self._window_keys > WINDOW_KEYS and len(self.changes) > 1:
@@ -254,8 +254,8 @@ class ReplicatedState:
         for table in change.shapes:
             self.shapes[table] = revision
         if revision % WINDOW == 0:
-            kept = {n: s for n, s in self.sessions.items() if s.used > revision - FORGOTTEN}
-            self.sessions = kept
+            retained = {n: s for n, s in self.sessions.items() if s.used > revision - FORGOTTEN}
+            self.sessions = retained
         while self.changes[0].revision <= revision - WINDOW:
             self._evict_oldest()
 

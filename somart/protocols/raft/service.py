@@ -61,7 +61,7 @@ def compaction_index(log: RaftLog, applied: int, written: int, config: ServiceCo
     large = log.size > config.log_bytes
     if not large and len(log.entries) <= config.log_entries:
         return log.snapshot_index
-    retained = _entries_to_retain(log, applied, config) if large else config.kept_entries
+    retained = _entries_to_retain(log, applied, config) if large else config.retained_entries
     index, room = log.snapshot_index, max(config.cut_bytes, 2 * written)
     last = min(applied - retained, index + config.log_entries)
     while index < last and room > 0:
@@ -75,7 +75,7 @@ def _entries_to_retain(log: RaftLog, applied: int, config: ServiceConfig) -> int
     size = retained = 0
     for entry in reversed(log.entries[: applied - log.snapshot_index]):
         size += len(entry.data)
-        if retained >= config.kept_entries // 100 or 2 * size > config.log_bytes:
+        if retained >= config.retained_entries // 100 or 2 * size > config.log_bytes:
             break
         retained += 1
     return retained
@@ -392,8 +392,8 @@ class ConsensusService:
             self._queue.extend((message.number, raw) for raw in message.commands)
             return
         numbers = [command.id.number for raw in message.commands for command in unpack(raw)]
-        refusal = NotLeader(self.node, message.session, message.number, tuple(numbers))
-        self._sends.append((message.sender, refusal))
+        rejection = NotLeader(self.node, message.session, message.number, tuple(numbers))
+        self._sends.append((message.sender, rejection))
 
     def _handle_rejection(self, number: int, attempt: int) -> None:
         entry = self.pending.get(number)
@@ -540,7 +540,7 @@ class ConsensusService:
 
     def _compact(self, changes: Changes) -> None:
         """Compact a long log, discarding only entries that `changes` records as applied."""
-        log, awaited = self.raft.log, self._loading.awaited(self.config.kept_entries, self.now)
+        log, awaited = self.raft.log, self._loading.awaited(self.config.retained_entries, self.now)
         before, written, self._written = log.snapshot_index, self._written, 0
         wanted = compaction_index(log, self.raft.applied, written, self.config)
         self.raft.compact(min(max(wanted, self._compact_to), awaited))
@@ -670,8 +670,8 @@ class ConsensusService:
             known = self.state.known(given)
             if known is not None:
                 del self.pending[number]
-                refused = "" if known else "conflict"
-                entry.done(CommandOutcome(given, known, refused))
+                rejected = "" if known else "conflict"
+                entry.done(CommandOutcome(given, known, rejected))
 
 
 def _ignore_events(_events: tuple[Emitted, ...], _own: bool) -> None:

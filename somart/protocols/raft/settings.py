@@ -22,11 +22,11 @@ class ServiceConfig:
     """
     entry_bytes: int = 256 * 1024
     log_entries: int = 6_000
-    """A longer log is compacted to `kept_entries`, incrementally because compaction blocks the
+    """A longer log is compacted to `retained_entries`, incrementally because compaction blocks the
     event loop.
     """
     log_bytes: int = 64 * 1024 * 1024
-    kept_entries: int = 5_000
+    retained_entries: int = 5_000
     cut_bytes: int = 1024 * 1024
     """The approximate number of bytes compacted at once, unless more were just written."""
     chunk_bytes: int = 256 * 1024

@@ -83,15 +83,15 @@ class SnapshotTransfers:
         If that chunk is no longer available, send the first chunk of a new snapshot.
         """
         raft, size, sending = self.raft, self.chunk_bytes, self._sent.get(to)
-        piece = None
+        part = None
         follows = sending is not None and sending.index >= raft.log.snapshot_index
         if sending is not None and follows and index in (0, sending.index):
-            piece = sending.read_chunk(offset, size)
-        if sending is None or piece is None:
+            part = sending.read_chunk(offset, size)
+        if sending is None or part is None:
             sending, offset = self._take_snapshot(), 0
             self._sent[to] = sending
-            piece = sending.read_chunk(0, size)
-        assert piece is not None, "a snapshot has at least one chunk"
+            part = sending.read_chunk(0, size)
+        assert part is not None, "a snapshot has at least one chunk"
         chunk = SnapshotChunk(
             raft.term,
             raft.node,
@@ -99,7 +99,7 @@ class SnapshotTransfers:
             sending.term,
             raft.log.configuration(sending.index),
             offset,
-            *piece,
+            *part,
             round_number,
         )
         raft.send_snapshot_chunk(to, chunk, now)

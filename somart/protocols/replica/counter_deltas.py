@@ -21,8 +21,8 @@ class LocalIncrements:
 
     def __init__(self, rows: Mapping[str, str] | None = None) -> None:
         self._known: dict[tuple[str, str], KeyState] = {}
-        for place, text in (rows or {}).items():
-            table, _, key = place.partition("\n")
+        for location, text in (rows or {}).items():
+            table, _, key = location.partition("\n")
             value, _, version = text.partition(" = ")
             self._known[table, key] = KeyState(decode_version(version), int(value))
 
@@ -36,10 +36,10 @@ class LocalIncrements:
         """
         mine = None if version is None or not version.added else version.added.get(node)
         if version is not None and mine is not None and value.__class__ is int:
-            kept = Version(version.stamp, {node: mine})
-            alone = value - version.total + kept.total
-            self._known[table, key] = KeyState(kept, alone)
-            return f"{table}\n{key}", f"{alone} = {encode_version(kept)}"
+            retained = Version(version.stamp, {node: mine})
+            alone = value - version.total + retained.total
+            self._known[table, key] = KeyState(retained, alone)
+            return f"{table}\n{key}", f"{alone} = {encode_version(retained)}"
         if version is not None and self._known.pop((table, key), None) is not None:
             return f"{table}\n{key}", None
         return None

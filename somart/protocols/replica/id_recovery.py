@@ -77,8 +77,8 @@ class IdRecoveryPoll:
 
     def missing(self, name: str, members: Iterable[str]) -> list[str]:
         """Return those of `members` that have not responded yet."""
-        told = self._reported.get(name, {})
-        return [member for member in members if member not in told]
+        reported = self._reported.get(name, {})
+        return [member for member in members if member not in reported]
 
     def highest_known_id(self, name: str, others: Set[str], recently_started: bool) -> int | None:
         """Return the highest id that any member reported, or None until all `others` have

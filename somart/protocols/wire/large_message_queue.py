@@ -24,7 +24,7 @@ from ..raft.messages import Heartbeat as LeaderHeartbeat
 from .frames import MESSAGE_BYTES, FrameWriter
 from .messages import Alive, Heartbeat, Message, Piece, ProbeRequest
 
-PIECE_BYTES = 64 * 1024
+CHUNK_BYTES = 64 * 1024
 WHOLE_BYTES = 512 * 1024
 """The largest message that is sent as one frame. Most log entries and pages of entries are smaller.
 """
@@ -79,7 +79,7 @@ class LargeMessageQueue:
     def next_frame(self) -> bytes:
         """Return the frame for the next fragment."""
         body, begin = self.bodies[0], self._sent
-        end = begin + PIECE_BYTES
+        end = begin + CHUNK_BYTES
         last = end >= len(body)
         frame = self._writer.frame(Piece(body[begin:end], last))
         if last:
