@@ -372,7 +372,7 @@ class ClusterNode:
         if core.membership.me.ring == JOINING:
             if any(core.membership.is_linked(id) for id in core.membership.live()):
                 return "joining: fetching its data"
-            return f"joining: {self._describe_rejection() or 'no member answers yet'}"
+            return f"joining: {self._describe_rejection() or 'no member has responded yet'}"
         if is_duplicate_id(self._rejection_reason):
             return self._describe_rejection()
         if not core.fetching.complete or not core.causality.caught_up():

@@ -714,7 +714,9 @@ class Site:
             headers = () if self.dashboard.commands is None else ((NO_BUS_HEADER, "http"),)
             return Response(200, b'{"status": "ok"}', headers=headers)
         if route.name == "ready":
-            return self._readiness(self.disclosure.shows_errors(request, local))
+            return self._readiness(
+                self._options.page_everywhere or self.disclosure.shows_errors(request, local)
+            )
         is_cluster = route.name == "cluster"
         shows = self.disclosure.shows_dashboard if is_cluster else self.disclosure.shows_metrics
         if not (shows(request, local) or self._options.page_everywhere):

@@ -276,7 +276,7 @@ async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log
         for timer in schedule.timers:
             await timer.due_times.begin(timer)
     except SomaError as error:  # the timers still run for the lifetime of this process
-        log(f"[scheduler] error: due times are not stored: {error}")
+        log(f"[scheduler] error: cannot store the due times: {error}")
     for recovery in schedule.recoveries:
         recovery.due = now()
     schedule.timers[:0] = schedule.recoveries
@@ -331,7 +331,7 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
         try:
             return await timer.due_times.failed(timer, failure)
         except SomaError as error:
-            log(f"[scheduler] error: due times are not stored: {error}")
+            log(f"[scheduler] error: cannot store the due times: {error}")
     return True
 
 

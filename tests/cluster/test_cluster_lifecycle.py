@@ -173,7 +173,7 @@ def test_a_node_that_cannot_join_logs_why_and_can_be_stopped(cluster: MakeCluste
     lonely.start("--join", "127.0.0.1:9")  # nobody listens there
     until(lambda: "cannot link with 127.0.0.1:9" in lonely.log, "it has tried")
     ready = lonely.request("GET", "/__soma/ready")
-    assert (ready.status, ready.body["reason"]) == (503, "joining: no member answers yet")
+    assert (ready.status, ready.body["reason"]) == (503, "joining: no member has responded yet")
     assert lonely.stop() == 0
 
 

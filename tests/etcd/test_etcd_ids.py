@@ -38,7 +38,7 @@ def test_id_allocation_requires_a_block() -> None:
     blocks = IdBlocks()
     blocks.watch("C", 0)
     assert not blocks.ready
-    with pytest.raises(SomaError, match="no ids at hand for C"):
+    with pytest.raises(SomaError, match="no ids are reserved for C"):
         blocks.after("C", 0)
     blocks.took("C", 1, 2)
     assert blocks.ready

@@ -293,7 +293,7 @@ def test_a_program_without_handlers_is_an_error(capsys: pytest.CaptureFixture[st
         (["--node-id", "a b"], "'a b' is not a valid node id"),
         (
             ["--node-id", ".."],
-            "'..' is not a valid node id: use at most 128 of A-Z a-z 0-9 . _ : - , and the first",
+            "'..' is not a valid node id: at most 128 of A-Z a-z 0-9 . _ : - , starting",
         ),
         (["--node-id", "a\nb"], r"'a\nb' is not a valid node id"),
         (["--quiet", "--log-requests"], "not allowed with"),

@@ -106,7 +106,7 @@ NESTINGS = [(b"[", b"]"), (b"[1,", b"]"), (b'{"a":', b"}"), (b'{"}":', b"}"), (b
 def test_a_body_has_the_json_nesting_limit(opening, closing) -> None:
     assert route("POST", "/one", opening * 127 + b"1" + closing * 127).handler == "one"
     for depth in (128, 600, 20_000):
-        with pytest.raises(RequestRejected, match="no valid JSON: nested too deeply") as refused:
+        with pytest.raises(RequestRejected, match="not valid JSON: nested too deeply") as refused:
             route("POST", "/one", opening * depth + b"1" + closing * depth)
         assert refused.value.status == 400
 

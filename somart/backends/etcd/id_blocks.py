@@ -33,7 +33,7 @@ class IdBlocks:
         for first, end in self._blocks[counter]:
             if last < end:
                 return max(first, last + 1)
-        raise SomaError(f"no ids at hand for {counter}: etcd has not answered yet", NO_QUORUM)
+        raise SomaError(f"no ids are reserved for {counter}: etcd has not responded yet", NO_QUORUM)
 
     def used(self, counter: str, value: int) -> bool:
         """Record that a commit has used an id, and return whether the counter needs a new block."""

@@ -43,7 +43,7 @@ class SignedCommands(NamedTuple):
             wanted = signature(await self.key(), int(at), request.body)
             if hmac.compare_digest(sent, wanted.encode()):
                 return True
-        reason = "the signature is too old, or was made with another database than this node's"
+        reason = "the signature is too old, or was made with a different database's key"
         raise RequestRejected(403, reason, closes=False)
 
 
