@@ -127,7 +127,7 @@ def _page(page: PagedRead) -> str:
 def _by_item(condition: ColumnPredicate) -> tuple[str, ...]:
     return (
         f"reads the rows whose {condition.column} contains {expr_text(condition.value)}",
-        f"using an index on the items of {condition.column}; on PostgreSQL, it reads all rows",
+        f"using the index of the items of {condition.column}; on PostgreSQL, it reads all rows",
     )
 
 
@@ -159,7 +159,7 @@ def _lines(
     else:
         yield _selection(one, storage)
         where = f" {_MERGED}" if storage.sharded else ""
-        yield f"using an index on {' and '.join(map(_column, columns))}{where}"
+        yield f"using the index of {' and '.join(map(_column, columns))}{where}"
         if storage.encrypted_on_disk:
             yield _ENCRYPTED
     if storage.sharded and one is not None and any(map(is_state, one.columns)):

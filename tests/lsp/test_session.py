@@ -169,7 +169,7 @@ async def _look_up(editor: Editor) -> None:
     lenses = await client.text_document_code_lens_async(lsp.CodeLensParams(document))
     titles = [lens.command.title for lens in lenses]
     assert "transitions to paid · enqueues charge" in titles
-    assert "reads the rows with item == item using an index on item" in titles
+    assert "reads the rows with item == item using the index of item" in titles
 
 
 async def _complete(editor: Editor) -> None:

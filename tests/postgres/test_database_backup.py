@@ -301,7 +301,7 @@ def test_a_failed_restore_changes_nothing(embedded, tmp_path, database_url, caps
     bad.write_bytes(bytes(32))
     assert "wrong encryption key" in error_of(good, "--key-file", bad)
     bad.write_bytes(good.read_bytes()[:-200])
-    assert "cut short" in error_of(bad, "--key-file", key)
+    assert "truncated" in error_of(bad, "--key-file", key)
     bad.write_bytes(good.read_bytes())
     rewrite(bad, lengthen_a_key)
     assert "éé…' of 'Shop.items' has 1026 bytes" in error_of(bad, "--key-file", key)

@@ -101,5 +101,5 @@ def test_startup_errors_are_plain(storefront, database_url, monkeypatch):
         open_app(storefront, None, database="localhost")
     monkeypatch.setenv("SOMA_DATABASE_URL", database_url)
     manifest = replace(storefront.manifest, auth={"secret": "env:SOMA_NO_SUCH_SECRET"})
-    with pytest.raises(SomaError, match=r"^\[auth\] secret in soma.toml wants"):
+    with pytest.raises(SomaError, match=r"^\[auth\] secret in soma.toml requires"):
         AsgiApp(replace(storefront, manifest=manifest)).app.close()

@@ -72,7 +72,7 @@ def test_a_line_is_explained() -> None:
     assert text.splitlines()[:3] == [
         "app.cell:4  f  orders.values",
         "    reads the rows with open == true",
-        "    using an index on open",
+        "    using the index of open",
     ]
     assert plans_text(program("on f() { orders.get(1) }"), 4) == ""
 
@@ -135,14 +135,14 @@ def test_a_plan_shows_sharded_reads() -> None:
     merged = "on every node; this node merges their results"
     states = "the indexes of a sharded slot do not cover get_status: this node tests each row"
     query = "orders.values |> find(o => o.a == 1)"
-    assert lines_of(query) == f"reads the rows with a == 1 using an index on a {merged}"
-    assert lines_of(query, "consistency: strong").endswith("first match using an index on a")
-    assert lines_of(query, properties=", local").endswith("first match using an index on a")
+    assert lines_of(query) == f"reads the rows with a == 1 using the index of a {merged}"
+    assert lines_of(query, "consistency: strong").endswith("first match using the index of a")
+    assert lines_of(query, properties=", local").endswith("first match using the index of a")
     assert lines_of("orders.keys |> take(3)") == f"reads the first 3 entries {merged}"
     query = 'orders.values |> count(o => get_status(o.id) == "done")'
     assert lines_of(query) == f"reads all of orders from every node {states}"
     query = 'orders.values |> count(o => get_status(o.id) == "done" && o.a == 1)'
-    assert lines_of(query).endswith(f"using an index on a {merged} {states}")
+    assert lines_of(query).endswith(f"using the index of a {merged} {states}")
     assert lines_of('orders.values |> agg("a", "a:count")') == "reads all of orders from every node"
 
 
