@@ -17,6 +17,7 @@ pytestmark = pytest.mark.slow
 RAFT_SEEDS = (4, 12, 16, 20, 23)
 SEEDS = {
     "raft-3": RAFT_SEEDS,
+    "eventual-1": [10, 20],  # in 20, a handler waits between an append and its commit
     "postgres-1": [7],
     "postgres-3": [19],
     "postgres-eventual": [26],

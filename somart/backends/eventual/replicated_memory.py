@@ -350,7 +350,7 @@ class ReplicatedStore:
         reader: TableReader = transaction.base
         if type(reader) is ShardedReader and self._commits.is_lost(reader.wait_for):
             raise Conflict  # it may have fetched a commit of this node that the disk has refused
-        prepare_writes(transaction.writes, final_key)
+        prepare_writes(transaction.writes, final_key, self.record_key)
         plan = self._plan(transaction)
         changes = self._local.changes(transaction)
         writes = [self._to_write(change, changes) for change in plan]

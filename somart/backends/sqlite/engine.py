@@ -347,7 +347,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         # Nothing below suspends, so the reads are still valid when the writes are applied.
         ticket = self.confirm(transaction.base)
         if transaction.writes:
-            prepare_writes(transaction.writes, final_key)
+            prepare_writes(transaction.writes, final_key, self.record_key)
             # Encoding can reject a value, so it comes before any table is changed.
             changes = self.changes(transaction)
             # Others may read these rows before they are durable. They then wait for this ticket

@@ -32,14 +32,21 @@ def final_key(table: Table) -> Key:
     return table.next_key - 1
 
 
-def prepare_writes(writes: Mapping[Table, TableWrites], next_key: Callable[[Table], Key]) -> None:
-    """Load the tables that a commit writes, renumber its new records, and bound its logs."""
+def prepare_writes(
+    writes: Mapping[Table, TableWrites],
+    next_key: Callable[[Table], Key],
+    next_timestamp: Callable[[Table], Key] | None = None,
+) -> None:
+    """Load the tables that a commit writes, renumber its new records, and bound its logs.
+
+    Logs with timestamp keys are renumbered too: others may have committed since the `append`.
+    """
     for table, pending in writes.items():
         if table.loading:
             table.ready()
         if table.log:
-            if not table.textual:
-                pending.renumber(_added(pending), partial(next_key, table))
+            if new_key := next_timestamp if table.textual else next_key:
+                pending.renumber(_added(pending), partial(new_key, table))
             if table.rules.keep_newest is not None:
                 _trim(table, pending, table.rules.keep_newest)
 
