@@ -1,4 +1,5 @@
 """A scratch folder, the `soma` command, nodes, PostgreSQL and HTTP calls for `released.py`."""
+
 import ctypes
 import glob
 import json
@@ -36,8 +37,16 @@ def write(name, content):
 
 def soma(*words, timeout=120):
     """Run a command; return its exit code and all that it printed."""
-    done = subprocess.run([SOMA, *map(str, words)], cwd=TMP, env=ENV, text=True, timeout=timeout,
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    done = subprocess.run(
+        [SOMA, *map(str, words)],
+        cwd=TMP,
+        env=ENV,
+        text=True,
+        timeout=timeout,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
     return done.returncode, done.stdout.strip()
 
 
@@ -57,7 +66,9 @@ def call(node, path, body=None, method=None, headers=None, timeout=60):
     """Return the status (0 without a response) and the body; {"result": x} is unwrapped."""
     data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
     headers = {**({"Content-Type": "application/json"} if data else {}), **(headers or {})}
-    request = urllib.request.Request(f"http://127.0.0.1:{node.port}{path}", data, headers, method=method)
+    request = urllib.request.Request(
+        f"http://127.0.0.1:{node.port}{path}", data, headers, method=method
+    )
     try:
         with _open(request, timeout=timeout) as response:
             status, text = response.status, response.read().decode()
@@ -69,7 +80,9 @@ def call(node, path, body=None, method=None, headers=None, timeout=60):
         value = json.loads(text)
     except ValueError:
         return status, text
-    return status, value["result"] if isinstance(value, dict) and list(value) == ["result"] else value
+    return status, (
+        value["result"] if isinstance(value, dict) and list(value) == ["result"] else value
+    )
 
 
 def until(condition, seconds=60):
@@ -82,8 +95,15 @@ def until(condition, seconds=60):
 def spawn(command, port=None, **options):
     """Start a process that ends with the case. It has .port and .log()."""
     log = f"{TMP}/log{len(PROCESSES)}"
-    process = subprocess.Popen(list(map(str, command)), cwd=TMP, env=ENV, stdout=open(log, "w"),
-                               stderr=subprocess.STDOUT, start_new_session=True, **options)
+    process = subprocess.Popen(
+        list(map(str, command)),
+        cwd=TMP,
+        env=ENV,
+        stdout=open(log, "w"),
+        stderr=subprocess.STDOUT,
+        start_new_session=True,
+        **options,
+    )
     process.port, process.log = port, lambda: open(log).read()
     PROCESSES.append(process)
     return process
@@ -93,7 +113,10 @@ def serve(file, *options, port=None, must=True):
     """Start a node and wait until it is ready. With must=False, look at .ready and .log()."""
     port = port or free_port()
     node = spawn([SOMA, "serve", file, "-p", port, *options], port)
-    node.ready = until(lambda: node.poll() is not None or call(node, "/__soma/ready")[0] == 200, 90) and node.poll() is None
+    node.ready = (
+        until(lambda: node.poll() is not None or call(node, "/__soma/ready")[0] == 200, 90)
+        and node.poll() is None
+    )
     if must and not node.ready:
         raise Unable("a node did not become ready: " + " ".join(node.log()[-300:].split()))
     return node
@@ -115,13 +138,29 @@ def postgres(*settings):
     os.mkdir(data, 0o700)
     if user:
         shutil.chown(data, "postgres")
-    subprocess.run([f"{tools}/initdb", "-N", "-A", "trust", "-U", "postgres", "-E", "UTF8", data],
-                   cwd=TMP, check=True, capture_output=True, **user)
-    settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "max_prepared_transactions=100", *settings]
-    server = spawn([f"{tools}/postgres", "-D", data, "-p", port, *(f"-c{s}" for s in settings)], port, **user)
+    subprocess.run(
+        [f"{tools}/initdb", "-N", "-A", "trust", "-U", "postgres", "-E", "UTF8", data],
+        cwd=TMP,
+        check=True,
+        capture_output=True,
+        **user,
+    )
+    settings = [
+        "listen_addresses=127.0.0.1",
+        "unix_socket_directories=",
+        "max_prepared_transactions=100",
+        *settings,
+    ]
+    server = spawn(
+        [f"{tools}/postgres", "-D", data, "-p", port, *(f"-c{s}" for s in settings)], port, **user
+    )
     url = f"postgresql://postgres@127.0.0.1:{port}/"
     server.sql = lambda text, name="postgres": subprocess.run(
-        [f"{tools}/psql", "-XAtc", text, url + name], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout.strip()
+        [f"{tools}/psql", "-XAtc", text, url + name],
+        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    ).stdout.strip()
     server.database = lambda name="app": (server.sql(f"create database {name}"), url + name)[1]
     server.is_database = True
     if not until(lambda: server.sql("select 1") == "1"):
@@ -142,7 +181,10 @@ def main(case):
         for process in reversed(PROCESSES):
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGCONT)
-                os.killpg(process.pid, signal.SIGQUIT if hasattr(process, "is_database") else signal.SIGKILL)
+                os.killpg(
+                    process.pid,
+                    signal.SIGQUIT if hasattr(process, "is_database") else signal.SIGKILL,
+                )
                 process.wait()
         shutil.rmtree(TMP, ignore_errors=True)
     print(" ".join(line.split()))

@@ -1,4 +1,5 @@
 """Opens one stage of the data of 0.2.0. With that version, `make` records the data again."""
+
 import glob
 import json
 import os
@@ -54,17 +55,40 @@ def programs():
     shutil.copytree(HERE / "programs", WORK, dirs_exist_ok=True)
     write("unfit.cell", (WORK / "v2.cell").read_text().replace(" [was bio]", ""))
     for name in "v1", "v2", "unfit":
-        write(f"alone-{name}.cell", re.sub(r" *scale \{.*\n|, reference", "", (WORK / f"{name}.cell").read_text()))
+        write(
+            f"alone-{name}.cell",
+            re.sub(r" *scale \{.*\n|, reference", "", (WORK / f"{name}.cell").read_text()),
+        )
 
 
 def three(program, *options):
     nodes = []
     for name in "n1", "n2", "n3":
         port, join = free_port(), ["--join", f"127.0.0.1:{nodes[0].port}"] if nodes else []
-        nodes.append(spawn([SOMA, "serve", program, "-p", port, "--data", f"data/three/{name}", "--node-id", name, *join, *options], port))
+        nodes.append(
+            spawn(
+                [
+                    SOMA,
+                    "serve",
+                    program,
+                    "-p",
+                    port,
+                    "--data",
+                    f"data/three/{name}",
+                    "--node-id",
+                    name,
+                    *join,
+                    *options,
+                ],
+                port,
+            )
+        )
         until(lambda: nodes[-1].poll() is not None or call(nodes[-1], "/__soma/health")[0], 120)
     for node in nodes:
-        if not until(lambda: node.poll() is not None or call(node, "/__soma/ready")[0] == 200, 120) or node.poll() is not None:
+        if (
+            not until(lambda: node.poll() is not None or call(node, "/__soma/ready")[0] == 200, 120)
+            or node.poll() is not None
+        ):
             raise Wrong("a node did not become ready: " + node.log()[-300:])
     return nodes
 
@@ -76,7 +100,9 @@ def databases(server, *names):
 def pg_tool(server, tool, name, *words):
     tools = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
     url = f"postgresql://postgres@127.0.0.1:{server.port}/{name}"
-    return subprocess.run([f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True).stdout
+    return subprocess.run(
+        [f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True
+    ).stdout
 
 
 def history(node):
@@ -87,7 +113,9 @@ def make():
     def fill(start):  # jobs are paused, so that those which are due still wait
         for version in "v1.cell", "v2.cell":
             nodes = start(version)
-            if version == "v2.cell" and not until(lambda: any("Shop: done" in node.log() for node in nodes), 180):
+            if version == "v2.cell" and not until(
+                lambda: any("Shop: done" in node.log() for node in nodes), 180
+            ):
                 raise Wrong("the migration did not finish: " + nodes[0].log()[-300:])
             expect("fill", (answer := call(nodes[0], "/fill", {}))[0] == 200 or answer, True)
             if version == "v1.cell":
@@ -95,7 +123,11 @@ def make():
                     stop(node)
         for node in nodes:
             seen = call(node, "/everything")[1]
-            expect("all backends agree", [*seen.values()], [*expected.setdefault("everything", seen).values()])
+            expect(
+                "all backends agree",
+                [*seen.values()],
+                [*expected.setdefault("everything", seen).values()],
+            )
         return nodes
 
     expected, paused = {}, ["--node-id", "n1", "--pause-jobs"]
@@ -111,10 +143,28 @@ def make():
         options = databases(server, *names)
         stop(*fill(lambda version: [serve(version, *options, *paused)]))
         for name in names:
-            write(f"data/{name}.sql", re.sub(r"(?m)^\\(un)?restrict .*\n", "", pg_tool(server, "pg_dump", name, "--no-owner")))
+            write(
+                f"data/{name}.sql",
+                re.sub(
+                    r"(?m)^\\(un)?restrict .*\n", "", pg_tool(server, "pg_dump", name, "--no-owner")
+                ),
+            )
     run("backup", *options, "-o", "data/shards.backup")
     expected["view"] = server.sql(VIEW, "database").splitlines()
-    subprocess.run(["tar", "--owner=0", "--group=0", "--numeric-owner", "-cJf", HERE / "released.tar.xz", "-C", WORK / "data", "."], check=True)
+    subprocess.run(
+        [
+            "tar",
+            "--owner=0",
+            "--group=0",
+            "--numeric-owner",
+            "-cJf",
+            HERE / "released.tar.xz",
+            "-C",
+            WORK / "data",
+            ".",
+        ],
+        check=True,
+    )
     node = serve("alone-v2.cell", "--data", "data/one")
     until(lambda: len(call(node, "/jobs_run")[1]) == 5)
     expected |= {"jobs_run": call(node, "/jobs_run")[1], "history": history(node)}
@@ -181,7 +231,9 @@ def case():
                 shutil.copytree(os.environ["DATA"], WORK / "data")
             else:
                 os.mkdir(WORK / "data")
-                subprocess.run(["tar", "-xJf", HERE / "released.tar.xz", "-C", WORK / "data"], check=True)
+                subprocess.run(
+                    ["tar", "-xJf", HERE / "released.tar.xz", "-C", WORK / "data"], check=True
+                )
             stage(sys.argv[1])
     except Wrong as error:
         return False, str(error)
