@@ -3,7 +3,9 @@
 import gc
 import os
 import random
+import shutil
 import signal
+import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -67,6 +69,23 @@ def light_nested_pytest(tmp_path_factory):
 def own_state_folder(tmp_path_factory):
     """Keep the dashboard token of the tests' nodes out of the user's home directory."""
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def cheap_subprocesses(tmp_path_factory):
+    """Share compiled templates and models, and skip version-manager shims and pip's compilation."""
+    os.environ.setdefault("SOMA_CACHE_DIR", str(tmp_path_factory.mktemp("cache")))
+    os.environ["PATH"] = os.pathsep.join((os.path.dirname(sys.executable), os.environ["PATH"]))
+    os.environ["PIP_COMPILE"] = "0"
+
+
+@pytest.fixture(scope="session")
+def mypy_cache(tmp_path_factory, pytestconfig):
+    """A cache that starts with the analysis of the libraries by `make lint`, if that has run."""
+    folder, linted = tmp_path_factory.mktemp("mypy"), pytestconfig.rootpath / ".mypy_cache"
+    if linted.is_dir():
+        shutil.copytree(linted, folder, dirs_exist_ok=True)
+    return str(folder)
 
 
 @pytest.fixture

@@ -152,7 +152,9 @@ def test_threads_asyncio_and_trio(package: tuple[ModuleType, Server]) -> None:
 
 
 @pytest.mark.slow
-def test_mypy_detects_an_invalid_call(package: tuple[ModuleType, Server], tmp_path: Path) -> None:
+def test_mypy_detects_an_invalid_call(
+    package: tuple[ModuleType, Server], tmp_path: Path, mypy_cache: str
+) -> None:
     client, _ = package
     script = tmp_path / "use.py"
     script.write_text(
@@ -164,9 +166,8 @@ def test_mypy_detects_an_invalid_call(package: tuple[ModuleType, Server], tmp_pa
         "utf-8",
     )
     dist = Path(str(client.__file__)).parents[1]
-    cache = f"{sys.prefix}/client-mypy-cache"  # reuses the analysis of the libraries
     done = subprocess.run(
-        [sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache, str(script)],
+        [sys.executable, "-m", "mypy", "--strict", "--cache-dir", mypy_cache, str(script)],
         cwd=dist,
         capture_output=True,
         text=True,

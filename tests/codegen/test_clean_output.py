@@ -86,10 +86,10 @@ def test_ruff_passes(packages: Path) -> None:
 
 
 @pytest.mark.slow
-def test_mypy_passes(packages: Path) -> None:
+def test_mypy_passes(packages: Path, mypy_cache: str) -> None:
     names = sorted(path.name for path in packages.iterdir() if path.is_dir())
     listed = [part for name in names if name.startswith("p_") for part in ("-p", name)]
-    assert run(packages, "-m", "mypy", "--strict", "--cache-dir=.mypy", *listed) == ""
+    assert run(packages, "-m", "mypy", "--strict", "--cache-dir", mypy_cache, *listed) == ""
 
 
 @pytest.mark.slow

@@ -98,7 +98,6 @@ class Shell:
         self.environment = {
             **os.environ,
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
-            "SOMA_CACHE_DIR": str(self.folder / ".cache"),
         }
 
     def ported(self, text: str) -> str:

@@ -111,9 +111,7 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ci_keeps(EXAMPLES, "inventory", "orders", "agent", "appointments"))
-def test_the_example_package_passes_linters(
-    name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
-) -> None:
+def test_the_example_package_passes_linters(name: str, tmp_path: Path, mypy_cache: str) -> None:
     """mypy --strict, ruff and black pass with the package's own settings.
 
     Two packages are checked with their runtime: one with cluster support and one without.
@@ -121,9 +119,8 @@ def test_the_example_package_passes_linters(
     dist = tmp_path / "dist"
     assert run_command(["build", app(name), "-o", str(dist)]) == 0
     tools = [["ruff", "check", "."], ["black", "--check", "-q", "."]]
-    if name in ("pricing", "inventory"):  # the first takes 25 s; they share a cache
-        known = tmp_path_factory.getbasetemp().parent / "known types"
-        tools.append(["mypy", "--strict", "--cache-dir", str(known), "-p", "app"])
+    if name in ("pricing", "inventory"):
+        tools.append(["mypy", "--strict", "--cache-dir", mypy_cache, "-p", "app"])
     else:
         tools[1] += ["--force-exclude", "/_somart/"]
     for tool in tools:

@@ -9,7 +9,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 : "${SOMA:?the soma to try, as SOMA=/path/to/soma}"
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/programs.XXXXXX")
 server=
-export SOMA_CACHE_DIR=$WORK/cache NO_COLOR=1
+export SOMA_CACHE_DIR=${SOMA_CACHE_DIR:-$WORK/cache} NO_COLOR=1
 trap 'stop; rm -rf "$WORK"' EXIT
 trap 'exit 130' INT TERM
 cp -r "$here"/* "$WORK"

@@ -18,7 +18,7 @@ WORK=$(mktemp -d "${TMPDIR:-/tmp}/released.XXXXXX")
 started=()
 failed=0
 . "$here/lib.sh"
-export RELEASED_PHASE=open SOMA_CACHE_DIR=$WORK/cache
+export RELEASED_PHASE=open SOMA_CACHE_DIR=${SOMA_CACHE_DIR:-$WORK/cache}
 trap 'end_all; rm -rf "$WORK"' EXIT
 trap 'exit 130' INT TERM
 
