@@ -314,13 +314,16 @@ class CellRunner:
         text = f"{progress.phase}, {progress.rows:,} of about {max(total, progress.rows):,} rows"
         if progress.phase == WAITING:
             text = f"checked; waiting because {self._obstacle()}" if self._obstacle() else "checked"
+        if progress.error:  # it may quote the row
+            is_secret = any(table.rules.encrypted for table in cell.tables)
+            text = "a row cannot be converted; see the log" if is_secret else progress.error
         self._migrations.status[cell.cell.soma_path] = {
             "cell": cell.cell.soma_name,
             "number": progress.number,
             "phase": "failed" if progress.error else progress.phase,
             "rows": progress.rows,
             "total": max(total, progress.rows),
-            "text": progress.error or text,
+            "text": text,
             "rollback": fence.started < progress.number,
         }
         state = (

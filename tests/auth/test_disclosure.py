@@ -11,6 +11,7 @@ from somart.base.url_credentials import redacted, without_url_paths
 from somart.errors import UNAVAILABLE, SomaError
 from somart.http.message import Request
 from somart.http.websocket import SocketAccess
+from somart.jobs.job_admin import list_jobs
 
 PROGRAM = """cell A {
     memory {
@@ -120,3 +121,9 @@ def test_urls_lose_their_secrets(path, shown):
     url = f"https://ann:pw@api.example{path}"
     assert redacted(url) == f"https://api.example{shown}"
     assert without_url_paths(f"{url}: status code 500") == "https://api.example/…: status code 500"
+
+
+def test_job_listings_hide_arguments_that_may_be_encrypted():
+    app = serve('on enqueue() { later ws(vault.get("k").hash) }').app
+    app.call("A", "enqueue")
+    assert [job["call"] for job in trio.run(list_jobs, app)["calls"]] == ["A.ws(…)"]

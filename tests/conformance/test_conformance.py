@@ -61,7 +61,6 @@ def test_case(
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(text, encoding="utf-8")
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / ".cache"))
     for run in expected["run"]:
         argv = command_line(run["args"], path.name)
         if argv[0] == "serve":

@@ -306,3 +306,14 @@ def test_a_conversion_sees_renamed_fields_and_defaults(data):
             assert call(app, "hash_of", "u06") == "h6en"
             finish(app)
         assert stored(app, "users")["u06"] == new_user(6)
+
+
+def test_the_dashboard_does_not_quote_an_encrypted_row_that_fails(tmp_path):
+    failing = 'migrate 1 { convert cents(old: Int) { round(decimal("x{old}")) } }'
+    old, new = (counters(m).replace("persistent", "persistent, encrypted") for m in ("", failing))
+    with opened(old, tmp_path) as app:
+        call(app, "put", "a", 4711)
+    with opened(new, tmp_path) as app:
+        with pytest.raises(SomaError, match="4711"):
+            finish(app)
+        assert app.migrations.status["Shop"]["text"] == "a row cannot be converted; see the log"

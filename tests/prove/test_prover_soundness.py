@@ -43,7 +43,7 @@ def _without_jobs(take):
 MUTANTS = {
     "< is <=": (operators.Operators, "less", _never_strict, 34),
     "deletions are lost": (Execution, "write", _no_deletions, 12),
-    "effects do not run": (memory, "_arrows", _no_effects, 17),
+    "effects do not run": (memory, "_transitions", _no_effects, 17),
     "try does not roll back": (State, "unless", lambda _: lambda self, *_: self, 158),
     "Int keys are not Strings": (t, "text", lambda _: lambda a: t.string("?"), 24),
     "sums ignore touched keys": (sums, "_is_outside", lambda _: lambda *_: t.FALSE, 5),

@@ -158,7 +158,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
         return {"level": WARN, "word": "Degraded", "text": text}
     worst = sum(item["level"] == BAD for item in attention)
     if worst:
-        things = "thing needs" if worst == 1 else "things need"
+        things = "problem needs" if worst == 1 else "problems need"
         text = f"Serving requests; {worst} {things} attention."
         return {"level": WARN, "word": "Degraded", "text": text}
     nodes = f" All {whole} nodes are up." if whole > 1 else ""

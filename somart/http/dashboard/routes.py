@@ -48,7 +48,10 @@ COMMAND, STATUS, SLOTS = "command", "status", "slots"
 OPERATOR = "operator"
 """The role required for operator actions."""
 
-_STEERS = HandlerInfo("steer", (), "", access=AccessPolicy(roles=(OPERATOR,)))
+_OPERATORS_ONLY = HandlerInfo(
+    "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR,))
+)
+"""Only POST requests change anything, so a session may use GET."""
 _SAME_HOST = CorsPolicy(())
 _SECONDS = 1.0
 """Interval between state updates on an event stream."""
@@ -96,7 +99,7 @@ class Dashboard:
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
-        await self._gate.verify_token(_STEERS, request)
+        await self._gate.verify_token(_OPERATORS_ONLY, request)
         if name == ACT:
             return await self._handle_action(request, sender)
         if name == COMMAND:
@@ -152,7 +155,7 @@ class Dashboard:
 
     def _caller(self, request: Request, sender: str) -> Caller:
         try:
-            return self._gate.admit(_STEERS, request, sender)
+            return self._gate.admit(_OPERATORS_ONLY, request, sender)
         except RequestRejected:
             return NOBODY
 
@@ -213,7 +216,7 @@ class Dashboard:
         """Return a page of a slot. Raises RequestRejected unless the caller is an operator."""
         if _SAME_HOST.is_cross_origin(request):
             raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
-        self._gate.admit(_STEERS, request, sender)
+        self._gate.admit(_OPERATORS_ONLY, request, sender)
         try:
             return _json_response(
                 to_json(await browse(self._app, dict(parse_query(request.query))))
@@ -225,7 +228,7 @@ class Dashboard:
         """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
         if _SAME_HOST.is_cross_origin(request):
             raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
-        caller = self._gate.admit(_STEERS, request, sender)
+        caller = self._gate.admit(_OPERATORS_ONLY, request, sender)
         try:
             action = json.loads(request.body)
             wanted = {name: str(value) for name, value in action.items()}
