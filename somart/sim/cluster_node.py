@@ -60,12 +60,13 @@ class WriteRecorder:
             operation.discard_attempt(transaction)
             raise
         operation.commits[ticket] = transaction
-        for (table, key), earlier in before.items():
-            found, entry = replicated(table.name), transaction.writes[table].data[key]
+        for table in dict.fromkeys(table for table, _ in before):
+            found = replicated(table.name)
             assert found is not None
-            value = ABSENT if entry is None else entry.value
-            written = RecordedWrite(table.name, key, found[1].get(key), earlier, value)
-            operation.writes.append(written)
+            for key, entry in transaction.writes[table].data.items():  # new records have new keys
+                earlier, value = before.get((table, key)), ABSENT if entry is None else entry.value
+                written = RecordedWrite(table.name, key, found[1].get(key), earlier, value)
+                operation.writes.append(written)
         return ticket
 
     async def wait_durable(self, wait: Callable[[int], Awaitable[None]], ticket: int) -> None:

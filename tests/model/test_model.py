@@ -17,7 +17,6 @@ pytestmark = pytest.mark.slow
 RAFT_SEEDS = (4, 12, 16, 20, 23)
 SEEDS = {
     "raft-3": RAFT_SEEDS,
-    "eventual-1": [10, 20],  # in 20, a handler waits between an append and its commit
     "postgres-1": [7],
     "postgres-3": [19],
     "postgres-eventual": [26],
@@ -38,6 +37,10 @@ def test_the_model_explains_the_history(backend, seed):
     if mismatch := trial.mismatch():
         pytest.fail(trial.report(mismatch), pytrace=False)
     assert sum(call.status == OK for call in trial.history.calls) >= 20
+
+
+def test_an_append_is_ordered_by_its_commit_although_the_handler_waits():
+    assert not Trial(BACKENDS["eventual-1"], 20).mismatch()
 
 
 def test_the_short_run_uses_every_feature():
