@@ -11,8 +11,10 @@ _HOST_AND_PORT = re.compile(r"(?:\[[^\]]*+\]|[^:]*+)(?::[0-9]{0,5})?")
 _PARAMETER = re.compile(r"(?<=[?&])([^?&#=]*+)=[^&#]*+")
 _SECRET_NAME = re.compile(rf"{SECRET}|api-key|signature|^(?:key|sig|auth)$", re.IGNORECASE)
 _PATH = re.compile(r"^([^/?#]*+//[^/?#]*+)([^?#]*+)")
-_SECRET_SEGMENTS = re.compile(r"(?<=hook/).+|(?<=hooks/).+|(?<=/)(?=[^/0-9]*+[0-9])[^/]{20,}+")
-"""What follows `/webhooks/`, and long segments with a digit, which are usually random tokens."""
+_SECRET_SEGMENTS = re.compile(
+    r"(?<=hook/).+|(?<=hooks/).+|(?<=/)(?=[^/0-9A-Z]*+[0-9A-Z])[^/]{20,}+"
+)
+"""What follows `/webhooks/`, and long segments with a digit or capital: usually random tokens."""
 _URL_IN_TEXT = re.compile(r"""\b(https?|wss?)://([^\s/?#"]*+)([/?#][^\s"]*[^\s":,.)])?""")
 
 

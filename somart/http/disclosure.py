@@ -75,7 +75,10 @@ class Disclosure:
         """The message for a client that may not view the dashboard."""
         if self._token is None:
             return "forbidden"
-        return "forbidden: open the dashboard URL in the node's log, or authenticate as an operator"
+        return (
+            "forbidden: authenticate as an operator, or on this machine add ?token= with the"
+            " dashboard token (see the startup log, or set SOMA_DASHBOARD_TOKEN)"
+        )
 
     def _has_token(self, request: Request) -> bool:
         sent = (

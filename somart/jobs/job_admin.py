@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
-from ..base.url_credentials import without_url_paths
 from ..context.call_context import OPERATOR
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
@@ -151,7 +150,7 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     running = ref in app.calls_running
     return {
         "key": job_id_of(ref.key),
-        "call": f"{job.cell}.{job.runs}({', '.join(_arguments(app, ref, job))})",
+        "call": f"{job.cell}.{job.runs}({', '.join(_arguments(app, job))})",
         "state": "stopped" if job.is_dead else "running" if running else "waiting",
         "stored": job.made,
         "due": job.due,
@@ -161,10 +160,10 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     }
 
 
-def _arguments(app: App, ref: JobRef, job: Job) -> Iterator[str]:
-    """Yield a job's arguments for display, masking those that may be secrets."""
+def _arguments(app: App, job: Job) -> Iterator[str]:
+    """Yield a job's arguments for display, masking those that are named like secrets."""
     found = find_handler(app, job, job.handler)
     names = job.params or (found[0].params if found is not None else ())
     for at, value in enumerate(job.args):
-        secret = ref.table.rules.encrypted or (at < len(names) and SECRET_NAME.search(names[at]))
-        yield HIDDEN if secret else without_url_paths(text(value))[: limits.ARGUMENT_SHOWN]
+        secret = at < len(names) and SECRET_NAME.search(names[at])
+        yield HIDDEN if secret else text(value)[: limits.ARGUMENT_SHOWN]

@@ -11,7 +11,6 @@ from somart.base.url_credentials import redacted, without_url_paths
 from somart.errors import UNAVAILABLE, SomaError
 from somart.http.message import Request
 from somart.http.websocket import SocketAccess
-from somart.jobs.job_admin import list_jobs
 
 PROGRAM = """cell A {
     memory {
@@ -113,6 +112,7 @@ def test_the_dashboard_of_edition_2028_needs_the_token(page):
     ("path", "shown"),
     [
         ("/v1/orders/17?page=2", "/v1/orders/17?page=2"),
+        ("/services/T0/AAbbCCddEEffGGhhIIjjKKll", "/services/T0/…"),
         ("/api/webhooks/17/abc", "/api/webhooks/…"),
         ("/bot12345:AAbbCCddEEffGGhh/send?token=t", "/…/send?token=…"),
     ],
@@ -121,9 +121,3 @@ def test_urls_lose_their_secrets(path, shown):
     url = f"https://ann:pw@api.example{path}"
     assert redacted(url) == f"https://api.example{shown}"
     assert without_url_paths(f"{url}: status code 500") == "https://api.example/…: status code 500"
-
-
-def test_job_listings_hide_arguments_that_may_be_encrypted():
-    app = serve('on enqueue() { later ws(vault.get("k").hash) }').app
-    app.call("A", "enqueue")
-    assert [job["call"] for job in trio.run(list_jobs, app)["calls"]] == ["A.ws(…)"]
