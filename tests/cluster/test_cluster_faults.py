@@ -131,7 +131,8 @@ def test_partition_and_heal_of_strong_memory(
     assert refused.body["definite"] is True
     assert three.request("GET", "/hits_of/page").status == 503
     ready = three.request("GET", "/__soma/ready")
-    assert (ready.status, ready.body["reason"].partition(":")[0]) == (503, "no leader is known")
+    assert (ready.status, ready.body) == (503, {"status": "not ready"})  # this client is remote
+    until(lambda: "no leader is known" in three.log, "n3 logs the reason")
     counted = two.get("/hits_of/page")["result"]
     assert one.request("POST", "/hit/page").status == 200
     assert two.get("/hits_of/page")["result"] == counted + 1

@@ -69,7 +69,10 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
     lost.start("--join", "127.0.0.1:9")  # nobody listens there
     until(lambda: "incompatible program" in misfit.log, "it is told why")
     until(lambda: "cannot link with" in lost.log, "it has tried")
-    for node, reason in ((misfit, f"{one.bus} rejected this node: "), (lost, "no member answers")):
+    for node, reason in (
+        (misfit, f"{one.bus} rejected this node: "),
+        (lost, "no member has responded"),
+    ):
         ready = node.request("GET", "/__soma/ready")
         assert ready.status == 503
         assert ready.body["reason"].startswith(f"joining: {reason}")

@@ -21,6 +21,8 @@ from browsers import opened_browser  # noqa: E402
 from playwright.sync_api import Browser  # noqa: E402
 from test_docs import ROOT, SHELLS, Shell, fences, pattern, steps  # noqa: E402
 
+from somart.base.dashboard_token import dashboard_token  # noqa: E402
+
 PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
 SIZE = {"width": 900, "height": 520}
@@ -30,7 +32,7 @@ LARGEST = 60_000  # bytes
 def picture(browser: Browser, shell: Shell, about: str, address: str, file: Path) -> None:
     """Take a screenshot of a page, showing the tutorial's port numbers."""
     page = browser.new_page(viewport=SIZE)  # type: ignore[arg-type]
-    page.goto(shell.ported(address), wait_until="load")
+    page.goto(f"{shell.ported(address)}?token={dashboard_token()}", wait_until="load")
     page.get_by_role("heading").first.wait_for()
     for words in re.findall(r'"([^"]+)"', about):
         page.get_by_text(words).first.wait_for()

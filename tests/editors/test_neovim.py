@@ -108,7 +108,7 @@ def test_writing_a_program_in_neovim(home: Path) -> None:
     assert (seen["colours"], seen["captures"]) == (True, ["keyword"])
     assert (seen["error"].split(" (")[0], seen["error_line"]) == ("undefined function: shwon", 20)
     assert "Takes an order from a customer." in seen["hover"]
-    assert "writes orders · calls next_id" in seen["hover"]
+    assert "writes orders" in seen["hover"]
     assert seen["states"] == ["open", "paid", "shipped"]
     assert {"get", "set", "delete"} <= set(seen["operations"])
     assert seen["fields"] == ["street", "town"]

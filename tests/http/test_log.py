@@ -98,7 +98,7 @@ def test_handler_output_and_timer_errors_name_their_source() -> None:
         await app.invoke("Desk", "pay", ["7"])
         app.engine.clock = lambda: wall_clock() + 1_000
         [timer] = schedule_of(app).timers
-        await apply_decision(app, timer, RUN, log.line)
+        await apply_decision(app, timer, RUN, log.error)
 
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     with App(spec) as app, redirect_stdout(log.output(out)):

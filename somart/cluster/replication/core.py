@@ -107,31 +107,21 @@ class ClusterCore:
         self.inbox = BatchInbox(context, store, seen, self)
         self.causality = causality = Causality(context, store, seen, self.inbox)
         self.quarantine = quarantine = Quarantine(engine.replica)
-        self.comparisons = comparisons = SyncSessions(context, store, causality, quarantine, self)
-        self.handoff = handoff = SegmentHandoff(context, store, comparisons.begin, self)
+        self.comparisons = sync = SyncSessions(context, store, causality, quarantine, self)
+        self.handoff = handoff = SegmentHandoff(context, store, sync.begin, self)
         self.outbox = BatchOutbox(context, journal, store, handoff, self._on_journal_gap)
         self.retained_writes = retained_writes = RetainedWrites(context, store, seen, handoff)
         self.fetching = SegmentFetcher(
-            context, comparisons.fetch, seen, self.inbox, causality, retained_writes, self
+            context, sync.fetch, seen, self.inbox, causality, retained_writes, self
         )
-        self.collecting = TombstoneCollector(
+        self.collecting = collector = TombstoneCollector(
             context, journal, self.fetching, handoff, retained_writes, store
         )
         self.orphans = OrphanSegments(
-            context,
-            quarantine,
-            comparisons.start_orphan_sync,
-            comparisons.take,
-            self.collecting.latest,
+            context, quarantine, sync.start_orphan_sync, sync.take, collector.latest
         )
         self.answers = SyncResponder(
-            context,
-            causality,
-            quarantine,
-            comparisons,
-            retained_writes,
-            self.fetching,
-            self.collecting,
+            context, causality, quarantine, sync, retained_writes, self.fetching, collector
         )
         self.reads = ReadCoordinator(context, causality, self.fetching, handoff)
         self.history_sync = HistorySync(context)
