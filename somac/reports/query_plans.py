@@ -127,7 +127,7 @@ def _page(page: PagedRead) -> str:
 def _by_item(condition: ColumnPredicate) -> tuple[str, ...]:
     return (
         f"reads the rows whose {condition.column} contains {expr_text(condition.value)}",
-        f"using the index of the items of {condition.column}; on PostgreSQL, it reads all rows",
+        f"using the item index on {condition.column}; on PostgreSQL, it reads all rows",
     )
 
 

@@ -92,7 +92,7 @@ class TraceFinder:
             return self._avoid_fairly(inside, start)
         possible = self.checker.always_within(inside)
         if not possible[start]:
-            raise ValueError("every path meets the avoided states")
+            raise ValueError("every path visits an excluded state")
         path, seen, state = [start], bytearray(len(possible)), start
         while not self.graph.ends[state]:
             seen[state] = 1
@@ -112,7 +112,7 @@ class TraceFinder:
         finals = intersect_states(inside, graph.ends)
         stem = graph.shortest_path(start, lambda s: cores[s] or finals[s], inside)
         if stem is None:
-            raise ValueError("every fair path meets the avoided states")
+            raise ValueError("every fair path visits an excluded state")
         if finals[stem[-1]]:
             return Trace(tuple(stem))
         component = next(group for group in found if stem[-1] in group)

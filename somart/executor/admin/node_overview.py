@@ -154,7 +154,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
         text = f"{names} cannot be reached; the other {whole - len(away)} of {whole} serve."
         return {"level": WARN, "word": "Degraded", "text": text}
     if down := [shard["name"] for shard in cluster.get("shards", ()) if shard["problem"]]:
-        text = f"Shard {' and '.join(down)} is unavailable; calls that use only others work."
+        text = f"Shard {' and '.join(down)} is unavailable; calls to other shards still work."
         return {"level": WARN, "word": "Degraded", "text": text}
     worst = sum(item["level"] == BAD for item in attention)
     if worst:
