@@ -25,7 +25,7 @@ Self = TypeVar("Self", bound="_Session")
 
 LOCAL = "http://127.0.0.1:8080"
 TIMEOUT_SECONDS = 30.0
-_REFUSED = 400
+_REJECTED = 400
 _BARE = frozenset({"", "Int", "BigInt", "Float", "String", "Bool"})
 """Types whose values a response wraps in a `result` field."""
 
@@ -91,10 +91,10 @@ class _Session:
             raise
         self._idle.append(connection)
         whole = "json" in response.headers.get_content_type()
-        if returns == "Bytes" and response.status < _REFUSED and not whole:
+        if returns == "Bytes" and response.status < _REJECTED and not whole:
             return content
         text = content.decode("utf-8", "replace")
-        if response.status >= _REFUSED:
+        if response.status >= _REJECTED:
             raise ServiceError(response.status, _parsed(text) if whole else text)
         return value_of(text, returns) if whole else text
 

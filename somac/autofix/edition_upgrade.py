@@ -29,12 +29,14 @@ def upgrade_fixes(program: Program) -> Iterator[tuple[str, Fix]]:
     """Yield the path and the fix for each place whose meaning depends on the edition."""
     context, routines = CheckContext(program, Manifest()), Routines(program)
     types = TypeInference(routines, EffectAnalysis(routines))
-    for hole in literal_interpolations(context):
-        span = hole.span
-        if _text(span) == f"{{{hole.text}}}" or "\\" in _text(span):  # not a constant's copy
-            triple = _in_triple_quotes(context, hole)
+    for interpolation in literal_interpolations(context):
+        span = interpolation.span
+        if _text(span) == f"{{{interpolation.text}}}" or "\\" in _text(
+            span
+        ):  # not a constant's copy
+            triple = _in_triple_quotes(context, interpolation)
             edit = Edit(span.start, span.start + 1, '{"{"}' if triple else '{\\"{\\"}')
-            yield _fix(span, f"escaped the brace of '{{{hole.text}}}'", edit)
+            yield _fix(span, f"escaped the brace of '{{{interpolation.text}}}'", edit)
     for routine in routines:
         for name, node, owner in ambiguous_calls(context, routine.source):
             word = _JOB.match(node.span.source.text, node.span.start)
@@ -102,10 +104,12 @@ def _cannot_fail(node: n.Node) -> bool:
     return isinstance(node, n.Int | n.Float | n.Bool) or node == n.Name("_slot_len")
 
 
-def _in_triple_quotes(context: CheckContext, hole: n.Hole) -> bool:
+def _in_triple_quotes(context: CheckContext, interpolation: n.Hole) -> bool:
     strings = (node for body in context.bodies for node in context.nodes(body.root))
     return any(
-        s.triple and any(p is hole for p in s.parts) for s in strings if isinstance(s, n.Str)
+        s.triple and any(p is interpolation for p in s.parts)
+        for s in strings
+        if isinstance(s, n.Str)
     )
 
 

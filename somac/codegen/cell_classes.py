@@ -406,7 +406,7 @@ class CellLowering:
 
     def _handler_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
         """Return the keywords of `@handler`: its response, who may call it and how it runs."""
-        returns = self._module.answers.value(routine)
+        returns = self._module.responses.value(routine)
         access, function = enforced_access(self._routines.program, handler), python_of(handler)
         route = route_of(handler)
         return {
@@ -415,7 +415,7 @@ class CellLowering:
             "embed": route and EMBED in handler.annotations,
             "error_handler": ERROR_HANDLER in handler.annotations,
             "returns": None if returns is None else type_text(returns),
-            "answers": self._module.answers.of(routine),
+            "answers": self._module.responses.of(routine),
             "user": access and access.user,
             "requests": self._routines.program.requests(handler),
             "roles": access and access.roles,

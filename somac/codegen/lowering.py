@@ -81,7 +81,7 @@ class ModuleContext:
     effects: EffectAnalysis
     kinds: TypeInference
     parameters: ParameterWriter
-    answers: ResponseAnalysis
+    responses: ResponseAnalysis
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
     fully_listed: frozenset[str] = frozenset()  # slots that reject reserved keys
     any_key: frozenset[str] = frozenset()  # slots that have none
@@ -138,7 +138,7 @@ class RoutineLowering:
         requested = analyze_queries(self.routines.program).of(routine.source)
         requested += tuple(key_queries(self.routines.resolution, routine.source))
         requested += tuple(item_queries(self.routines.resolution, routine.source))
-        self.asked = {id(one.read): one for one in requested if isinstance(one, SlotQuery)}
+        self.slot_queries = {id(one.read): one for one in requested if isinstance(one, SlotQuery)}
         self.firsts = {id(one.node): one for one in requested if isinstance(one, TopNQuery)}
         self.group_counts = {
             id(one.node): one for one in requested if isinstance(one, GroupCountQuery)
@@ -933,21 +933,23 @@ class RoutineLowering:
         template = read_template(parts)
         if template.problems:
             return self.type_error(template.problems[0].message)
-        locations = [partial(self._escape_for_context, location) for location in template.places]
+        locations = [partial(self._escape_for_context, location) for location in template.contexts]
         return PyExpr(f"{self.use('std')}.markup({self._interpolate(parts, locations).text})")
 
-    def _escape_for_context(self, place: str, ex: PyExpr) -> str:
-        return ex.text if ex.kind in INTS else f"{self.use('std')}.{place}({ex.text})"
+    def _escape_for_context(self, context: str, ex: PyExpr) -> str:
+        return ex.text if ex.kind in INTS else f"{self.use('std')}.{context}({ex.text})"
 
     def _interpolate(
         self, parts: Sequence[str | n.Hole], texts: Sequence[Callable[[PyExpr], str]]
     ) -> PyExpr:
         """Build a string from `parts`, converting each interpolation with its entry in `texts`."""
-        holes = [part.expr for part in parts if not isinstance(part, str) and part.expr is not None]
-        if not holes:
+        interpolations = [
+            part.expr for part in parts if not isinstance(part, str) and part.expr is not None
+        ]
+        if not interpolations:
             whole = "".join(part for part in parts if isinstance(part, str))
             return PyExpr(string(whole), k.STRING, constant=True, pure=True)
-        values = iter(zip(self.operands(holes), texts, strict=False))
+        values = iter(zip(self.operands(interpolations), texts, strict=False))
         chunks: list[tuple[str, bool]] = []
         for part in parts:
             if isinstance(part, str):
@@ -962,27 +964,38 @@ class RoutineLowering:
             return ex.text
         return f"{self.use('ops')}.text({ex.text})"
 
-    def _formatted(self, pieces: Sequence[tuple[str, bool]]) -> PyExpr:
+    def _formatted(self, segments: Sequence[tuple[str, bool]]) -> PyExpr:
         """Return an f-string if possible, otherwise a call to `"".join`.
 
         Python 3.11 allows neither the enclosing quote nor a backslash in a replacement field.
         """
-        if all(not hole or not set(text) & set("\"'\\#{}!:\n") for text, hole in pieces):
-            body = "".join("{" + t + "}" if hole else format_text(t) for t, hole in pieces)
+        if all(
+            not interpolation or not set(text) & set("\"'\\#{}!:\n")
+            for text, interpolation in segments
+        ):
+            body = "".join(
+                "{" + t + "}" if interpolation else format_text(t) for t, interpolation in segments
+            )
             return PyExpr(f'f"{body}"', k.STRING)
-        if all(not hole or not set(text) & set("'\\{}!#") for text, hole in pieces):
-            plain = [(t.replace('"', "'"), True) if h else (t, False) for t, h in pieces]
-            body = "".join("{" + t + "}" if hole else format_text(t) for t, hole in plain)
+        if all(
+            not interpolation or not set(text) & set("'\\{}!#") for text, interpolation in segments
+        ):
+            plain = [(t.replace('"', "'"), True) if h else (t, False) for t, h in segments]
+            body = "".join(
+                "{" + t + "}" if interpolation else format_text(t) for t, interpolation in plain
+            )
             if not any("[" in t or "lambda" in t or ":" in t for t, h in plain if h):
                 return PyExpr(f'f"{body}"', k.STRING)
         items = [
-            f"str({t})" if hole and not _is_string_call(t) else t
-            for t, hole in self._quoted(pieces)
+            f"str({t})" if interpolation and not _is_string_call(t) else t
+            for t, interpolation in self._quoted(segments)
         ]
         return PyExpr(f'"".join([{", ".join(items)}])', k.STRING)
 
-    def _quoted(self, pieces: Sequence[tuple[str, bool]]) -> list[tuple[str, bool]]:
-        return [(t, True) if hole else (string(t), False) for t, hole in pieces if t]
+    def _quoted(self, segments: Sequence[tuple[str, bool]]) -> list[tuple[str, bool]]:
+        return [
+            (t, True) if interpolation else (string(t), False) for t, interpolation in segments if t
+        ]
 
     # --- fields and methods ---
 
@@ -1075,7 +1088,7 @@ class RoutineLowering:
 
     def _partial_read(self, node: n.Field | n.Method) -> PyExpr | None:
         """Lower a slot read that needs only some rows. Return None if it needs all of them."""
-        requested, page = self.asked.get(id(node)), self.pages.get(id(node))
+        requested, page = self.slot_queries.get(id(node)), self.pages.get(id(node))
         if requested is not None:
             return self.among(requested)
         return None if page is None else self._page(page, OPERATIONS[node.name].name)
@@ -1127,14 +1140,14 @@ class RoutineLowering:
         counted = f"{self.slot_path(*query.slot)}.counted({string(query.column)})"
         return PyExpr(f"({counted} or {plain.text})", k.LIST)
 
-    def _conditions(self, asked: Sequence[ColumnPredicate]) -> list[str]:
+    def _conditions(self, slot_queries: Sequence[ColumnPredicate]) -> list[str]:
         """Lower predicates to `(column, operator, value)` tuples.
 
         A value that is not a constant or a plain variable may fail, so it is wrapped in a lambda,
         which is called only if there is an index to use.
         """
         listed = []
-        for one in asked:
+        for one in slot_queries:
             value = self.expr(one.value)
             simple = isinstance(one.value, n.Name | n.Int | n.Str | n.Bool) and value.pure
             text = value.text if simple or value.constant else f"lambda: {value.text}"
@@ -1799,87 +1812,90 @@ class RoutineLowering:
     # --- patterns ---
 
     def _tests(
-        self, pattern: n.Pattern, place: str, kind: str = k.ANY, entered: str = ""
+        self, pattern: n.Pattern, context: str, kind: str = k.ANY, entered: str = ""
     ) -> list[str]:
-        """Return the tests, in order, that the value at `place` must pass to match `pattern`.
+        """Return the tests, in order, that the value at `context` must pass to match `pattern`.
 
         `entered` is the same place once it is known to exist: `m["k"]` for `m.get("k")`.
         """
-        entered = entered or place
+        entered = entered or context
         if isinstance(pattern, n.LiteralPattern):
-            return [self._literal_test(pattern.value, place, kind)]
+            return [self._literal_test(pattern.value, context, kind)]
         if isinstance(pattern, n.RangePattern):
             if kind in INTS or kind == k.FLOAT:
-                return [f"{pattern.low} <= {place} <= {pattern.high}"]
-            return [f"{self.use('ops')}.in_range({place}, {pattern.low}, {pattern.high})"]
+                return [f"{pattern.low} <= {context} <= {pattern.high}"]
+            return [f"{self.use('ops')}.in_range({context}, {pattern.low}, {pattern.high})"]
         if isinstance(pattern, n.PrefixPattern):
-            return [f"isinstance({place}, str)", f"{entered}.startswith({string(pattern.prefix)})"]
+            return [
+                f"isinstance({context}, str)",
+                f"{entered}.startswith({string(pattern.prefix)})",
+            ]
         if isinstance(pattern, n.MapPattern):
-            tests = [f"isinstance({place}, dict)"]
+            tests = [f"isinstance({context}, dict)"]
             for name, inner in pattern.fields:
                 key = string(name)
                 tests += self._tests(inner, f"{entered}.get({key})", entered=f"{entered}[{key}]")
             return tests
         if isinstance(pattern, n.ListPattern):
             size = f"len({entered}) {'==' if pattern.rest is None else '>='} {len(pattern.items)}"
-            tests = [f"isinstance({place}, list)", size]
+            tests = [f"isinstance({context}, list)", size]
             for i, inner in enumerate(pattern.items):
                 tests += self._tests(inner, f"{entered}[{i}]")
             return tests
         if isinstance(pattern, n.VariantPattern):
-            isinstance_test = f"isinstance({place}, {self.use('Variant')})"
+            isinstance_test = f"isinstance({context}, {self.use('Variant')})"
             return [isinstance_test, *self._variant_tests(pattern, entered)]
         return []
 
-    def _literal_test(self, value: n.Node, place: str, kind: str) -> str:
+    def _literal_test(self, value: n.Node, context: str, kind: str) -> str:
         if isinstance(value, n.Str):
-            return f"{place} == {string(value.value)}"
+            return f"{context} == {string(value.value)}"
         if isinstance(value, n.Unit):
-            return f"{place} is None"
+            return f"{context} is None"
         if isinstance(value, n.Bool):
-            return f"{place} is {value.value}"
+            return f"{context} is {value.value}"
         if isinstance(value, n.Float | n.Percent):
             text = float_literal(value.value)
         else:
             text = integer(value.value if isinstance(value, n.Int) else self._ms(value))
         if kind in INTS or kind == k.FLOAT:
-            return f"{place} == {text}"
-        return f"{self.use('ops')}.matches({place}, {text})"
+            return f"{context} == {text}"
+        return f"{self.use('ops')}.matches({context}, {text})"
 
     def _ms(self, value: n.Node) -> int:
         return value.milliseconds if isinstance(value, n.Duration) else 0
 
-    def _variant_tests(self, pattern: n.VariantPattern, place: str) -> list[str]:
+    def _variant_tests(self, pattern: n.VariantPattern, context: str) -> list[str]:
         """Return the tests of a variant pattern that follow the `isinstance` check."""
         tests = []
         if pattern.type_name is not None:
-            tests.append(f"{place}.type_name == {string(pattern.type_name)}")
-        tests.append(f"{place}.name == {string(pattern.name)}")
+            tests.append(f"{context}.type_name == {string(pattern.type_name)}")
+        tests.append(f"{context}.name == {string(pattern.name)}")
         if pattern.shape == "tuple":
-            tests.append(f"{place}.items is not None")
-            tests.append(f"len({place}.items) == {len(pattern.items)}")
+            tests.append(f"{context}.items is not None")
+            tests.append(f"len({context}.items) == {len(pattern.items)}")
             for i, inner in enumerate(pattern.items):
-                tests += self._tests(inner, f"{place}.items[{i}]")
+                tests += self._tests(inner, f"{context}.items[{i}]")
         elif pattern.shape == "struct":
-            tests.append(f"{place}.fields is not None")
+            tests.append(f"{context}.fields is not None")
             if not pattern.rest:
-                tests.append(f"len({place}.fields) == {len(pattern.fields)}")
+                tests.append(f"len({context}.fields) == {len(pattern.fields)}")
             for name, inner in pattern.fields:
-                tests.append(f"{string(name)} in {place}.fields")
-                tests += self._tests(inner, f"{place}.fields[{string(name)}]")
+                tests.append(f"{string(name)} in {context}.fields")
+                tests += self._tests(inner, f"{context}.fields[{string(name)}]")
         else:
-            tests.append(f"{place}.items is None and {place}.fields is None")
+            tests.append(f"{context}.items is None and {context}.fields is None")
         return tests
 
-    def _bindings(self, pattern: n.Pattern, place: str, entered: str = "") -> list[Binding]:
+    def _bindings(self, pattern: n.Pattern, context: str, entered: str = "") -> list[Binding]:
         """Return the bindings of a pattern, omitting variables that are never read."""
-        entered = entered or place
+        entered = entered or context
         if isinstance(pattern, n.Binding | n.PrefixPattern):
             var = self.routine.scopes.var(pattern)
             if var is None or not var.reads:
                 return []
             if isinstance(pattern, n.Binding):
-                return [(self.py(var), place)]
+                return [(self.py(var), context)]
             return [(self.py(var), f"{entered}[{len(pattern.prefix)}:]")]
         found: list[Binding] = []
         if isinstance(pattern, n.MapPattern):

@@ -36,7 +36,7 @@ class Lowering(Protocol):
     substitutes: dict[int, PyExpr]
 
     @property
-    def asked(self) -> Container[int]: ...
+    def slot_queries(self) -> Container[int]: ...
     def expr(self, node: n.Node) -> PyExpr: ...
     def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr: ...
     def truth(self, ex: PyExpr) -> PyExpr: ...
@@ -76,7 +76,7 @@ class RecordPipeline:
             stages.insert(0, stage)
             source = parts[2][0]
         # An index leaves few rows, and a source with a substitute is being lowered as the fallback.
-        if id(source) in lowering.substitutes or id(source) in lowering.asked:
+        if id(source) in lowering.substitutes or id(source) in lowering.slot_queries:
             return None
         if self._types.of(source).element.kind != "Record" or not self._reads_fields(stages):
             return None

@@ -18,7 +18,7 @@ from .routines import Routine
 from .type_inference import TypeInference
 
 ANY_STATUS = "default"
-_REFUSED = "409"
+_REJECTED = "409"
 _NAMED = {
     INT: "Int",
     NAT: "Int",
@@ -73,7 +73,7 @@ class ResponseAnalysis:
             if isinstance(node, n.Require) and node.refusal is not None:
                 yield str(node.refusal.status)
             elif isinstance(node, n.Require | n.Ensure):
-                yield _REFUSED
+                yield _REJECTED
         for name, args, node in calls(resolution.nodes(body)):
             if name in _MAKERS and isinstance(resolution.call(body, node, name, args), BuiltinCall):
                 yield _MAKERS[name](args)
@@ -110,5 +110,5 @@ _MAKERS: Mapping[str, Callable[[Sequence[n.Node]], str]] = {
     "redirect": lambda args: "302",
     "sse": lambda args: "200 text/event-stream",
     "sse_progress": lambda args: "200 text/event-stream",
-    "transition": lambda args: _REFUSED,
+    "transition": lambda args: _REJECTED,
 }

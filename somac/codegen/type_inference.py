@@ -73,7 +73,7 @@ _NATURAL = frozenset(
     ]
 )
 # Builtins that preserve the item type of a List argument, with their result type otherwise.
-_KEPT = {
+_LIST_PRESERVING = {
     "filter": LIST,
     "reverse": LIST,
     "sort": LIST,
@@ -85,7 +85,7 @@ _KEPT = {
     "drop": LIST,
     "slice": ANY,
 }
-_SHAPED = frozenset({"map", "with", "range", "list", "push", "reduce", *_KEPT})
+_SHAPED = frozenset({"map", "with", "range", "list", "push", "reduce", *_LIST_PRESERVING})
 _MEMBERS = {"length": NAT, "len": NAT, "size": NAT, "keys": LIST, "values": LIST}
 
 
@@ -400,7 +400,7 @@ class TypeInference:
             return list_of(NAT if first == NAT else INT)
         if name in ("list", "push"):
             return list_shape(name, args, kinds)
-        return first if first == LIST else _KEPT[name]
+        return first if first == LIST else _LIST_PRESERVING[name]
 
     def _member(self, routine: Routine, node: n.Field | n.Method) -> str:
         if self.routines.slot(routine, node.target) is not None:

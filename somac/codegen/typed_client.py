@@ -71,12 +71,12 @@ class RecordType(NamedTuple):
 
 
 def client_module(
-    program: Program, routines: Routines, answers: ResponseAnalysis, runtime: str
+    program: Program, routines: Routines, responses: ResponseAnalysis, runtime: str
 ) -> str:
     """Render `client.py`: `Client` for the served cell, and one for each other reachable cell."""
     types = _ClientTypes(program)
     records = list(types.records())
-    builder = _ClientBuilder(types, routines, answers)
+    builder = _ClientBuilder(types, routines, responses)
     clients = [builder.build(cell, at == 0) for at, cell in enumerate(reachable_cells(program))]
     classes = [f"{prefix}{client.class_name}" for client in clients for prefix in ("", "Async")]
     return render(
@@ -110,10 +110,12 @@ def reachable_cells(program: Program) -> list[n.Cell]:
 class _ClientBuilder:
     """Collects the methods of each cell's client."""
 
-    def __init__(self, types: _ClientTypes, routines: Routines, answers: ResponseAnalysis) -> None:
+    def __init__(
+        self, types: _ClientTypes, routines: Routines, responses: ResponseAnalysis
+    ) -> None:
         self._types = types
         self._routines = routines
-        self._answers = answers
+        self._responses = responses
         self._namer = NameAllocator((*_OWN_NAMES, *types.names.values()))
 
     def build(self, cell: n.Cell, served: bool) -> ClientClass:
@@ -135,7 +137,7 @@ class _ClientBuilder:
         if any(handler.routes for handler in handlers.values()):
             hidden = {name for name, handler in handlers.items() if not handler.routes}
         for name, handler in handlers.items():
-            streams = _STREAM in self._answers.of(self._routines.of(handler.body))
+            streams = _STREAM in self._responses.of(self._routines.of(handler.body))
             inner = name.startswith("_") or id(handler.body) in self._routines.inner
             if not (inner or name in hidden or streams or names_of(handler, SIGNED)):
                 yield handler
@@ -143,8 +145,8 @@ class _ClientBuilder:
     def _method(self, handler: n.Handler, prefix: str, name: str) -> ClientMethod:
         handler = self._routines.program.given(handler)
         types, routine = self._types, self._routines.of(handler.body)
-        value = self._answers.value(routine)
-        other = any(made.startswith(("200", "default")) for made in self._answers.of(routine))
+        value = self._responses.value(routine)
+        other = any(made.startswith(("200", "default")) for made in self._responses.of(routine))
         if status_of(handler) == _NO_CONTENT and not other:
             result, returns = "None", ""
         else:

@@ -161,11 +161,11 @@ class ModelWorld:
         async def at_once() -> AsyncIterator[None]:
             yield
 
-        async def in_place(work: Callable[..., Any], *args: object) -> Any:
+        async def run_inline(work: Callable[..., Any], *args: object) -> Any:
             return work(*args)
 
         app: Any = self.app
-        app.waiting, app.run_in_thread, app.new_key = at_once, in_place, self._new_job_key
+        app.waiting, app.run_in_thread, app.new_key = at_once, run_inline, self._new_job_key
 
     def _new_job_key(self) -> str:
         """Return an unused job key. States with the same queued jobs produce the same key."""

@@ -328,7 +328,7 @@ class TimeActions:
                     return world.run(failed(why), (), look)
                 is_observed = call.unique or find(call.handler + DONE) is not None
                 return world.run(
-                    partial(put, call.answered(results[0]) if is_observed else None), (), look
+                    partial(put, call.with_result(results[0]) if is_observed else None), (), look
                 )
             outcome = world.run(run, (), look)
             if outcome.error is None or not call.policy.tries:

@@ -65,11 +65,11 @@ class _LineBreaker:
         begins = [
             trail != "" or above != () for trail, above in zip(ended, tokens.above, strict=False)
         ]
-        remains = [word in _OPEN and self._stays_open(i) for i, word in enumerate(self.words)]
+        remains = [word in _OPEN and self._remains_expanded(i) for i, word in enumerate(self.words)]
         self.breaks = [0, *accumulate(begins)]
         self.open = [0, *accumulate(remains)]
 
-    def _stays_open(self, index: int) -> bool:
+    def _remains_expanded(self, index: int) -> bool:
         word = self.words[index]
         if word == "|>":
             return self.tokens.fresh[index]

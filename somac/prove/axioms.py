@@ -90,10 +90,10 @@ def _of_concatenations(joined: list[Term], literals: list[Term]) -> Iterator[Ter
                 pattern, literal.data, re.S
             ):
                 yield t.not_(t.eq(term, literal))
-        holes = [part for part in term.args if part.op != "constant"]
-        if len(holes) == 1:
+        interpolations = [part for part in term.args if part.op != "constant"]
+        if len(interpolations) == 1:
             inverse = f"inside {[_literal(part) for part in term.args]}"
-            yield t.eq(t.pure(inverse, "String", term), holes[0])
+            yield t.eq(t.pure(inverse, "String", term), interpolations[0])
     for a, b in combinations(joined, 2):
         x, y = _literal(a.args[0]), _literal(b.args[0])
         if not (x.startswith(y) or y.startswith(x)):
@@ -107,7 +107,9 @@ _LONGEST_MATCHED = 24
 def _of_ids(keys: list[Term]) -> Iterator[Term]:
     for key in keys:
         parts = key.args if t.is_concat(key) else (key,)
-        holes = [part for part in parts if part.op != "constant"]
+        interpolations = [part for part in parts if part.op != "constant"]
         has_digits = any(character.isdigit() for part in parts for character in _literal(part))
-        if len(holes) == 1 and holes[0].op == "text" and not has_digits:
-            yield t.implies(t.le(ZERO, holes[0].args[0]), t.eq(id_in(key), holes[0]))
+        if len(interpolations) == 1 and interpolations[0].op == "text" and not has_digits:
+            yield t.implies(
+                t.le(ZERO, interpolations[0].args[0]), t.eq(id_in(key), interpolations[0])
+            )

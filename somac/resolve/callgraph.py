@@ -25,14 +25,14 @@ from .name_resolution import BuiltinCall, HandlerCall, resolve
 class CallEdge(Frozen):
     """A call from `caller` to `callee` at `node`.
 
-    `way` is "call", "delegate", "emit", "transition" or "invariant". The last two have no `args`.
+    `kind` is "call", "delegate", "emit", "transition" or "invariant". The last two have no `args`.
     A `computed` edge leads to one of the candidates of a `delegate` whose target is not a literal.
     """
 
     caller: Body
     callee: Body
     node: n.Node
-    way: str
+    kind: str
     args: tuple[n.Node, ...] = ()
     computed: bool = False
 

@@ -44,13 +44,13 @@ class MarkupProblem(NamedTuple):
     code: str
     message: str
     fix: str
-    hole: n.Hole | None = None
+    interpolation: n.Hole | None = None
 
 
 class MarkupTemplate(NamedTuple):
     """The context of each interpolation, as the name of its escaping function in `somart.std`."""
 
-    places: tuple[str, ...]
+    contexts: tuple[str, ...]
     problems: tuple[MarkupProblem, ...]
 
 
@@ -63,11 +63,11 @@ def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
         if isinstance(part, str):
             reader.read(part)
             continue
-        found = reader.hole()
+        found = reader.interpolation()
         if isinstance(found, str):
             locations.append(found)
         else:
-            problems.append(found._replace(hole=part))
+            problems.append(found._replace(interpolation=part))
             reader.read("x")  # A stand-in for the value, so that the rest tokenizes correctly.
     if not problems and (last := reader.end()) is not None:
         problems.append(last)
@@ -84,7 +84,7 @@ class _HtmlTokenizer:
         self.attribute = ""
         self.quote = ""
         self.before = ""  # text read so far of the current value, comment or element content
-        self.holes = 0  # interpolations so far in the current attribute value
+        self.interpolations = 0  # interpolations so far in the current attribute value
 
     def read(self, part: str) -> None:
         for char in part:
@@ -177,7 +177,7 @@ class _HtmlTokenizer:
 
     def _value(self, char: str) -> None:
         """Handle a character after `=`."""
-        self.before, self.holes = "", 0
+        self.before, self.interpolations = "", 0
         if char in "\"'":
             self.state, self.quote = "quoted", char
         elif char == ">":
@@ -202,7 +202,7 @@ class _HtmlTokenizer:
 
     # --- Interpolations ---------------------------------------------------------------------------
 
-    def hole(self) -> str | MarkupProblem:
+    def interpolation(self) -> str | MarkupProblem:
         """Return the context of an interpolation at the current position, or why it is unsafe."""
         if self.state == "text":
             return "in_text"
@@ -210,7 +210,7 @@ class _HtmlTokenizer:
             return self._in_content()
         if self.state == "quoted":
             found = self._in_value()
-            self.holes += 1
+            self.interpolations += 1
             return found
         if self.state in ("value", "bare"):
             return _misplaced(f"the value of `{self.attribute}` is not quoted", QUOTES)
@@ -249,11 +249,11 @@ class _HtmlTokenizer:
         before = re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
         if _CODE_SCHEME.match(before):
             return _code(f"`{before.partition(':')[0]}:` is followed by code", DATA)
-        if self.holes and re.match(r"[^/?#]*:", before):
+        if self.interpolations and re.match(r"[^/?#]*:", before):
             return _code(
                 "the URL scheme is also interpolated", "use a literal scheme: `https://{host}`"
             )
-        if before or self.holes:
+        if before or self.interpolations:
             return "in_query" if "?" in before or "#" in before else "in_path"
         if self.tag in LOADING_ELEMENTS or REQUESTS.match(self.attribute):
             start = "start the URL with a literal prefix, such as `/static/`"

@@ -106,7 +106,7 @@ class Resolution:
     def nodes(self, body: Body) -> tuple[n.Node, ...]:
         """Return the body's nodes, parents first, except in interpolations that stay literal."""
         scopes = self.scopes(body)
-        if not scopes.literal_holes:
+        if not scopes.uninterpolated:
             return self.written(body.root)
         found = self._running.get(id(body.root))
         if found is None:

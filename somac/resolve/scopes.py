@@ -42,7 +42,7 @@ class FunctionScope:
 class Scopes:
     """The resolved scopes of a body. All keys are node ids.
 
-    `variables` maps a node to the variable that it reads, writes or calls. `literal_holes` maps
+    `variables` maps a node to the variable that it reads, writes or calls. `uninterpolated` maps
     each interpolation that stays literal text to its first unresolved node, or to itself in a
     `[native]` handler. `piped` holds the calls that receive an extra argument from a pipe.
     """
@@ -52,7 +52,7 @@ class Scopes:
     functions: dict[int, FunctionScope] = field(default_factory=dict)  # scopes of lambdas
     loops: dict[int, tuple[int, ...]] = field(default_factory=dict)  # loops around each use
     order: dict[int, int] = field(default_factory=dict)  # source order of reads and writes
-    literal_holes: dict[int, n.Node] = field(default_factory=dict)
+    uninterpolated: dict[int, n.Node] = field(default_factory=dict)
     piped: set[int] = field(default_factory=set)
 
     def var(self, node: n.Node) -> Var | None:
@@ -61,7 +61,7 @@ class Scopes:
 
     def runs(self, node: n.Node) -> bool:
         """Return whether the node's children can run. Those of a literal interpolation cannot."""
-        return id(node) not in self.literal_holes
+        return id(node) not in self.uninterpolated
 
     def parts(self, node: n.Str) -> tuple[str | n.Hole, ...]:
         """Return a string's parts, with unevaluated interpolations turned back into text."""
@@ -260,7 +260,7 @@ class ScopeResolver:
                 if stranger is None:
                     self._visit(part.expr)
                 else:
-                    self.scopes.literal_holes[id(part)] = stranger
+                    self.scopes.uninterpolated[id(part)] = stranger
 
     def _first_unresolved(self, node: n.Node, bound: frozenset[str]) -> n.Node | None:
         """Return the first node in an interpolation whose name is undefined.

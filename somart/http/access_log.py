@@ -155,9 +155,9 @@ class ServerLog:
         shown = {"method": method, "path": target, "status": status, "ms": round(seconds * 1e3, 3)}
         self.record(level, text, {**shown, "error": error, **(fields or {})})
 
-    def location(self, place: str, status: int = 500) -> None:
+    def location(self, location: str, status: int = 500) -> None:
         """Log the source location of the failure that was just logged."""
-        self.record(ERROR if status >= 500 else INFO, f"  at {printable(place)}")
+        self.record(ERROR if status >= 500 else INFO, f"  at {printable(location)}")
 
     def fault(self, error: BaseException) -> None:
         """Log an internal server error with its traceback."""

@@ -143,9 +143,9 @@ def _input(field: Json) -> str:
     return f'<label>{name} <input name="{name}" value="{value}"{needed}></label>'
 
 
-def _describe_response(answer: Json, document: Json) -> str:
-    name = answer.get("$ref", "").rpartition("/")[2]
-    found: Json = document["components"]["responses"][name] if name else answer
+def _describe_response(response: Json, document: Json) -> str:
+    name = response.get("$ref", "").rpartition("/")[2]
+    found: Json = document["components"]["responses"][name] if name else response
     return str(found["description"])
 
 

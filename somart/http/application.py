@@ -146,7 +146,7 @@ class Site:
         options: SiteOptions,
         log: ServerLog,
         node: NodeStatusSource | None = None,
-        answers: IdempotencyStore | None = None,
+        idempotency_store: IdempotencyStore | None = None,
     ) -> None:
         self.app = app
         self.cell = cell.soma_name
@@ -157,7 +157,7 @@ class Site:
         self.ready = False
         self._only_jobs = app.job_switch.role == JOBS
         self._node = node
-        self._idempotency = answers
+        self._idempotency = idempotency_store
         self._causal = node if node is not None and node.causal else None
         self._opened = trio.Event()
         self._options = options
@@ -269,14 +269,14 @@ class Site:
 
     async def _shape_error(
         self,
-        place: tuple[str, str],
+        handler_id: tuple[str, str],
         request: Request,
         error: Exception,
         default: Response,
         shown: dict[str, Value],
     ) -> Response:
         """Return the error handler's response. If that fails, log it and return `default`."""
-        cell, name = place
+        cell, name = handler_id
         try:
             return await shape_error(
                 lambda value: self.invoke(name, [value], cell), request, error, default, shown

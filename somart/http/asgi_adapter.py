@@ -57,7 +57,7 @@ class HostedResponse:
         self._request = request
         self._write = write
         self._more = more
-        self._asked = False
+        self._request_delivered = False
         self._head: bytes | None = None
         self._chunked = False
         self.keep_alive = keep_alive
@@ -70,9 +70,9 @@ class HostedResponse:
         await application(scope_of(self._request), self._receive, self._send)
 
     async def _receive(self) -> Message:
-        if self._asked:
+        if self._request_delivered:
             await trio.sleep_forever()  # a disconnect is detected on the next write
-        self._asked = True
+        self._request_delivered = True
         return {"type": "http.request", "body": self._request.body, "more_body": False}
 
     async def _send(self, message: Message) -> None:

@@ -30,7 +30,7 @@ _UNREAD = "-"
 _LATE_LINGER_SECONDS = 1.0
 """A shorter linger time for a client that has already timed out."""
 
-Answered = tuple[Request, Response, float]
+Exchange = tuple[Request, Response, float]
 """A request, its response and the time when processing started."""
 
 
@@ -68,7 +68,7 @@ class HttpConnection:
         self._fresh = True  # no request has been received yet
         self._running: tuple[Request, Ended, float] | None = None
         self._fetching = 0.0  # when the request began, while its data is being fetched
-        self._done: Answered | None = None
+        self._done: Exchange | None = None
         self._unsent = b""
         self.scope = trio.CancelScope()
         self.deadline = math.inf
@@ -235,7 +235,7 @@ class HttpConnection:
             step = LEAVE
         self._pipe.release(step)
 
-    def _finish(self, responded: Answered) -> int:
+    def _finish(self, responded: Exchange) -> int:
         """Send as much as possible without blocking, and leave the rest to the task."""
         request, response, started = responded
         server = self._server
@@ -274,7 +274,7 @@ class HttpConnection:
         response = await self._server.site.respond(request, self._pipe.local, self._pipe.address)
         return await self._deliver((request, response, started), keep_alive)
 
-    async def _deliver(self, responded: Answered, keep_alive: bool) -> bool:
+    async def _deliver(self, responded: Exchange, keep_alive: bool) -> bool:
         """Send a response of any kind. Return False if the connection must be closed."""
         request, response, started = responded
         server = self._server
@@ -291,7 +291,7 @@ class HttpConnection:
             await self._linger()
         return keep_alive
 
-    async def _host(self, application: Application, responded: Answered, keep_alive: bool) -> bool:
+    async def _host(self, application: Application, responded: Exchange, keep_alive: bool) -> bool:
         request, response, started = responded
         hosting = HostedResponse(request, self._send, keep_alive, response.headers)
         await hosting.run(application)

@@ -19,7 +19,7 @@ UNNAMED = "-"
 """The node name that is used until the real one is known."""
 
 _LEVEL = re.compile(rf"({WARNING}|{ERROR}): ")
-_PLACE = "  at "
+_LOCATION_PREFIX = "  at "
 """The prefix of a line that gives the location of the preceding error."""
 
 Fields = Mapping[str, Any]
@@ -32,7 +32,7 @@ def split_level(text: str) -> tuple[str, str]:
     """
     if prefix := _LEVEL.match(text):
         return prefix[1], text[prefix.end() :]
-    return (ERROR if text.startswith(_PLACE) else INFO), text
+    return (ERROR if text.startswith(_LOCATION_PREFIX) else INFO), text
 
 
 def format_timestamp(seconds: float) -> str:

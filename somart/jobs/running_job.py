@@ -123,7 +123,7 @@ class RunningJob:
                 outcome = self._failure(job, error)
             why = error_of(outcome, attempt.is_error)
             if why is None:
-                return job.answered(outcome)
+                return job.with_result(outcome)
         if self._is_interrupted:
             await self._pacer.wait()  # all jobs of a node are interrupted at the same moment
             return replace(job, error=_INTERRUPTED)

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 Columns = tuple[str, ...]
-Asked = tuple[str, str, Any]
+FieldFilter = tuple[str, str, Any]
 """A condition as generated code writes it. The value may be a function that computes it."""
 
 STATE = "state"

@@ -110,7 +110,7 @@ class DatabaseNode:
 
     def attach(self, site: Site) -> None:
         """Give a site's dashboard the reports of the other nodes, and the operator commands."""
-        site.dashboard.neighbors.ask = self._leadership.report_of
+        site.dashboard.neighbors.query_peer = self._leadership.report_of
         key = partial(self._leadership.secret, "commands")
         site.dashboard.commands = SignedCommands(key, self.store.clock, self._run_command)
 

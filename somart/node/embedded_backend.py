@@ -158,7 +158,7 @@ class EmbeddedBackend:
         member, stopper = self._member, self._stopper
         self._dashboard = site.dashboard
         if member is not None:
-            site.dashboard.neighbors.ask = self._query_member
+            site.dashboard.neighbors.query_peer = self._query_member
         await self._load()
         nursery.start_soon(self._bus.run, self._listeners)
         if member is None:
@@ -283,7 +283,7 @@ class EmbeddedBackend:
     async def _run_admin_command(self, app: App, wanted: Command) -> Done | Status:
         """Execute an operator's command."""
         if wanted.name == TROUBLES:
-            return Status(self._dashboard.troubles())
+            return Status(self._dashboard.error_report())
         if wanted.name in JOB_COMMANDS:
             return await run_job_command(app, wanted)
         if wanted.name == EVAL:

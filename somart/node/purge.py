@@ -30,7 +30,7 @@ Blank = Callable[[Any], Any]
 async def run_purge(
     app: App,
     step: Command,
-    answers: IdempotencyStore,
+    idempotency_store: IdempotencyStore,
     local: StandaloneEngine,
     member: ClusterNode | None = None,
 ) -> Done:
@@ -39,7 +39,7 @@ async def run_purge(
 
     try:
         if step.name == PURGE_STEPS[0]:
-            for table, blank in _copies(app, answers):
+            for table, blank in _copies(app, idempotency_store):
                 await _blank_table(app, table, blank)
             if member is not None:
                 await await_replication(member)
@@ -54,9 +54,9 @@ async def run_purge(
         return Done(str(error)[: limits.STORED_ERROR], True)
 
 
-def _copies(app: App, answers: IdempotencyStore) -> Iterator[tuple[TableHandle, Blank]]:
+def _copies(app: App, idempotency_store: IdempotencyStore) -> Iterator[tuple[TableHandle, Blank]]:
     """Yield the runtime's tables that may quote deleted data."""
-    yield from ((table, purged_record) for table in answers.tables)
+    yield from ((table, purged_record) for table in idempotency_store.tables)
     yield from ((table, purged_status) for table in app.status_tables.values())
     yield from ((table, purged_event) for table in (app.progress.tables if app.progress else ()))
     for cell in app.cells.values():

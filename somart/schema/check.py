@@ -38,7 +38,7 @@ class SchemaMismatch(SomaError):
 
     def __init__(self, findings: list[Finding]) -> None:
         lines = "".join(f"\n  {finding}" for finding in findings)
-        afresh = "nothing was changed; in development, --fresh sets the stored data aside"
+        afresh = "nothing was changed; in development, --fresh archives the stored data"
         super().__init__(f"the stored data is incompatible with this program:{lines}\n{afresh}")
 
 

@@ -108,7 +108,7 @@ async def _add_caller_header(request: httpx.Request) -> None:
         request.headers[HEADER] = call
 
 
-async def _close_on_exit(kept: httpx.AsyncClient) -> None:
+async def _close_on_exit(pooled: httpx.AsyncClient) -> None:
     """Close the client's connections when the event loop ends."""
     import trio
 
@@ -116,4 +116,4 @@ async def _close_on_exit(kept: httpx.AsyncClient) -> None:
         await trio.sleep_forever()
     finally:
         with trio.CancelScope(shield=True):
-            await kept.aclose()
+            await pooled.aclose()

@@ -22,7 +22,7 @@ class BodySink:
         self.truncated = False
         self._most = most
         self._truncate = truncate
-        self._trouble: BaseException | None = None
+        self._error: BaseException | None = None
         self._file: BinaryIO | None = None
 
     async def __aenter__(self) -> BodySink:
@@ -32,7 +32,7 @@ class BodySink:
             self._file = await trio.to_thread.run_sync(self._open)
         return self
 
-    async def take_all(self, pieces: Iterable[bytes]) -> bool:
+    async def take_all(self, chunks: Iterable[bytes]) -> bool:
         """Store the chunks, and return whether more are wanted.
 
         An error or a cancellation is left for `check` to raise, so that the caller can first end
@@ -40,17 +40,17 @@ class BodySink:
         """
         import trio
 
-        if self._trouble is not None or self.truncated:
+        if self._error is not None or self.truncated:
             return False
         try:
-            for chunk in pieces:
+            for chunk in chunks:
                 await self._take(chunk)
                 if self.truncated:
                     return False
                 await trio.lowlevel.checkpoint()
         except BaseException as error:
-            self._trouble = error
-        return self._trouble is None
+            self._error = error
+        return self._error is None
 
     async def _take(self, chunk: bytes) -> None:
         room = self._most - self.size
@@ -75,8 +75,8 @@ class BodySink:
 
     def check(self) -> None:
         """Raise the error that stopped `take_all`, if there was one."""
-        if self._trouble is not None:
-            raise self._trouble
+        if self._error is not None:
+            raise self._error
 
     async def __aexit__(
         self,

@@ -13,11 +13,11 @@ _MATRICES = "linear algebra and risk functions"
 
 
 def _unsupported(name: str, family: str) -> Callable[..., NoReturn]:
-    def refuse(*_: Value) -> NoReturn:
+    def reject(*_: Value) -> NoReturn:
         raise unsupported(name, family)
 
-    refuse.__name__ = name
-    return refuse
+    reject.__name__ = name
+    return reject
 
 
 think = _unsupported("think", _MODEL_CALLS)

@@ -11,7 +11,7 @@ from functools import cache, partial
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
-from ..model.query import Asked
+from ..model.query import FieldFilter
 from ..values import Lambda, Value
 from .slot import Keys, Slot, Values
 from .transaction import Transaction, fetched
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from .entity_state_machine import Machine
 
 
-def _evaluated_once(condition: Asked) -> Asked:
+def _evaluated_once(condition: FieldFilter) -> FieldFilter:
     """Keep a computed operand, such as the time, the same when the query is repeated."""
     column, op, value = condition
     if type(value) is not FunctionType:
@@ -62,26 +62,26 @@ class SharedSlot:
     def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Awaitable[Keys]:
         return fetched(self.local.keys, after, most, last)
 
-    def keys_among(self, *conditions: Asked) -> Awaitable[Keys]:
+    def keys_among(self, *conditions: FieldFilter) -> Awaitable[Keys]:
         return fetched(self.local.keys_among, *map(_evaluated_once, conditions))
 
-    def first_keys(self, most: Value, test: Lambda, *conditions: Asked) -> Awaitable[Keys]:
+    def first_keys(self, most: Value, test: Lambda, *conditions: FieldFilter) -> Awaitable[Keys]:
         return fetched(self.local.first_keys, most, test, *map(_evaluated_once, conditions))
 
     def values(self, most: Value = None, last: bool = False) -> Awaitable[Values]:
         return fetched(self.local.values, most, last)
 
-    def among(self, *conditions: Asked, few: bool = False) -> Awaitable[Iterable[Any]]:
+    def among(self, *conditions: FieldFilter, few: bool = False) -> Awaitable[Iterable[Any]]:
         return fetched(partial(self.local.among, few=few), *map(_evaluated_once, conditions))
 
-    def containing(self, condition: Asked) -> Awaitable[Iterable[Any]]:
+    def containing(self, condition: FieldFilter) -> Awaitable[Iterable[Any]]:
         return fetched(self.local.containing, _evaluated_once(condition))
 
     def first(
         self,
         most: Value,
         test: Lambda | None,
-        *conditions: Asked,
+        *conditions: FieldFilter,
         by: str = "",
         descending: bool = False,
     ) -> Awaitable[Values]:

@@ -105,13 +105,13 @@ class ErrorGroup:
     `first` and `last` are in Unix milliseconds, and `message` is that of the latest error.
     """
 
-    __slots__ = ("count", "first", "last", "message", "refusal")
+    __slots__ = ("count", "first", "is_rejection", "last", "message")
 
-    def __init__(self, first: int, refusal: bool) -> None:
+    def __init__(self, first: int, is_rejection: bool) -> None:
         self.first = self.last = first
         self.count = 0
         self.message = ""
-        self.refusal = refusal
+        self.is_rejection = is_rejection
 
 
 class ErrorSite(NamedTuple):

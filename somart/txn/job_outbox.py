@@ -156,9 +156,9 @@ class Job:
     def _is_last_attempt(self) -> bool:
         return 0 < self.policy.tries <= self.tried + 1
 
-    def answered(self, answer: Value) -> Job:
+    def with_result(self, result: Value) -> Job:
         """Return the job advanced to the ANSWER stage, with its `[outside]` handler's result."""
-        job = replace(self, stage=ANSWER, attempts=self.tried + 1, told=storable(answer))
+        job = replace(self, stage=ANSWER, attempts=self.tried + 1, told=storable(result))
         return replace(job, tried=0, crashes=0, error="")
 
     def failed(

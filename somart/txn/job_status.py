@@ -139,7 +139,7 @@ def record_end(
         return
     if job.stage == ANSWER or (job.stage == CALL and not job.cancelled):
         result = job.told if job.stage == ANSWER else result
-        status = _status(ref[1], job, DONE) | _kept(result)
+        status = _status(ref[1], job, DONE) | _result_fields(result)
     else:
         status = _status(ref[1], job, CANCELLED if job.cancelled else FAILED)
     transaction, entry = CURRENT.get(), TableEntry({"job": ref[1], "status": status})
@@ -168,7 +168,7 @@ def _status(job_key: Key, job: Job, state: str) -> dict[str, Value]:
     return {**found, "result": None, "error": error or None}
 
 
-def _kept(result: Value) -> dict[str, Value]:
+def _result_fields(result: Value) -> dict[str, Value]:
     """Return the fields for a result. One that cannot be kept must not fail its job."""
     try:
         stored = storable(result)

@@ -20,7 +20,7 @@ from ..errors import (
     invalid_value,
     require_failed,
 )
-from ..model.query import Asked, QueryCondition, is_state
+from ..model.query import FieldFilter, QueryCondition, is_state
 from ..model.slot_properties import rules_of
 from ..model.stored_types import parse_type
 from ..storage.interface import ALL, KeyRange, NotFetched, Query, TableHandle
@@ -175,13 +175,13 @@ class Slot:
             wanted = wanted._replace(after=after and escaped(after))
         return self._visible(CURRENT.get().keys(self._table, wanted))
 
-    def keys_among(self, *conditions: Asked) -> Keys:
+    def keys_among(self, *conditions: FieldFilter) -> Keys:
         """Return the keys that may satisfy all conditions, in ascending order."""
         bounds, _ = self._bounds(evaluated(conditions) or evaluated(conditions[:1]) or ())
         pages = bounds.pages(CURRENT.get(), self._table, None)
         return self._visible(list(chain.from_iterable(pages)))
 
-    def first_keys(self, most: Value, test: Lambda, *conditions: Asked) -> Keys:
+    def first_keys(self, most: Value, test: Lambda, *conditions: FieldFilter) -> Keys:
         """Return the first `most` keys that pass `test`, which `conditions` are equivalent to."""
         number, known = as_int(most), evaluated(conditions)
         bounds, complete = self._bounds(known or evaluated(conditions[:1]) or ())
@@ -235,7 +235,7 @@ class Slot:
         """Return the values as stored, in the order of `keys`."""
         return [entry.value for _, entry in self.view().scan(self._table, _page(most, last))]
 
-    def among(self, *conditions: Asked, few: bool = False) -> Iterable[Any]:
+    def among(self, *conditions: FieldFilter, few: bool = False) -> Iterable[Any]:
         """Return the values that may satisfy all conditions, using an index to skip the others.
 
         `few` means that the caller may stop early. It must then not write while iterating.
@@ -244,7 +244,7 @@ class Slot:
             return self.values()
         return self._queries.among(self.view(), conditions, few)
 
-    def containing(self, condition: Asked) -> Iterable[Any]:
+    def containing(self, condition: FieldFilter) -> Iterable[Any]:
         """Return the values whose List field may contain an item, in the order of their keys."""
         conditions = None if self._table.remote else evaluated([condition])
         found = None if conditions is None else self.view().query(self._table, Query(conditions))
@@ -254,7 +254,7 @@ class Slot:
         self,
         most: Value,
         test: Lambda | None,
-        *conditions: Asked,
+        *conditions: FieldFilter,
         by: str = "",
         descending: bool = False,
     ) -> Values:

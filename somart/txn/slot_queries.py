@@ -10,7 +10,7 @@ from types import FunctionType
 
 from ..base import limits
 from ..errors import FAILURES
-from ..model.query import EQUAL, Asked, QueryCondition
+from ..model.query import EQUAL, FieldFilter, QueryCondition
 from ..model.row_fields import sort_rows, top_rows
 from ..ops import truthy
 from ..storage.interface import KeyRange, Query, TableHandle
@@ -34,12 +34,14 @@ class SlotQueries:
         self._machine = machine
         self._initial = initial
 
-    def among(self, transaction: Transaction, asked: Sequence[Asked], few: bool) -> Iterable[Value]:
+    def among(
+        self, transaction: Transaction, filters: Sequence[FieldFilter], few: bool
+    ) -> Iterable[Value]:
         """Return the rows that may satisfy the conditions, in key order.
 
         With `few`, rows may be fetched lazily, so the caller must not write while iterating.
         """
-        query, table = self._query(asked), self._table
+        query, table = self._query(filters), self._table
         lazy = few and not table.remote  # an iterator cannot wait
         if lazy and query is not None and all(op == EQUAL for _, op, _ in query.conditions):
             return self._pages(transaction, query)
@@ -59,22 +61,22 @@ class SlotQueries:
         most: int,
         order: tuple[str, bool],
         test: Test | None,
-        asked: Sequence[Asked],
+        filters: Sequence[FieldFilter],
     ) -> list[Value]:
-        """Return the first `most` rows that pass `test`, which must be equivalent to `asked`.
+        """Return the first `most` rows that pass `test`, which must be equivalent to `filters`.
 
         `order` is (field, descending); an empty field means key order.
         """
-        if most >= 0 and (query := self._query(asked)) is not None:
+        if most >= 0 and (query := self._query(filters)) is not None:
             accept = None if test is None else lambda _, entry: truthy(test(entry.value))
             query = query._replace(order=order[0], descending=order[1], limit=most, accept=accept)
             if (found := transaction.query(self._table, query)) is not None:
                 return [entry.value for _, entry in found.rows]
         return first_by_scan(transaction, self._table, most, order, test)
 
-    def _query(self, asked: Sequence[Asked]) -> Query | None:
+    def _query(self, filters: Sequence[FieldFilter]) -> Query | None:
         """Return the query with its values evaluated, or None if no index may be used."""
-        if (conditions := evaluated(asked)) is None:
+        if (conditions := evaluated(filters)) is None:
             return None
         return Query(conditions, machine=self._machine, initial=self._initial)
 
@@ -98,7 +100,7 @@ class SlotQueries:
             last = page[-1][0]
 
 
-def evaluated(asked: Sequence[Asked]) -> list[QueryCondition] | None:
+def evaluated(filters: Sequence[FieldFilter]) -> list[QueryCondition] | None:
     """Return the conditions with their values, or None if the caller has to scan.
 
     A value that may fail or is nondeterministic is passed as a function. If it fails, the full
@@ -106,7 +108,7 @@ def evaluated(asked: Sequence[Asked]) -> list[QueryCondition] | None:
     full scan, so that it takes such values once per row.
     """
     conditions = []
-    for column, op, value in asked:
+    for column, op, value in filters:
         if type(value) is FunctionType:
             if replay_recording.is_recording_active():
                 return None

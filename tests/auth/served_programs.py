@@ -56,7 +56,9 @@ class Served:
         options = SiteOptions(
             cors=cors, credentials=credentials_of(self.spec, data, environment=environment or {})
         )
-        self.site = Site(self.app, cell, options, ServerLog(requests=False), answers=self.answers)
+        self.site = Site(
+            self.app, cell, options, ServerLog(requests=False), idempotency_store=self.answers
+        )
         self.site.open()
 
     def ask(

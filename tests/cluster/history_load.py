@@ -18,7 +18,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from history_operations import EPOCH, Asked, Operations, Told, keep, wrong_with
+from history_operations import EPOCH, FieldFilter, Operations, Told, keep, wrong_with
 from processes import Node, until
 
 from somart.sim.history_file import FAIL, OK, UNKNOWN
@@ -61,7 +61,7 @@ class Client:
         """Seconds until the next call."""
         return self._rng.expovariate(1 / (PAUSE if self._content else PAUSE_AFTER_FAILURE))
 
-    def call(self, asked: Asked) -> Told:
+    def call(self, asked: FieldFilter) -> Told:
         """Asks, and notes what came of it."""
         load, answer, ended = self._load, None, None
         began = load.now()
@@ -91,7 +91,9 @@ class Client:
             self._connection.connect()
         return self._connection
 
-    def _exchange(self, connection: http.client.HTTPConnection, asked: Asked) -> tuple[str, Any]:
+    def _exchange(
+        self, connection: http.client.HTTPConnection, asked: FieldFilter
+    ) -> tuple[str, Any]:
         try:
             connection.request("POST", f"/{asked.handler}", json.dumps(asked.arguments).encode())
             got = connection.getresponse()
@@ -197,7 +199,7 @@ class Load:
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda item: self._read_on(*item, wanted), enumerate(self.nodes)))
 
-    def _read_on(self, number: int, node: Node, wanted: Sequence[Asked]) -> None:
+    def _read_on(self, number: int, node: Node, wanted: Sequence[FieldFilter]) -> None:
         client = Client(self, 2 * number, node)  # an even number: it keeps its connection
         for asked in wanted:
             until(lambda asked=asked: client.call(asked).outcome == OK, f"{node.name}: {asked}")

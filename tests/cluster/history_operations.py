@@ -27,7 +27,7 @@ Steps = tuple[tuple[Any, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class FieldFilter:
     """One call of a handler, which belongs to the history of a kind."""
 
     kind: str
@@ -40,7 +40,7 @@ class Asked:
 class Told:
     """The outcome of a call. `answer` is the JSON body of a 200 response."""
 
-    asked: Asked
+    asked: FieldFilter
     node: str
     process: int
     began: int
@@ -66,7 +66,7 @@ class Operations:
     prefix: str = ""
     seen: dict[str, Any] = field(default_factory=dict)
 
-    def make(self, rng: random.Random, number: int) -> Asked:
+    def make(self, rng: random.Random, number: int) -> FieldFilter:
         """A random one; `number` is unique among all calls."""
         kind, epoch = rng.choice(KINDS), number // EPOCH
         handler, arguments = {
@@ -75,7 +75,7 @@ class Operations:
             LISTS: self._lists,
             LIVES: self._life,
         }[kind](rng, number, epoch)
-        return Asked(kind, epoch, handler, arguments)
+        return FieldFilter(kind, epoch, handler, arguments)
 
     def _keys(self, letters: str, epoch: int) -> list[str]:
         return [self.prefix + key for key in keys(letters, epoch)]
@@ -129,16 +129,16 @@ class Operations:
             case "move" if told.result:
                 self.seen[given["id"]] = given["target"]
 
-    def refetch_all(self, epochs: int) -> Iterator[Asked]:
+    def refetch_all(self, epochs: int) -> Iterator[FieldFilter]:
         """Reads of all that there is after so many epochs."""
         for epoch in range(epochs):
             for key in self._keys("xy", epoch):
-                yield Asked(REGISTERS, epoch, "read", {"key": key})
-            yield Asked(BANK, epoch, "balances", {"names": self._keys("pqrs", epoch)})
+                yield FieldFilter(REGISTERS, epoch, "read", {"key": key})
+            yield FieldFilter(BANK, epoch, "balances", {"names": self._keys("pqrs", epoch)})
             steps = [["r", key] for key in self._keys("uvw", epoch)]
-            yield Asked(LISTS, epoch, "transact", {"steps": steps})
+            yield FieldFilter(LISTS, epoch, "transact", {"steps": steps})
             for key in self._keys("ij", epoch):
-                yield Asked(LIVES, epoch, "status", {"id": key})
+                yield FieldFilter(LIVES, epoch, "status", {"id": key})
 
 
 # --- histories -----------------------------------------------------------------------------------

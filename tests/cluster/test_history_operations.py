@@ -12,7 +12,7 @@ import pytest
 from history_checker import find_history_violations
 from history_operations import (
     EPOCH,
-    Asked,
+    FieldFilter,
     Operations,
     Told,
     histories_of,
@@ -34,7 +34,7 @@ class Store:
         self.lists: dict[str, list[int]] = {}
         self.states: dict[str, str] = {}
 
-    def call(self, asked: Asked) -> Any:
+    def call(self, asked: FieldFilter) -> Any:
         found: Any = getattr(self, asked.handler)(*asked.arguments.values())
         return found if isinstance(found, list) else {"result": found}
 
@@ -80,7 +80,7 @@ class Store:
         return True
 
 
-Fault = Callable[[Store, Asked, int], tuple[str, Store]]
+Fault = Callable[[Store, FieldFilter, int], tuple[str, Store]]
 """Returns the outcome that a client sees for a call, and the store that responds."""
 
 
@@ -88,7 +88,7 @@ def told_by(store: Store, fault: Fault, seed: int = 1) -> list[Told]:
     """Return the responses to sequential clients, ending with a read of everything."""
     operations, rng, told = Operations(), random.Random(seed), list[Told]()
 
-    def note(asked: Asked, number: int, outcome: str, store: Store) -> None:
+    def note(asked: FieldFilter, number: int, outcome: str, store: Store) -> None:
         ended = None if outcome == UNKNOWN else 10 * number + 5
         answer = store.call(asked) if outcome == OK else None
         told.append(Told(asked, "n1", number, 10 * number, ended, outcome, answer))
@@ -103,16 +103,16 @@ def told_by(store: Store, fault: Fault, seed: int = 1) -> list[Told]:
     return told
 
 
-def writes(asked: Asked) -> bool:
+def writes(asked: FieldFilter) -> bool:
     steps = asked.arguments.get("steps", ())
     return asked.handler in ("write", "transfer") or any(step[0] == "append" for step in steps)
 
 
-def none(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
+def none(store: Store, asked: FieldFilter, number: int) -> tuple[str, Store]:
     return OK, store
 
 
-def silence(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
+def silence(store: Store, asked: FieldFilter, number: int) -> tuple[str, Store]:
     """A fifth of the writes get no response, and half of those take effect."""
     if not writes(asked) or number % 5:
         return OK, store
@@ -143,7 +143,7 @@ def test_unacknowledged_transfers_are_inferred_from_their_effects() -> None:
 
 @pytest.mark.parametrize("handler", ["write", "transfer", "transact", "move"])
 def test_a_lost_write_is_a_violation(handler: str) -> None:
-    def lost(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
+    def lost(store: Store, asked: FieldFilter, number: int) -> tuple[str, Store]:
         forgotten = number > EPOCH and asked.handler == handler
         return OK, deepcopy(store) if forgotten else store
 
@@ -152,7 +152,7 @@ def test_a_lost_write_is_a_violation(handler: str) -> None:
 
 @pytest.mark.parametrize("handler", ["write", "transfer", "transact"])
 def test_a_definite_failure_that_took_effect_is_a_violation(handler: str) -> None:
-    def lie(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
+    def lie(store: Store, asked: FieldFilter, number: int) -> tuple[str, Store]:
         if asked.handler != handler or not writes(asked) or number % 4:
             return OK, store
         store.call(asked)
@@ -162,7 +162,7 @@ def test_a_definite_failure_that_took_effect_is_a_violation(handler: str) -> Non
 
 
 def test_an_unbalanced_transfer_is_detected() -> None:
-    def gift(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
+    def gift(store: Store, asked: FieldFilter, number: int) -> tuple[str, Store]:
         if number % 50 == 0 and store.accounts:
             name = max(store.accounts)
             account = store.accounts[name]

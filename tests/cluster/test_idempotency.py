@@ -72,7 +72,7 @@ class Purses:
         answers = IdempotencyStore(PURSE, self.engine)
         self.app = App(PURSE, self.engine)
         log = ServerLog(False, False)
-        self.site = Site(self.app, Purse, SiteOptions(), log, answers=answers)
+        self.site = Site(self.app, Purse, SiteOptions(), log, idempotency_store=answers)
         self.site.open()
 
     def ask(self, target: str, key: str | None = None, body: bytes = b"") -> Response:

@@ -28,7 +28,7 @@ Operation = tuple[Any, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class FieldFilter:
     """A call of a handler, and what it is in the history of its model."""
 
     model: str
@@ -39,28 +39,30 @@ class Asked:
     """Extracts the part of the handler's result that the model uses."""
 
 
-def _read(key: str) -> Asked:
-    return Asked(REGISTERS, ("read", key), "read", [key])
+def _read(key: str) -> FieldFilter:
+    return FieldFilter(REGISTERS, ("read", key), "read", [key])
 
 
-def _pay(one: str, other: str, amount: int) -> Asked:
+def _pay(one: str, other: str, amount: int) -> FieldFilter:
     steps = (("add", one, -amount), ("add", other, amount))
-    return Asked(STORE, ("transact", steps), "pay", [one, other, amount])
+    return FieldFilter(STORE, ("transact", steps), "pay", [one, other, amount])
 
 
-def _look() -> Asked:
+def _look() -> FieldFilter:
     steps = tuple(("r", name) for name in ACCOUNTS)
-    return Asked(STORE, ("transact", steps), "look", [list(ACCOUNTS)])
+    return FieldFilter(STORE, ("transact", steps), "look", [list(ACCOUNTS)])
 
 
-def _extend(key: str, element: int, other: str) -> Asked:
+def _extend(key: str, element: int, other: str) -> FieldFilter:
     steps = (("append", key, element), ("r", other))
     args = [key, element, other]
-    return Asked(LISTS, ("transact", steps), "extend", args, lambda seen: (None, freeze(seen)))
+    return FieldFilter(
+        LISTS, ("transact", steps), "extend", args, lambda seen: (None, freeze(seen))
+    )
 
 
-def _both(key: str, other: str) -> Asked:
-    return Asked(LISTS, ("transact", (("r", key), ("r", other))), "both", [key, other])
+def _both(key: str, other: str) -> FieldFilter:
+    return FieldFilter(LISTS, ("transact", (("r", key), ("r", other))), "both", [key, other])
 
 
 @dataclass
@@ -95,7 +97,7 @@ class Clients:
             if not await self._one(process, node, self._next()):
                 process = next(self._processes)
 
-    def _next(self) -> Asked:
+    def _next(self) -> FieldFilter:
         rng, n = self.rng, self._number + 1
         self._number = n
         epoch = n // EPOCH
@@ -104,11 +106,11 @@ class Clients:
                 return _read(f"{rng.choice('xy')}{epoch}")
             case 1:
                 key = f"{rng.choice('xy')}{epoch}"
-                return Asked(REGISTERS, ("write", key, n), "write", [key, n])
+                return FieldFilter(REGISTERS, ("write", key, n), "write", [key, n])
             case 2:
                 key = f"{rng.choice('xy')}{epoch}"
                 old = self._seen.get(key, 0)
-                return Asked(REGISTERS, ("cas", key, old, n), "cas", [key, old, n])
+                return FieldFilter(REGISTERS, ("cas", key, old, n), "cas", [key, old, n])
             case 3:
                 return _look()
             case 4:
@@ -122,10 +124,10 @@ class Clients:
                 return _both(f"{one}{epoch}", f"{other}{epoch}")
         id, (source, target) = f"i{n // 30}", rng.choice(EDGES)
         if rng.random() < 0.3:
-            return Asked(LIVES, ("status", id), "status", [id])
-        return Asked(LIVES, ("move", id, source, target), "move", [id, source, target])
+            return FieldFilter(LIVES, ("status", id), "status", [id])
+        return FieldFilter(LIVES, ("move", id, source, target), "move", [id, source, target])
 
-    async def _one(self, process: int, node: Node, asked: Asked) -> bool:
+    async def _one(self, process: int, node: Node, asked: FieldFilter) -> bool:
         """Whether the client has learned what became of its call."""
         began, outcome, result = _now(), UNKNOWN, None
         try:

@@ -61,7 +61,7 @@ def test_rejections_and_faults_are_counted_separately_with_locations(shop: App) 
     tally = shop.call_metrics.handlers[HandlerName("Shop", "take")]
     assert (tally.calls, tally.refused, tally.failed) == (6, 3, 3)
     found = {place.at: errors for place, errors in shop.call_metrics.errors.items()}
-    assert {at: (e.count, e.refusal) for at, e in found.items()} == {
+    assert {at: (e.count, e.is_rejection) for at, e in found.items()} == {
         "app.cell:6": (3, True),
         "app.cell:7": (3, False),
     }

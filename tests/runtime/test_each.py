@@ -209,7 +209,7 @@ def test_only_the_conflicting_batch_is_retried(
 def ask(app: App, target: str, body: object, key: str = "") -> Response:
     answers = IdempotencyStore(app.spec, app.engine)
     shop = next(cell for cell in app.spec.cells if cell.soma_name == "Shop")
-    site = Site(app, shop, SiteOptions(), ServerLog(False, False), answers=answers)
+    site = Site(app, shop, SiteOptions(), ServerLog(False, False), idempotency_store=answers)
     site.open()
     headers = {b"idempotency-key": key.encode()} if key else {}
     request = Request("POST", target, headers, json.dumps(body).encode())

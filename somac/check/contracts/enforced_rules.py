@@ -40,7 +40,7 @@ def enforcement_errors(program: Program) -> Iterator[Diagnostic]:
                 yield error(
                     "E115",
                     _KIND,
-                    f"{head}: this use of `_id` does not tell which ids a write affects",
+                    f"{head}: this use of `_id` does not determine which ids a write affects",
                     node,
                     "use `_id` as a key, as in `slot.get(_id)`, or to select rows, as in"
                     f" `slot.values |> filter(row => row.field == _id)`, {_REMOVE}",

@@ -167,7 +167,7 @@ def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
     graph = call_graph(program)
     for body in graph.bodies:
         for step in graph.steps(body):
-            allowed = body.is_test and step.way == "call"
+            allowed = body.is_test and step.kind == "call"
             if id(step.callee.root) in several and not step.computed and not allowed:
                 name = step.callee.name
                 yield error(

@@ -92,7 +92,7 @@ def _before_commit(
     if call is not None:
         file = "" if span.source is body.root.span.source else f"{span.source.path}, "
         names = {"call": call.callee.name, "emit": f"emit {call.callee.name}"}
-        via = f" ({file}line {span.line}, via `{names.get(call.way, call.way)}`)"
+        via = f" ({file}line {span.line}, via `{names.get(call.kind, call.kind)}`)"
     message = f"{subject} of cell '{body.cell.name}' reaches '{one.name}'{via} before its commit"
     fix = "move the call to an `[outside]` handler, and enqueue that with `later f(…)`"
     if one.effects & Effect.PYTHON:

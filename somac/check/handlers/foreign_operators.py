@@ -34,9 +34,9 @@ def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node in context.resolution.nodes(body):
         if not isinstance(node, n.Str):
             continue
-        for before, hole in zip(node.parts, node.parts[1:], strict=False):
+        for before, interpolation in zip(node.parts, node.parts[1:], strict=False):
             marked = isinstance(before, str) and before.endswith("$")
-            value = hole.expr if marked and isinstance(hole, n.Hole) else None
+            value = interpolation.expr if marked and isinstance(interpolation, n.Hole) else None
             if value is not None and context.types.of(value).kind == "String":
                 text = node.span.source.text[node.span.start : node.span.end]
                 fix = f"write `{text.replace('${', '{')}`"

@@ -55,7 +55,7 @@ def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagn
         yield Diagnostic("E240", Severity.ERROR, UNWRITTEN, text.span, fix=fix)
         return
     for problem in read_template(context.resolution.scopes(body).parts(text)).problems:
-        location = text.span if problem.hole is None else problem.hole.span
+        location = text.span if problem.interpolation is None else problem.interpolation.span
         yield Diagnostic(problem.code, Severity.ERROR, problem.message, location, fix=problem.fix)
 
 
@@ -66,7 +66,7 @@ def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic
                 "A320",
                 "request or stored data is inserted into this page unescaped, which allows script"
                 " injection",
-                origins.hole(page) or page,
+                origins.interpolation(page) or page,
                 'use `markup("…")`, which escapes interpolated values',
             )
 
@@ -116,7 +116,7 @@ class _TaintAnalysis:
             var = self.scopes.var(node)
             return CLEAN if var is None else self.variables.get(var, CLEAN)
         if isinstance(node, n.Str):
-            return MIXED if self.hole(node) is not None else CLEAN
+            return MIXED if self.interpolation(node) is not None else CLEAN
         if isinstance(node, n.Field | n.Method):
             return self._member(node)
         if isinstance(node, n.Call | n.Pipe):
@@ -131,7 +131,7 @@ class _TaintAnalysis:
             below = below[1:]  # the condition does not flow into the result
         return max(map(self.of, below), default=CLEAN)
 
-    def hole(self, node: n.Node) -> n.Hole | None:
+    def interpolation(self, node: n.Node) -> n.Hole | None:
         """Return the first tainted interpolation of a string literal, or None."""
         parts = self.scopes.parts(node) if isinstance(node, n.Str) else ()
         for part in parts:

@@ -25,14 +25,14 @@ def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
     found = [(body, context.nodes(body.root)) for body in context.bodies if not body.native]
     fills = any(name in TEMPLATE_FILLERS for _, nodes in found for name, _, _ in calls(nodes))
     for body, nodes in found:
-        holes = [node for node in nodes if isinstance(node, n.Hole)]
-        if holes:
+        parts = [node for node in nodes if isinstance(node, n.Hole)]
+        if parts:
             left = _templates(nodes)
             caught = inside_try(nodes)
-            for hole in holes:
-                if id(hole) not in left:
+            for part in parts:
+                if id(part) not in left:
                     yield from _check_interpolation(
-                        NameChecker(context, body), hole, fills, id(hole) in caught
+                        NameChecker(context, body), part, fills, id(part) in caught
                     )
 
 
@@ -47,51 +47,51 @@ def literal_interpolations(context: CheckContext) -> Iterator[n.Hole]:
 
 
 def _check_interpolation(
-    names: NameChecker, hole: n.Hole, fills: bool, caught: bool
+    names: NameChecker, part: n.Hole, fills: bool, caught: bool
 ) -> Iterator[Diagnostic]:
     """Check one interpolation.
 
     `fills` is true if the program renders templates, and `caught` if the string is inside `try`.
     """
-    if hole.expr is None:
-        if hole.error is not None and hole.text.strip():
+    if part.expr is None:
+        if part.error is not None and part.text.strip():
             yield advice(
                 "A302",
-                f"'{{{hole.text}}}' is not a valid expression ({hole.error}) and is not"
+                f"'{{{part.text}}}' is not a valid expression ({part.error}) and is not"
                 " interpolated",
-                hole,
+                part,
                 "write an expression between the braces, or leave it as text",
             )
         return
     strict = names.program.edition is not None
-    late = None if strict else _late_call(names, hole.expr)
+    late = None if strict else _late_call(names, part.expr)
     if late is not None:
         yield advice(
             "A301",
-            f"'{{{hole.text}}}' is not interpolated: calling `{late}` inside a string requires an"
+            f"'{{{part.text}}}' is not interpolated: calling `{late}` inside a string requires an"
             " edition",
-            hole,
-            f"assign it to a variable first: `let value = {hole.text.strip()}`",
+            part,
+            f"assign it to a variable first: `let value = {part.text.strip()}`",
         )
         return
-    certain = [d for d in names.judge(hole.expr, None) if d.severity is Severity.ERROR]
+    certain = [d for d in names.judge(part.expr, None) if d.severity is Severity.ERROR]
     if not names.unresolved:  # the interpolation is evaluated
         yield from () if caught else certain
         return
     first = names.unresolved[0]
     if strict:
-        message = f"cannot interpolate '{{{hole.text}}}': {first.finding.message}"
+        message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
         fix = 'define the name, or write a literal brace as `{\\"{\\"}`'
         yield Diagnostic(
-            "E208", Severity.ERROR, message, hole.span, hint=first.finding.hint, fix=fix
+            "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
         )
         return
-    if not fills and _misspelt(first, hole):
+    if not fills and _misspelt(first, part):
         yield Diagnostic(
             "E208",
             Severity.ERROR,
-            f"'{{{hole.text}}}' is not interpolated: {first.finding.message}",
-            hole.span,
+            f"'{{{part.text}}}' is not interpolated: {first.finding.message}",
+            part.span,
             hint=f"did you mean '{first.near}'?",
             fix=f'write `{first.near}`, or split the string for literal braces: "{{" +'
             f' "{first.name}}}"',
@@ -99,8 +99,8 @@ def _check_interpolation(
         return
     yield advice(
         "A301",
-        f"'{{{hole.text}}}' is not interpolated: {first.finding.message}",
-        hole,
+        f"'{{{part.text}}}' is not interpolated: {first.finding.message}",
+        part,
         "define the variable before this string, unless it is a placeholder for `render`",
         first.finding.hint,
     )
@@ -119,13 +119,13 @@ def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
     return None
 
 
-def _misspelt(unresolved: UnresolvedName, hole: n.Hole) -> bool:
+def _misspelt(unresolved: UnresolvedName, part: n.Hole) -> bool:
     """Return whether the name is clearly a typo. `{name}` next to `names` may be intentional."""
     near = unresolved.near
     if near is None or len(unresolved.name) < SHORTEST:
         return False
-    start = hole.span.start
-    script = "$" in hole.span.source.text[max(start - 2, 0) : start]  # a JavaScript placeholder
+    start = part.span.start
+    script = "$" in part.span.source.text[max(start - 2, 0) : start]  # a JavaScript placeholder
     return not (script or near.startswith(unresolved.name) or unresolved.name.startswith(near))
 
 

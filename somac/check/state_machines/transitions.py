@@ -137,7 +137,7 @@ def _check_guard(context: CheckContext, machine: n.Machine, guard: Body) -> Iter
                 via = f" by calling `{call.callee.name}`" if call else ""
                 message = f"the {guard.name} changes a state of '{machine.name}'{via}"
                 fix = f"keep the guard read-only, and call `{one.name}` in an `effect` or a handler"
-                is_error = effect is Effect.TRANSITION and not (call and call.way == "invariant")
+                is_error = effect is Effect.TRANSITION and not (call and call.kind == "invariant")
                 yield error_or_warning("E232", is_error, message, (call or one).node, fix)
                 return
 

@@ -1,6 +1,6 @@
 """Which databases each handler and timer uses when memory is sharded (decision 065).
 
-Each body gets a summary of the places that it and its callees use. A place is a term for a shard
+A body's summary lists the locations that it and its callees use. A location is a term for a shard
 key, or one of the constants below. The analysis is conservative: "one shard" is a guarantee, and
 "may span" is not. It mirrors the placement rules of `somart/backends/sharded`.
 """
@@ -53,21 +53,21 @@ ANY = Term("database", "any database")
 _KEYED = frozenset({"get", "has", "set", "delete"})
 
 Shards = Iterator[tuple[Term, str]]
-"""The places that one operation uses, each with a reason unless it is obvious."""
+"""The locations that one operation uses, each with a reason unless it is obvious."""
 
 
 class Access(NamedTuple):
-    """A use of a place. `what` is the operation, and `why` says how it comes to use the place."""
+    """A use of a location. `what` is the operation, and `why` the reason that it uses it."""
 
-    place: Term
+    shard: Term
     what: str
     why: str
     span: Span
     branches: Branches = ()
 
     def __str__(self) -> str:
-        where = self.place.text if self.place.kind == "database" else f"the shard of {self.place}"
-        if self.place.varies:
+        where = self.shard.text if self.shard.kind == "database" else f"the shard of {self.shard}"
+        if self.shard.varies:
             where = "a shard that can differ each time"
         why = f" {self.why}" if self.why else ""
         return f"{self.what} (line {self.span.line}) uses {where}{why}"
@@ -85,7 +85,7 @@ class Routing(NamedTuple):
 
     @property
     def reason(self) -> str:
-        look_alike = len({str(cause.place) for cause in self.causes}) < len(self.causes)
+        look_alike = len({str(cause.shard) for cause in self.causes}) < len(self.causes)
         return ", and ".join(map(str, self.causes)) + ", whose value may differ" * look_alike
 
     @property
@@ -128,7 +128,7 @@ def lenient_routings(program: Program) -> tuple[Routing, ...]:
 
 
 class _Summary:
-    """The first access to each place, under the branches that all accesses to it share."""
+    """The first access to each location, under the branches that all accesses to it share."""
 
     def __init__(self, accesses: Iterable[Access] = ()) -> None:
         self.accesses: dict[Term, Access] = {}
@@ -138,14 +138,14 @@ class _Summary:
         """Add accesses, and return whether that changed anything."""
         before = dict(self.accesses)
         for access in accesses:
-            location = placed(access.place)
+            location = placed(access.shard)
             is_full = len(self.accesses) >= SHARD_PLACES and location.kind != "database"
             if location.varies or (is_full and location not in self.accesses):
                 location = VARYING
             known = self.accesses.get(location, access)
             pairs = zip(known.branches, access.branches, strict=False)
             shared = tuple(one for one, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
-            self.accesses[location] = known._replace(place=location, branches=shared)
+            self.accesses[location] = known._replace(shard=location, branches=shared)
         return self.accesses != before
 
     def routing(self, body: Body) -> Routing:
@@ -153,11 +153,11 @@ class _Summary:
         for location, scope in ((EVERY, ALL), (VARYING, SEVERAL)):
             if location in self.accesses:
                 return Routing(*head, scope, causes=(self.accesses[location],))
-        fixed = [access for access in self.accesses.values() if access.place is not ANY]
+        fixed = [access for access in self.accesses.values() if access.shard is not ANY]
         for pair in combinations(fixed, 2):
             if not _exclude_each_other(*pair):
                 return Routing(*head, SEVERAL, causes=pair)
-        return Routing(*head, ONE if self.accesses else NONE, tuple(one.place for one in fixed))
+        return Routing(*head, ONE if self.accesses else NONE, tuple(one.shard for one in fixed))
 
 
 def _exclude_each_other(one: Access, other: Access) -> bool:
@@ -217,17 +217,17 @@ class _Analysis:
         for access in self.summaries[id(edge.callee.root)].accesses.values():
             inner = () if repeated else tuple(((site, at), arm) for at, arm in access.branches)
             branches = (*terms.branches[id(edge.node)], *inner)
-            location = access.place
+            location = access.shard
             if location.kind != "database":
                 location = substituted(location, leaf)
-            yield access._replace(place=location, branches=branches)
+            yield access._replace(shard=location, branches=branches)
 
     def _arguments(self, edge: CallEdge, terms: BodyTerms) -> dict[Hashable, Term]:
         """Return the terms of the callee's parameters that are known, by position."""
         params = edge.callee.params
-        if edge.way == "transition" and (call := terms.builtin_call(edge.node)):
+        if edge.kind == "transition" and (call := terms.builtin_call(edge.node)):
             return {params.index("_id"): as_text(terms.term(call[1][0]))}
-        if edge.way == "invariant" and isinstance(edge.node, n.Method):
+        if edge.kind == "invariant" and isinstance(edge.node, n.Method):
             slot = self.resolution.slot(edge.caller, edge.node.target)
             if slot is None or not edge.node.args or OPERATIONS[edge.node.name].name not in _KEYED:
                 return {}
@@ -250,11 +250,11 @@ class _Analysis:
             one = self.effects.at(body, node)
             if one is None or one.effects & self.ignored:
                 continue
-            for location, why in (*self._places(one, terms), *self._enforced(one, terms)):
+            for location, why in (*self._shards(one, terms), *self._enforced(one, terms)):
                 what = f"`{source_text(node)}`"
                 yield Access(location, what, why, node.span, terms.branches[id(node)])
 
-    def _places(self, one: Operation, terms: BodyTerms) -> Shards:
+    def _shards(self, one: Operation, terms: BodyTerms) -> Shards:
         body, node = one.body, one.node
         if one.slot and isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
             yield from self._slot_operation(one.slot, terms, node)

@@ -118,11 +118,11 @@ _BEFORE = frozenset([".", "let", "for"])
 _BEHIND = frozenset([":", "=", "=>", "->"])
 
 
-def reserved_word_error(hole: ScanResult, text: str) -> str | None:
+def reserved_word_error(interpolation: ScanResult, text: str) -> str | None:
     """Return an error if an interpolation has a keyword that `text` never uses as an identifier."""
-    for index in range(len(hole.tokens)):
-        word = hole.word(index)
-        field = index > 0 and hole.word(index - 1) == "."
+    for index in range(len(interpolation.tokens)):
+        word = interpolation.word(index)
+        field = index > 0 and interpolation.word(index - 1) == "."
         if word in (HARD_KEYWORDS if field else SECTION_WORDS) and word not in _names(text):
             return f"expected {'identifier' if field else 'expression'}, found '{word}'"
     return None

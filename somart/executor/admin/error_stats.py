@@ -128,10 +128,10 @@ def _error_stats(app: App) -> Iterator[ErrorStat]:
     for (name, at), errors in app.call_metrics.errors.items():
         timer, seen = is_timer(app, name), recent[name]
         often = seen.refused >= max(limits.REFUSALS_LEAST, seen.calls * limits.REFUSALS_SHARE)
-        fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.refusal)
+        fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.is_rejection)
         pressing = app.call_metrics.handlers[name].ill if timer else fresh
         fields = errors.message, errors.count, errors.first, errors.last
-        yield ErrorStat(name.cell, name.handler, at, timer, errors.refusal, pressing, *fields)
+        yield ErrorStat(name.cell, name.handler, at, timer, errors.is_rejection, pressing, *fields)
 
 
 def urgent_errors(reports: Mapping[str, NodeReport]) -> Iterator[tuple[ErrorStat, list[str]]]:

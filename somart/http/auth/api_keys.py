@@ -43,7 +43,7 @@ def new_key(user: str, roles: Iterable[str]) -> tuple[str, ApiKey]:
     return shown, ApiKey(user, tuple(roles), _digest(shown))
 
 
-def parse_keys(text: str, place: str) -> tuple[ApiKey, ...]:
+def parse_keys(text: str, setting: str) -> tuple[ApiKey, ...]:
     """Parse key entries, ignoring comments.
 
     Raises ValueError with the line number but not the line, which may contain a secret.
@@ -54,7 +54,7 @@ def parse_keys(text: str, place: str) -> tuple[ApiKey, ...]:
             parts = _LINE.fullmatch(entry)
             if parts is None:
                 raise ValueError(
-                    f"{place}, line {number}: invalid key entry; create one with `soma auth new`"
+                    f"{setting}, line {number}: invalid key entry; create one with `soma auth new`"
                 )
             roles = () if parts[2] == "-" else tuple(parts[2].split(","))
             found.append(ApiKey(parts[1], roles, parts[3]))

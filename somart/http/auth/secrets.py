@@ -28,19 +28,19 @@ def file_of(reference: str) -> Path | None:
     return Path(reference.removeprefix(FILE)) if reference.startswith(FILE) else None
 
 
-def signing_secret_of(reference: str, place: str, environment: Mapping[str, str] | None) -> bytes:
+def signing_secret_of(reference: str, setting: str, environment: Mapping[str, str] | None) -> bytes:
     """Resolve a reference to a secret that must be hard to guess. Raises MissingSecret."""
-    found = secret_of(reference, place, environment).encode()
+    found = secret_of(reference, setting, environment).encode()
     if len(found) < SHORTEST:
         raise MissingSecret(
-            f"{place} in soma.toml: {reference} has {len(found)} bytes, a secret needs at "
+            f"{setting} in soma.toml: {reference} has {len(found)} bytes, a secret needs at "
             f"least {SHORTEST} (try: head -c 32 /dev/urandom | base64)"
         )
     return found
 
 
-def secret_of(reference: str, place: str, environment: Mapping[str, str] | None = None) -> str:
-    """Resolve a reference. `place` names its key in soma.toml. Raises MissingSecret."""
+def secret_of(reference: str, setting: str, environment: Mapping[str, str] | None = None) -> str:
+    """Resolve a reference. `setting` names its key in soma.toml. Raises MissingSecret."""
     path = file_of(reference)
     if path is not None:
         try:
@@ -48,17 +48,17 @@ def secret_of(reference: str, place: str, environment: Mapping[str, str] | None 
         except (OSError, TextDecodingError) as error:
             # The decoder's message would quote a byte of the secret.
             reason = error.strerror if isinstance(error, OSError) else "it is not UTF-8"
-            raise MissingSecret(f"{place} in soma.toml: cannot read '{path}': {reason}") from None
+            raise MissingSecret(f"{setting} in soma.toml: cannot read '{path}': {reason}") from None
         if not found:
-            raise MissingSecret(f"{place} in soma.toml: '{path}' is empty")
+            raise MissingSecret(f"{setting} in soma.toml: '{path}' is empty")
         return found
     if not is_reference(reference):
-        raise MissingSecret(f'{place} in soma.toml: write "env:NAME" or "file:PATH"')
+        raise MissingSecret(f'{setting} in soma.toml: write "env:NAME" or "file:PATH"')
     name = reference.removeprefix(ENVIRONMENT)
     found = (os.environ if environment is None else environment).get(name, "").strip()
     if not found:
         raise MissingSecret(
-            f"{place} in soma.toml requires the environment variable {name}, which is not set: "
+            f"{setting} in soma.toml requires the environment variable {name}, which is not set: "
             f"start with `{name}=… soma serve …`"
         )
     return found

@@ -39,8 +39,8 @@ def machine_svg(machine: MachineDecl) -> str:
     )
 
 
-def _state(name: str, place: tuple[float, float], initial: bool) -> str:
-    x, y = place
+def _state(name: str, position: tuple[float, float], initial: bool) -> str:
+    x, y = position
     kind = ' class="initial"' if initial else ""
     radius = _STATE / 3 if name == "*" else _STATE
     return (

@@ -23,19 +23,19 @@ class PeerReports:
     """A cache of reports by member. A member that did not respond maps to None."""
 
     def __init__(self) -> None:
-        self.ask: QueryPeer | None = None
+        self.query_peer: QueryPeer | None = None
         """None on a standalone node."""
         self.reports: dict[str, NodeReport | None] = {}
-        self._asked = -_FRESH_SECONDS
+        self._queried_at = -_FRESH_SECONDS
 
     async def hear(self, cluster: Callable[[], Mapping[str, Any]], hurried: bool = False) -> bool:
         """Fetch reports from the live members unless the cache is fresh; return whether it did.
 
         With `hurried`, use the short timeout and keep the previous reports of slow members.
         """
-        if self.ask is None or monotonic() - self._asked < _FRESH_SECONDS:
+        if self.query_peer is None or monotonic() - self._queried_at < _FRESH_SECONDS:
             return False
-        self._asked, status = monotonic(), cluster()
+        self._queried_at, status = monotonic(), cluster()
         others = dict(_alive(status.get("members", ()), status.get("node")))
         received: dict[str, NodeReport | None] = dict.fromkeys(others)
 
@@ -46,10 +46,10 @@ class PeerReports:
         with trio.move_on_after(_HURRIED_SECONDS if hurried else _WAIT_SECONDS) as limit:
             async with trio.open_nursery() as nursery:
                 for member in others:
-                    nursery.start_soon(fetch_one, self.ask, member)
+                    nursery.start_soon(fetch_one, self.query_peer, member)
         if hurried and limit.cancelled_caught:
             received = {member: received[member] or self.reports.get(member) for member in others}
-            self._asked = -_FRESH_SECONDS
+            self._queried_at = -_FRESH_SECONDS
         self.reports = received
         return True
 

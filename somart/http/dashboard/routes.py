@@ -132,7 +132,7 @@ class Dashboard:
             self._latest = now, to_json(found)
         return self._latest[1]
 
-    def troubles(self) -> str:
+    def error_report(self) -> str:
         """Return this node's encoded report for another node's dashboard."""
         return encode_report(report_of(self._app, self._build, self._unready()))
 
