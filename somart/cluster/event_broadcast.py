@@ -1,9 +1,9 @@
 """Broadcasts a node's events to the SSE and WebSocket clients of the other nodes.
 
 An event is sent once to each connected node when its transaction is durable. Clients of a
-partitioned node miss it, as disconnected clients do. Events of strong transactions are part of the
-Raft entry instead: each node delivers them when it applies the entry, even if the node that ran the
-handler has died.
+partitioned node miss it, and are told of the gap before the sender's next event. Events of strong
+transactions are part of the Raft entry instead: each node delivers them when it applies the entry,
+even if the node that ran the handler has died.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ class ClusterEventFeed:
     def offer(self, event: Event) -> bool:
         """Send a local event to all connected nodes."""
         context = self._core.context
+        self._number += 1
         if context.linked:
-            self._number += 1
             args = json_codec.to_json(list(event.args))
             signal = Signal(self._origin, self._number, event.name, args, event.published)
             for peer in sorted(context.linked):
@@ -57,6 +57,8 @@ class ClusterEventFeed:
         """Deliver another node's event to local clients, without forwarding it."""
         if signal.number <= self._seen.get(signal.origin, 0):
             return
+        if signal.number > self._seen.get(signal.origin, signal.number) + 1:
+            self._hub.report_gap()
         self._seen[signal.origin] = signal.number
         args = json_codec.from_json(signal.args)
         if isinstance(args, list):

@@ -24,7 +24,7 @@ from wsproto.utilities import ProtocolError, RemoteProtocolError
 
 from ..context import trace_context
 from ..errors import as_soma_error
-from ..txn.event_hub import Event
+from ..txn.event_hub import GAP, Event
 from ..validation.handler_signature import ValidationError
 from ..values.json_codec import json_or_text, to_json
 from .access_log import printable
@@ -41,6 +41,8 @@ HANDLER = "ws"
 
 def broadcast(event: Event) -> str:
     """Encode an event as a message, which is always valid JSON."""
+    if event is GAP:
+        return '{"event":"gap","data":{}}'
     return f'{{"event":{to_json(event.name)},"data":{to_json(event.payload)}}}'
 
 
@@ -62,6 +64,9 @@ class SocketAccess:
 
     async def receives(self, event: Event) -> bool:
         """Return whether an event is chosen for this client, and it may see it."""
+        if event is GAP:  # concerns every client that can receive any event
+            is_chosen = bool(self._exposure.socket_events) or self._stream is not None
+            return is_chosen or not self._exposure.no_broadcast
         if event.name in self._exposure.socket_events:
             return True
         if self._stream is None:
@@ -74,7 +79,7 @@ class SocketAccess:
 
     async def is_authorized(self, event: Event | None = None) -> bool:
         """Return whether the client is still authorized to receive events."""
-        return await self._check(None if event is None else event.number)
+        return await self._check(None if event is None or event is GAP else event.number)
 
     async def handle_message(self, message: str) -> str | None:
         """Handle a message and return the response, if any. Raises RequestRejected."""
@@ -122,31 +127,32 @@ class SocketSession:
     async def run(self) -> None:
         """Run the connection from handshake to close. Client behavior never raises."""
         try:
-            accepted = False
+            acceptance = None
             with trio.move_on_after(self._limits.handshake_seconds):
                 await self._site.app.events.catch_up()
-                accepted = await self._accept()
-            if accepted:
-                await self._run_session()
+                acceptance = await self._negotiate()
+            if acceptance is not None:
+                await self._run_session(acceptance)
         except* (Disconnected, _SocketClosed):
             pass  # a normal close
 
     # --- handshake -------------------------------------------------------------------------------
 
-    async def _accept(self) -> bool:
+    async def _negotiate(self) -> AcceptConnection | None:
+        """Return the response that accepts the client, or reject it and return None."""
         handshake = await self._handshake()
         if handshake is None:
             rejection = rejection_reply(426, "this port accepts only WebSocket connections")
             rejection.headers = (("Sec-WebSocket-Version", "13"),)
             await self._pipe.send(encode(rejection, None, False))
             await self._pipe.linger()
-            return False
+            return None
         headers = {name.lower(): value for name, value in handshake.extra_headers}
         origin = headers.get(b"origin")
         known = None if origin is None else origin.decode("latin-1")
         if not self._site.origins.allows(known, handshake.host):
             await self._send_event(RejectConnection(status_code=403))
-            return False
+            return None
         host = handshake.host.encode("latin-1", "replace")
         known_headers = {**headers, b"host": host, b"upgrade": b"websocket"}
         request = Request("GET", handshake.target, known_headers)
@@ -155,11 +161,10 @@ class SocketSession:
             await self._access.admit()
         except RequestRejected as rejection:
             await self._reject(rejection)
-            return False
+            return None
         # A browser that offers subprotocols fails if the response picks none (RFC 6455, 4.2.2).
         chosen = next(iter(handshake.subprotocols), None)
-        await self._send_event(AcceptConnection(subprotocol=chosen))
-        return True
+        return AcceptConnection(subprotocol=chosen)
 
     async def _reject(self, rejection: RequestRejected) -> None:
         headers = [(name.encode(), value.encode()) for name, value in rejection.headers]
@@ -180,8 +185,9 @@ class SocketSession:
 
     # --- messages ---------------------------------------------------------------------------------
 
-    async def _run_session(self) -> None:
-        with self._site.app.events.subscribe(None) as feed:
+    async def _run_session(self, acceptance: AcceptConnection) -> None:
+        with self._site.app.events.subscribe(None, gaps=True) as feed:
+            await self._send_event(acceptance)  # only now, so that an open socket misses no event
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._ping)
                 nursery.start_soon(self._read, nursery.cancel_scope)

@@ -42,7 +42,7 @@ class Event:
 
 
 GAP = Event("gap", ())
-"""Stands for lost events in a subscription that `resumes`. Compare it by identity."""
+"""Stands for lost events in a subscription with `gaps`. Compare it by identity."""
 
 _POSITION = re.compile(r"([0-9a-f]{8})-([0-9]{1,30})")
 
@@ -110,10 +110,10 @@ class EventHistory:
 class Subscription:
     """An async iterator of events. It ends when closed, or when `dropped` for being slow."""
 
-    def __init__(self, names: frozenset[str] | None, queue: int, resumes: bool = False) -> None:
+    def __init__(self, names: frozenset[str] | None, queue: int, gaps: bool = False) -> None:
         import trio
 
-        self.resumes = resumes
+        self.gaps = gaps
         self.names = names
         self.dropped = False
         self.on_close: Callable[[], None] = lambda: None
@@ -217,15 +217,16 @@ class EventHub:
 
     @contextmanager
     def subscribe(
-        self, names: Iterable[str] | None = None, resumes: bool = False
+        self, names: Iterable[str] | None = None, resumes: bool = False, gaps: bool = False
     ) -> Iterator[Subscription]:
         """Subscribe to the events with these names, or to all events.
 
-        Set `resumes` if the client may reconnect and request the events that it missed.
+        Set `resumes` if the client may reconnect and request the events that it missed. With that
+        or with `gaps`, it receives `GAP` where events may have been lost.
         """
         chosen = None if names is None else frozenset(names)
         self._has_resumable_clients |= resumes
-        subscription = Subscription(chosen, self._queue, resumes)
+        subscription = Subscription(chosen, self._queue, resumes or gaps)
         self._subscribers[subscription] = None
         try:
             yield subscription
@@ -283,8 +284,8 @@ class EventHub:
             self._offer(numbered, self._subscribers)
 
     def report_gap(self) -> None:
-        """Tell the subscribers that can resume that events may have been lost."""
-        self._offer([GAP], [one for one in self._subscribers if one.resumes])
+        """Tell the subscribers with `gaps` that events may have been lost."""
+        self._offer([GAP], [one for one in self._subscribers if one.gaps])
 
     def _offer(self, events: Sequence[Event], subscriptions: Iterable[Subscription]) -> None:
         for subscription in list(subscriptions):

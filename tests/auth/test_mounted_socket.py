@@ -1,4 +1,4 @@
-"""WebSockets under an ASGI server enforce the access rules of `on ws`."""
+"""WebSockets under an ASGI server enforce the access rules of `on ws`, and report gaps."""
 
 from __future__ import annotations
 
@@ -66,3 +66,32 @@ def test_only_authenticated_clients_can_send(
             assert closed == {"type": "websocket.close", "code": 1008}
 
     anyio.run(both)
+
+
+@pytest.mark.parametrize(
+    ("edition", "annotation", "is_told"),
+    [("2027", "", True), ("2028", "[events(placed)]", True), ("2028", "", False)],
+)
+def test_a_client_that_receives_events_is_told_of_a_gap(
+    edition, annotation, is_told, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("SOMA_DATA", str(tmp_path))
+    source = f"cell A {{ on ws(text: String) {annotation} {{ emit placed(text) }} }}"
+    asgi, sent = AsgiApp(Served(source, edition=edition).spec), []
+
+    async def receive():
+        if sent:
+            asgi.app.portal.call_soon(asgi._site.app.events.report_gap)
+            asgi.app.portal.call_soon(asgi._site.app.events.end_subscriptions)
+            await anyio.sleep_forever()
+        return {"type": "websocket.connect"}
+
+    async def send(message):
+        sent.append(message)
+
+    async def connect():
+        async with asgi.lifespan():
+            await asgi({"type": "websocket", "path": "/", "headers": []}, receive, send)
+
+    anyio.run(connect)
+    assert [one["text"] for one in sent[1:-1]] == ['{"event":"gap","data":{}}'] * is_told

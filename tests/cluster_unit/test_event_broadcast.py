@@ -15,7 +15,7 @@ from somart.txn.event_hub import Event, EventHub
 class Node:
     def __init__(self, name: str, boot: int = 1) -> None:
         self.sent: list[tuple[str, Signal]] = []
-        context = SimpleNamespace(
+        self.context = context = SimpleNamespace(
             linked={"b": True, "c": True},
             send=lambda to, signal: self.sent.append((to, signal)),
             wake=lambda: None,
@@ -53,5 +53,20 @@ def test_event_numbers_continue_after_a_restart() -> None:
             for node in (before, after):
                 other.feed.receive(node.sent[0][1])
             assert [(await feed.receive()).name, (await feed.receive()).name] == ["x", "y"]
+
+    trio.run(run)
+
+
+def test_events_lost_in_a_partition_are_reported_as_a_gap() -> None:
+    one, other = Node("a~1"), Node("b~1")
+    for name in ("x", "lost", "y", "z"):
+        one.context.linked = {} if name == "lost" else {"b": True}
+        one.hub.deliver([Event(name, ())])
+
+    async def run() -> None:
+        with other.hub.subscribe(gaps=True) as feed:
+            for _, signal in one.sent:
+                other.feed.receive(signal)
+        assert [event.name async for event in feed] == ["x", "gap", "y", "z"]
 
     trio.run(run)

@@ -250,3 +250,15 @@ def test_a_silent_handshake_times_out() -> None:
             assert 2 < trio.current_time() - begin < 4
 
     run(test)
+
+
+def test_a_client_is_told_of_a_gap_and_stays_connected() -> None:
+    async def test() -> None:
+        async with sockets() as (harness, server):
+            client, _ = await connect(harness, server)
+            harness.site.app.events.report_gap()
+            await harness.client().ask("POST", "/shout", b"hi")
+            assert await client.heard() == '{"event":"gap","data":{}}'
+            assert await client.heard() == '{"event":"shouted","data":"hi"}'
+
+    run(test)
