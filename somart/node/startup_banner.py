@@ -48,6 +48,9 @@ def banner(
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
+    if app.spec.exposure.dashboard_token and app.spec.folder is None:
+        remedy = "to hide them, set X-Forwarded-For in the proxy or use `soma build`"
+        line(f"error details: shown to clients on this machine ({remedy})")
     handlers = Dispatcher(app.spec).handlers.values()
     if host != "localhost" and (public := [one.name for one in handlers if one.access is None]):
         text = f"other machines can reach {options.host} and call these without authentication"

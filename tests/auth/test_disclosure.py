@@ -11,6 +11,8 @@ from somart.base.url_credentials import redacted, without_url_paths
 from somart.errors import UNAVAILABLE, SomaError
 from somart.http.message import Request
 from somart.http.websocket import SocketAccess
+from somart.node.options import ServeOptions
+from somart.node.startup_banner import banner
 
 PROGRAM = """cell A {
     memory {
@@ -121,3 +123,10 @@ def test_urls_lose_their_secrets(path, shown):
     url = f"https://ann:pw@api.example{path}"
     assert redacted(url) == f"https://api.example{shown}"
     assert without_url_paths(f"{url}: status code 500") == "https://api.example/…: status code 500"
+
+
+@pytest.mark.parametrize("edition", ["2027", "2028"])
+def test_the_banner_of_edition_2028_says_who_sees_error_details(edition, capsys):
+    site = serve(edition=edition)
+    banner(site.log, site.app, site.app.spec.all_cells[0], ServeOptions(), 8080, "none")
+    assert ("error details: shown to" in capsys.readouterr().err) == (edition == "2028")
