@@ -78,6 +78,7 @@ class StateMachine(NamedTuple):
     shared: bool
     table: str | None
     renamed: dict[str, str]
+    any_id: bool
 
 
 class Invariant(NamedTuple):
@@ -348,6 +349,7 @@ class CellLowering:
                     shared=is_shared(self._routines.program, self._cell),
                     table=self._former(machine),
                     renamed={one.name: stored_name(one) for one in machine.renamed},
+                    any_id=self._routines.program.since("2028"),
                 )
 
     # --- methods ---

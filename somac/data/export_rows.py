@@ -125,11 +125,13 @@ class BackupRows:
         states = {} if known is None else known.states
         if stored == machine:
             state = states.get(value, value)
-            yield ExportRow(name, {"id": key, "state": state, "since": _time(written)}, [])
+            yield ExportRow(
+                name, {"id": unescaped(key), "state": state, "since": _time(written)}, []
+            )
             return
         for entity, (at, state, handler, by, node) in transitions_of(stored, key, value):
             step = {"at": _time(at), "state": states.get(state, state), "handler": handler}
-            yield ExportRow(name, {"id": entity, **step, "caller": by, "node": node}, [])
+            yield ExportRow(name, {"id": unescaped(entity), **step, "caller": by, "node": node}, [])
 
     def _of_slot(self, stored: str, key: Any, found: list[Value]) -> ExportRow:
         declared = parse_type(self._type_of(stored.removesuffix("#log")))

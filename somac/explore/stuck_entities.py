@@ -12,6 +12,7 @@ from functools import partial
 
 from somart.errors import FINAL
 from somart.txn.entity_state_machine import Machine
+from somart.values.slot_keys import escaped
 
 from ..verify.kripke import Kripke
 from .actions import ActionGenerator
@@ -66,4 +67,5 @@ class StateGraph:
 
     def _status(self, state: State, machine: Machine, entity: str) -> str | None:
         facts = (self._world.facts[number] for number in state)
-        return next((f.entry.value for f in facts if f[:2] == (machine.table, entity)), None)
+        key = escaped(entity) if machine.decl.any_id else entity
+        return next((f.entry.value for f in facts if f[:2] == (machine.table, key)), None)

@@ -21,6 +21,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.arrivals import arrival_key, entity_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
+from ..values.slot_keys import unescaped
 from .resumable_runs import UNFINISHED, Block, ResumableRuns
 from .transactions import resolved, transact
 
@@ -182,16 +183,20 @@ class StateTimeout:
                 await transact(self._app, self._cell, partial(self._record_arrivals, some))
 
     def _without_arrival(self, states: list[Item], reader: Reader) -> list[str]:
-        inside = [instance for instance, entry in states if entry.value == self._stored_state]
+        inside = sorted(
+            arrival_key(unescaped(key))
+            for key, entry in states
+            if entry.value == self._stored_state
+        )
         if self.arrivals.remote and len(inside) > 2:  # one range instead of a round trip for each
             first, *between, last = inside
             known = set(reader.keys(self.arrivals, KeyRange(first, last)))
             ends = [one for one in (first, last) if reader.get(self.arrivals, one) is None]
-            return [*ends, *(instance for instance in between if instance not in known)]
-        return [instance for instance in inside if reader.get(self.arrivals, instance) is None]
+            return [*ends, *(key for key in between if key not in known)]
+        return [key for key in inside if reader.get(self.arrivals, key) is None]
 
-    async def _record_arrivals(self, instances: list[str]) -> None:
-        for instance in instances:
+    async def _record_arrivals(self, keys: list[str]) -> None:
+        for instance in map(entity_of, keys):
             await fetched(self._record_arrival, instance)
 
     def _record_arrival(self, instance: str) -> None:

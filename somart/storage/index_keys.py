@@ -16,6 +16,7 @@ from ..model.query import CONTAINS, STATE, STATE_OF, QueryCondition, is_state
 from ..values import Value, text
 from ..values.number_coercion import is_formatted_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
+from ..values.slot_keys import ESCAPE
 
 UNIT, NUMBER, TEXT, BOOL = 1, 2, 4, 8
 NUMERAL = 16
@@ -126,6 +127,8 @@ def column_index_key(column: str, key: str | int, row: Value, state: str) -> tup
     field = column.removeprefix(STATE_OF)
     if field == column:
         return index_key(row.get(column))
+    if type(key) is str and key.startswith(ESCAPE):  # its state may be stored in the other form
+        return ABSENT, OTHER
     entity = row.get(field)
     return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)
 

@@ -11,10 +11,10 @@ _ESCAPE = "\x1f"
 
 def arrival_key(entity: str) -> str:
     """Return the key of an entity's row. A reserved key is escaped, since no index would have
-    it."""
-    return _ESCAPE + entity if is_reserved_key(entity) else entity
+    it, and so is one that looks escaped."""
+    return _ESCAPE + entity if is_reserved_key(entity.lstrip(_ESCAPE)) else entity
 
 
 def entity_of(key: str) -> str:
     """Return the entity for a result of `arrival_key`."""
-    return key[1:] if key[:1] == _ESCAPE and is_reserved_key(key[1:]) else key
+    return key.removeprefix(_ESCAPE) if is_reserved_key(key.lstrip(_ESCAPE)) else key

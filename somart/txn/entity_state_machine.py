@@ -12,12 +12,13 @@ from ..errors import illegal_transition, invalid_value, type_error
 from ..model.program_spec import Arrow, Prop
 from ..model.slot_properties import SlotRules
 from ..storage.entities import Entities, MachineLayout
-from ..storage.interface import TableHandle
+from ..storage.interface import Reader, TableHandle
 from ..storage.rows import TableEntry, is_reserved_key
 from ..values import Value, operand_type_name, text
+from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
 from .arrivals import ARRIVAL_INDEXES, arrival_key
 from .owner import Owner, StorageHost
-from .transaction import CURRENT, fetched
+from .transaction import CURRENT, Transaction, fetched
 
 SINCE = ".#since"
 """The name suffix of the tables that record when entities entered their states."""
@@ -54,11 +55,22 @@ class Machine:
             self.entities = cast("Entities", RenamedEntities(self.entities, decl.stored_states))
         self._limit = _max_instances(decl.props)
 
+    def stored_key(self, reader: Reader | Transaction, entity: str) -> str:
+        """Return the key of an entity's state and history.
+
+        Unlike a slot's row, a hidden entity is never moved, because its history could not follow.
+        """
+        if not ESCAPE <= entity < AFTER_ESCAPED:
+            return entity
+        if not is_reserved_key(entity):
+            return escaped(entity)
+        return locate(entity, not self.decl.any_id, partial(reader.get, self.table))
+
     def status(self, instance: Value) -> str:
         """Return an entity's current state, which is the initial state if it is unknown."""
         transaction, name = CURRENT.get(), text(instance)
         transaction.entity = name
-        return self.decl.state_of(transaction.get(self.table, name))
+        return self.decl.state_of(transaction.get(self.table, self.stored_key(transaction, name)))
 
     def targets(self, instance: Value) -> list[Value]:
         """Return the valid targets from the entity's current state, in declaration order."""
@@ -87,10 +99,11 @@ class Machine:
     def forget(self, instance: Value) -> bool:
         """Delete an entity's state, history and timeouts. Return whether it had a state."""
         transaction, name = CURRENT.get(), text(instance)
-        if transaction.get(self.table, name) is None:
+        key = self.stored_key(transaction, name)
+        if transaction.get(self.table, key) is None:
             return False
-        self.entities.forget(transaction, name)
-        transaction.write(self.table, name, None)
+        self.entities.forget(transaction, key)
+        transaction.write(self.table, key, None)
         if self.since is not None:
             transaction.write(self.since, arrival_key(name), None)
         return True
@@ -130,15 +143,16 @@ class Machine:
 
     def _store(self, names: dict[str, str]) -> None:
         transaction, instance = CURRENT.get(), names["_id"]
-        if self._limit is not None and transaction.get(self.table, instance) is None:
+        key = self.stored_key(transaction, instance)
+        if self._limit is not None and transaction.get(self.table, key) is None:
             limit = f"max_instances({self._limit}) of state machine '{self.decl.name}'"
-            if is_reserved_key(instance):  # the store would not count it
+            if is_reserved_key(key):  # the store would not count it
                 raise invalid_value(f"{limit} allows no id that begins with __")
             if transaction.count(self.table) >= self._limit:
                 raise illegal_transition(f'{limit} reached: transition("{instance}") refused')
         app, cause = self.cell.app, transaction.cause or _NOBODY
-        move = instance, self.decl.stored(names["_to"]), app.engine.clock(), cause, app.node
-        transaction.write(self.table, instance, self.entities.entry(transaction, move))
+        move = key, self.decl.stored(names["_to"]), app.engine.clock(), cause, app.node
+        transaction.write(self.table, key, self.entities.entry(transaction, move))
         if names["_to"] in self._timed:
             self.arrived(instance, names["_to"])
         elif self.since is not None and names["_from"] in self._timed:
@@ -215,12 +229,15 @@ class MachineDecl:
         shared: bool = False,
         table: str = "",
         stored_states: Mapping[str, str] | None = None,
+        any_id: bool = False,
     ) -> None:
         self.name = name
         self.initial = initial
         self.arrows = tuple(transitions)
         self.props = tuple(props)
         self.shared = shared
+        self.any_id = any_id
+        """Whether a new id that begins with `__` is listed and counted like any other."""
         self.table = table
         """The stored name; see `SlotDecl.table`."""
         self.stored_states = dict(stored_states or {})

@@ -29,7 +29,7 @@ from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
 from ..values.number_coercion import as_int
-from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, key_for_write, unescaped
+from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, key_for_write, locate, unescaped
 from .eviction_cursor import EvictionCursor
 from .key_ranges import KeyBounds, first_keys, string_bounds
 from .owner import Owner, SlotSpec
@@ -204,12 +204,9 @@ class Slot:
 
     def stored_key(self, key: str) -> str:
         """Return where a key's row is, or would be. Another edition may have stored it."""
-        listed = escaped(key)
         if not is_reserved_key(key):
-            return listed
-        usual, other = (key, listed) if self._hides_keys else (listed, key)
-        has = partial(CURRENT.get().get, self._table)
-        return other if has(usual) is None and has(other) is not None else usual
+            return escaped(key)
+        return locate(key, self._hides_keys, partial(CURRENT.get().get, self._table))
 
     def _key_to_write(self, key: str) -> str:
         """Return `stored_key`, after making a row visible that an earlier version has hidden."""

@@ -1,6 +1,8 @@
-"""The key under which a slot stores a value."""
+"""The key under which a slot stores a value, or a state machine the state of an entity."""
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from ..errors import invalid_value
 from .json_codec import InvalidJSON, parse_json
@@ -21,6 +23,15 @@ def escaped(key: str) -> str:
 def unescaped(stored: str) -> str:
     """Return the key for a result of `escaped`."""
     return stored.removeprefix(ESCAPE)
+
+
+def locate(key: str, hides: bool, row_at: Callable[[str], object]) -> str:
+    """Return where the row of a key that begins with `__` is, or would be.
+
+    `hides` decides for a new row. Another edition may have stored it in the other form.
+    """
+    usual, other = (key, escaped(key)) if hides else (escaped(key), key)
+    return other if row_at(usual) is None and row_at(other) is not None else usual
 
 
 def key_for_write(key: Value, value: Value) -> str:

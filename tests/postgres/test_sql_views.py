@@ -18,6 +18,7 @@ from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.executor.app import App
 from somart.values import Variant
+from somart.values.slot_keys import ESCAPE
 
 SOURCE = """
 cell type Order { id: String, total: Int, rate: Float, paid: Bool?, key: Bytes, lines: List<Int> }
@@ -189,6 +190,12 @@ def test_a_state_machine_has_its_states_and_history(start, sql):
     history = "select position, state, handler from shop_flow_history where id <> 'c' order by 1"
     assert sql(history) == [(1, "paid", "move"), (2, "sent", "move")]
     assert sql("select max(at) from shop_flow_history") == sql("select max(since) from shop_flow")
+
+
+def test_an_escaped_entity_id_is_shown_as_the_program_gave_it(start, sql):
+    start(("move", f"{ESCAPE}a", "paid"))
+    for view in ("shop_flow", "shop_flow_history"):
+        assert sql(f"select id from {view}") == [(f"{ESCAPE}a",)]
 
 
 def test_views_are_read_only_and_need_no_other_privilege(start, sql, analyst):

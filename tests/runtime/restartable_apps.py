@@ -19,8 +19,8 @@ from somart.txn.program import ProgramSpec
 BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)
 
 
-def compiled(text: str) -> ProgramSpec:
-    loaded = load_text(text, "app.cell")
+def compiled(text: str, edition: str | None = None) -> ProgramSpec:
+    loaded = load_text(text, "app.cell", edition=edition)
     assert loaded.program is not None
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 

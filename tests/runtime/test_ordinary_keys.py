@@ -1,8 +1,9 @@
-"""Keys that begin with `__` in each edition."""
+"""Keys and entity ids that begin with `__` in each edition."""
 
 import random
 
 import pytest
+import trio
 
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
@@ -10,6 +11,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.errors import SomaError
+from somart.executor.admin.entity_view import describe_entity
 from somart.executor.app import App
 from somart.values.slot_keys import ESCAPE
 
@@ -33,8 +35,8 @@ PROGRAM = """cell A {
 KEYS = ["", "A", "_", "_^", "_^z", ESCAPE, f"{ESCAPE}__a", "__", "___", "__a", "__b", "_`", "a"]
 
 
-def app_of(edition, data=None):
-    program = load_text(PROGRAM, edition=edition).program
+def app_of(edition, data=None, source=PROGRAM):
+    program = load_text(source, edition=edition).program
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     return App(spec, StandaloneEngine(data))
 
@@ -72,4 +74,50 @@ def test_rows_survive_an_edition_upgrade_and_its_rollback(tmp_path):
         assert app.call("A", "read", ["__a"])[0] == ({"k": "__a", "n": number} if number else None)
         app.call("A", "put", ["__a", number + 1])
         assert app.call("A", "read", ["__a"])[3] == listed
+        app.close()
+
+
+ORDERS = """cell A {
+    memory { rows: Map<String, Map> [persistent] }
+    state order { initial: new  new -> paid  paid -> paid }
+    on put(id: String) { rows.set(id, { id }) }
+    on drop(id: String) { rows.delete(id) }
+    on pay(id: String) { transition(id, "paid").id }
+    on erase(id: String) { forget(id) }
+    on paid() { rows.values |> filter(r => get_status(r.id) == "paid") |> map(r => r.id) }
+}"""
+
+
+def test_max_instances_counts_every_id():
+    source = ORDERS.replace("order {", f"order [max_instances({len(KEYS)})] {{")
+    app = app_of("2028", source=source)
+    for key in KEYS:
+        app.call("A", "put", [key])
+    for count, key in enumerate(KEYS, 1):
+        assert app.call("A", "pay", [key]) == key
+        assert app.call("A", "paid") == KEYS[:count]
+    with pytest.raises(SomaError, match=r'reached: transition\("__c"\)'):
+        app.call("A", "pay", ["__c"])
+    assert app.call("A", "erase", ["__a"])
+    assert app.call("A", "pay", ["__c"]) == "__c"
+    with pytest.raises(SomaError, match="allows no id that begins with __"):
+        app_of("2027", source=source).call("A", "pay", ["__a"])
+
+
+def test_an_enforced_rule_lists_every_id():
+    rule = 'rule "r" [enforced] get_status(_id) == "new" || rows.has("a")\n'
+    app = app_of("2028", source=ORDERS.replace("on put", f"{rule} on put"))
+    app.call("A", "put", ["a"])
+    app.call("A", "pay", ["__a"])
+    with pytest.raises(SomaError, match='rule "r" violated'):
+        app.call("A", "drop", ["a"])
+
+
+@pytest.mark.parametrize("editions", [(None, "2028", "2027"), ("2028", None, "2028")])
+def test_an_entity_keeps_its_state_and_history_across_editions(editions, tmp_path):
+    for count, edition in enumerate(editions, 1):
+        app = app_of(edition, tmp_path, ORDERS)
+        app.call("A", "pay", ["__a"])
+        (found,) = trio.run(describe_entity, app, "__a")
+        assert (found["id"], found["state"], len(found["history"])) == ("__a", "paid", count)
         app.close()

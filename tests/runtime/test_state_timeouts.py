@@ -191,3 +191,15 @@ def test_many_entities_that_arrived_together_time_out_after_a_restart(machine: M
     with machine.process(spec) as app:
         app.clock.move(seconds=4)
         assert app.Leases.times() == [4000] * 300
+
+
+@pytest.mark.slow
+def test_any_id_times_out_even_if_it_arrived_before_the_block_existed(machine: Machine) -> None:
+    without = "\n".join(line for line in SHOP.splitlines() if "after" not in line)
+    with machine.process(compiled(without, "2028")) as app:
+        app.Shop.place("__a")
+    with machine.process(compiled(SHOP, "2028")) as app:
+        app.Shop.place("__b")
+        app.Shop.place("\x1f__b")
+        app.clock.move(days=2)
+        assert sorted(app.Shop.all()) == ["reminder \x1f__b", "reminder __a", "reminder __b"]

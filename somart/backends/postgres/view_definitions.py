@@ -156,9 +156,8 @@ _CASTS = {
 }
 _VALUE_TYPE = re.compile(r"(?:\w+<(?:(?:\w+|\([\w,]+\)),)?)?([\w.]+)\??>?\??")
 _UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()) * 1000)"
-_KEY = f"{SCHEMA}._text(key)"
 _ESCAPE = ESCAPE.encode()
-_SLOT_KEY = (
+_KEY = (
     f"{SCHEMA}._text(case when substr(key, 1, {len(_ESCAPE)}) = decode('{_ESCAPE.hex()}', 'hex')"
     f" then substr(key, {len(_ESCAPE) + 1}) else key end)"
 )
@@ -217,7 +216,7 @@ def _select(table: PostgresTable, columns: Mapping[str, str], lateral: str, wher
 
 
 def _slot_query(table: PostgresTable, declared: str, records: Records) -> str:
-    columns = {"position": _POSITION} if table.log else {"key": _SLOT_KEY}
+    columns = {"position": _POSITION} if table.log else {"key": _KEY}
     if table.rules.timed:
         columns["written_at"] = f"{SCHEMA}._time(written)"
     if table.rules.ttl is not None:

@@ -14,6 +14,7 @@ from ...txn.entity_state_machine import Machine
 from ...txn.transaction import fetched
 from ...values import text
 from ...values.json_codec import to_json
+from ...values.slot_keys import escaped
 from .node_overview import machines_of
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     found, fields = [], []
     for cell, machine in machines_of(app):
         entry, history = await fetched(_state_and_history, machine, entity, app.engine.hints())
-        if entry is None and not await fetched(machine.entities.is_new, entity):
+        if entry is None and not await fetched(machine.entities.is_new, escaped(entity)):
             continue
         state = machine.decl.state_of(entry)
         fields.append(cell)
@@ -57,7 +58,8 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
 def _state_and_history(
     machine: Machine, entity: str, reader: Reader
 ) -> tuple[TableEntry | None, list[HistoryRecord]]:
-    return reader.get(machine.table, entity), machine.entities.history(reader, entity)
+    key = machine.stored_key(reader, entity)
+    return reader.get(machine.table, key), machine.entities.history(reader, key)
 
 
 def _targets(transitions: Any, state: str) -> list[str]:

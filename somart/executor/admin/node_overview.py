@@ -19,6 +19,7 @@ from ...storage.rows import Item, TableEntry
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import decode_job, failed_jobs, job_id_of, overdue_jobs
 from ...txn.transaction import fetched
+from ...values.slot_keys import unescaped
 from ..job_binding import missing_for
 from ..operator_actions import PAUSED, OperatorAction
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
@@ -202,7 +203,7 @@ def _state(cell: Cell, machine: Machine, state: str, summary: StateSummary, now:
         found["at_least"] = True
     if oldest is None:
         return found
-    found["oldest"] = {"id": oldest[0], "since": oldest[1]}
+    found["oldest"] = {"id": unescaped(oldest[0]), "since": oldest[1]}
     after = [t.milliseconds + limits.LATE_LEAST_MS for t in cell.soma_timers if t.state == state]
     if usual is not None:
         found["usual"] = usual.median
@@ -210,7 +211,7 @@ def _state(cell: Cell, machine: Machine, state: str, summary: StateSummary, now:
     if after:
         late = machine.entities.overdue(state, now - min(after))
         found["late"] = late.number
-        found["late_ones"] = [{"id": key, "since": since} for key, since in late.oldest]
+        found["late_ones"] = [{"id": unescaped(key), "since": since} for key, since in late.oldest]
         found["late_after"] = min(after)
     return found
 
