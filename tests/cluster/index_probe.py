@@ -5,7 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from processes import until
+from processes import Cluster, until
+from strong_faults import killed
+
+from somac.cli import run_command
 
 SMALL_CACHE = ("--cache", "1MiB")
 """The options with which the slot and its indexes are on disk."""
@@ -77,3 +80,32 @@ def cluster_mismatches(nodes, rng):
         for node in nodes
         for one in probe_mismatches(patient_caller(node), rng)
     ]
+
+
+def restore_backup(address, folder, data, secret=None):
+    """Back up the node at `address` into `folder`, and restore it to the directory `data`."""
+    backup, options = str(folder / "backup"), ["--secret-file", str(secret)] if secret else []
+    assert run_command(["backup", address, "-o", backup, *options]) == 0
+    assert run_command(["restore", backup, "--data", str(data)]) == 0
+
+
+def restored_cluster_mismatches(nodes, folder, rng, secret=None):
+    """Restore a backup into as many new nodes, and compare on each, also after killing them all.
+
+    The old nodes are killed. Every second new node has its tables on disk.
+    """
+    source = rng.choice(nodes)
+    with Cluster(source.package, folder / "restored") as cluster:
+        for number in range(len(nodes)):
+            cluster.add(name=f"restored{number + 1}", options=() if number % 2 else SMALL_CACHE)
+        first = cluster.nodes[0]
+        restore_backup(f"{source.address}:{source.port}", folder, first.data, secret)
+        for node in nodes:
+            node.kill()
+        for node in cluster.nodes:
+            node.start(*(() if node is first else ("--join", first.bus)))
+            node.wait_ready()
+        found = cluster_mismatches(cluster.nodes, rng)
+        with killed(*cluster.nodes):
+            pass
+        return found + cluster_mismatches(cluster.nodes, rng)

@@ -66,6 +66,8 @@ class History:
     calls: list[Call] = field(default_factory=list)
     final: list[FinalState] = field(default_factory=list)
     """One for each node."""
+    restored: list[FinalState] = field(default_factory=list)
+    """One for each node that was started from a backup, taken after the final reads."""
     crashes: list[str] = field(default_factory=list)
     """Exceptions that escaped from the nodes' own code."""
 
@@ -109,7 +111,7 @@ async def play(scenario, program, cluster):
     for node in range(cluster.size):
         responses = [(PENDING, "")]
         with trio.move_on_after(CLIENT_TIMEOUT_SECONDS):
-            await cluster.run_on(node, partial(_final_state, program), responses.append)
+            await cluster.run_on(node, partial(final_state, program), responses.append)
         status, result = responses[-1]
         if status == OK:
             history.final.append(result)
@@ -131,7 +133,8 @@ async def _invoke(request, app):
         return INDEFINITE, str(error)
 
 
-async def _final_state(program, app):
+async def final_state(program, app):
+    """Return OK and the `FinalState` of a node, or ERROR and a message."""
     contents = app.ready(CELL, "contents")
     inspected = [one for feature in program.features.values() for one in feature.inspected_tables]
 

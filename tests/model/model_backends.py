@@ -44,6 +44,8 @@ class Backend:
     timed: bool = True
     """Whether its runs last long enough for jobs, timers and expiry."""
     local_memory: bool = True
+    has_backup: bool = True
+    """Whether `soma backup` covers its data. etcd is backed up with `etcdctl`."""
     on_postgres: bool = False
     """There, all replicated memory is `strong`, and other persistent memory must say `local`."""
     databases: int = 1
@@ -120,6 +122,13 @@ def _simulate_with_files(*arguments):
 
 
 _members = partial(_simulate, IndexedMember)
+_remote = partial(
+    Backend,
+    record=record_on_remote_store,
+    faults=REMOTE_FAULTS,
+    local_memory=False,
+    has_backup=False,
+)
 _postgres = partial(
     Backend, record=record_on_postgres, faults=POSTGRES_FAULTS, timed=False, on_postgres=True
 )
@@ -127,13 +136,13 @@ _postgres = partial(
 BACKENDS = {
     backend.name: backend
     for backend in (
-        Backend("memory", partial(_simulate, InMemoryProcess)),
+        Backend("memory", partial(_simulate, InMemoryProcess), has_backup=False),
         Backend("sqlite", _simulate_with_files, faults=NODE_FAULTS),
         Backend("raft-1", _members, "strong", 1, (*NODE_FAULTS, "slowdisk")),
         Backend("raft-3", _members, "strong", 3, CLUSTER_FAULTS),
-        Backend("remote-1", record_on_remote_store, "", 1, REMOTE_FAULTS, local_memory=False),
-        Backend("remote-3", record_on_remote_store, "", 3, REMOTE_FAULTS, local_memory=False),
-        Backend("etcd", record_on_etcd, "strong", 3, timed=False),
+        _remote("remote-1"),
+        _remote("remote-3", nodes=3),
+        Backend("etcd", record_on_etcd, "strong", 3, timed=False, has_backup=False),
         _postgres("postgres-1", consistency="strong"),
         _postgres("postgres-3", consistency="strong", nodes=3),
         _postgres("postgres-eventual", consistency="eventual", nodes=3),

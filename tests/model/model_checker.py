@@ -100,6 +100,20 @@ def check(program, history, backend):
             model.commit(record)
         model.check_end(final)
     _check_atomicity(program, history, backend)
+    if backend.has_backup:
+        for final, restored in zip(history.final, history.restored, strict=True):
+            _check_restored(Model(program), final.journal, restored.journal, restored)
+            kept = [] if backend.on_postgres else final.local_journal  # not in the database
+            _check_restored(Model(program, local=True), kept, restored.local_journal, restored)
+
+
+def _check_restored(model, before, journal, restored):
+    """Check a restored node. Background work may have extended the journal since `before`."""
+    expect(journal[: len(before)] == before, "restore: the journal has changed")
+    for record in _records(journal):
+        model.differences(record)
+    wrong = model.differences(Record(*restored.contents))
+    expect(not wrong, f"restore: {wrong}")
 
 
 def _records(journal):

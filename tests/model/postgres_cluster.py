@@ -5,8 +5,9 @@ from __future__ import annotations
 import atexit
 import tempfile
 import time
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from functools import cache
+from io import StringIO
 from pathlib import Path
 from random import Random
 
@@ -16,9 +17,11 @@ from etcd_apps import until
 from faulty_proxy import CUTS, Proxy
 from history_recorder import DIED, DOWN, play
 from postgres_server import PostgresServer, database_name, url_of
+from scenario_generator import Scenario
 from simulated_cluster import SETTLE_SECONDS
 from trio.testing import MockClock
 
+from somac.cli import run_command
 from somart import App
 from somart.backends.postgres.feed import DatabaseClock
 from somart.backends.postgres.url import DatabaseUrl
@@ -152,6 +155,21 @@ class PostgresCluster:
         await until(lambda: not any(store.health_problem() for store in stores))
 
 
+class RestoredCluster(PostgresCluster):
+    """Nodes on restored databases, whose indexes they must build before queries use them."""
+
+    async def settle(self):
+        building = "select from soma.tables where complete < jsonb_array_length(indexes)"
+        with trio.fail_after(60):
+            await until(lambda: not any(_server().execute(building, n) for n in self._databases))
+
+
+def _restore(source, target, file):
+    with redirect_stdout(StringIO()):
+        assert run_command(["backup", "--database", " ".join(source), "-o", str(file)]) == 0
+        assert run_command(["restore", str(file), "--database", " ".join(target)]) == 0
+
+
 def _discard(line):
     pass
 
@@ -196,5 +214,16 @@ def record_on_postgres(backend, specs, seed, scenario, program):
             stops = any(feature.reads_clock for feature in program.features.values())
             TransactionClock(stops).install(patch)
         urls = [stack.enter_context(_server().database()) for _ in range(backend.databases)]
-        cluster = PostgresCluster(backend, specs, seed, [*map(database_name, urls)], Path(folder))
-        return trio.run(cluster.run, scenario, program, clock=cluster.clock)
+        copies = [stack.enter_context(_server().database()) for _ in urls]
+
+        def run(cluster_class, urls, scenario):
+            names = [*map(database_name, urls)]
+            cluster = cluster_class(backend, specs, seed, names, Path(folder, names[0]))
+            return trio.run(cluster.run, scenario, program, clock=cluster.clock)
+
+        history = run(PostgresCluster, urls, scenario)
+        _restore(urls, copies, Path(folder, "backup"))
+        restored = run(RestoredCluster, copies, Scenario((), ()))
+        history.restored = restored.final
+        history.crashes += [f"after a restore, {crash}" for crash in restored.crashes]
+        return history

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import trio
 from history_recorder import DIED, DOWN, History, play
+from restored_nodes import record_restore, take_backup
 from scripted import Stage
 
 from somart.sim import fault_schedule
@@ -46,10 +49,14 @@ class SimulatedCluster(Stage):
 
     def record(self, scenario, program):
         """Run a scenario and return its `History`."""
-        histories = []
+        histories, backups = [], []
 
         async def run_clients():
-            histories.append(await play(scenario, program, self))
+            history = await play(scenario, program, self)
+            if self._backend.has_backup and not history.crashes:
+                for node in range(self.size):
+                    await self.run_on(node, partial(self._back_up, node), backups.append)
+            histories.append(history)
 
         async def script(_):
             await self.until(self._is_ready)
@@ -65,7 +72,14 @@ class SimulatedCluster(Stage):
         for machine in self.up:
             machine.process.stop()
         history.crashes += map(str, self.failures)
+        for backup in () if history.crashes else backups:
+            record_restore(backup, self._specs(False), program, history)
         return history
+
+    async def _back_up(self, node, app):
+        machine = self.machines[node]
+        spec = self._specs(machine.name in self._upgraded)
+        return await take_backup(spec, machine.name, lambda: machine.process.wake(), app)
 
     def _is_ready(self):
         if not self._backend.consistency:

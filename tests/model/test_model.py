@@ -6,11 +6,14 @@ from pathlib import Path
 import pytest
 from etcd_members import needs_etcd
 from features import FEATURES
+from features.base import KEYS
 from history_recorder import OK
 from model_backends import BACKENDS
 from model_trial import Trial
 from postgres_server import needs_postgres
 from program_generator import Program
+
+from somart.cluster.restore import _RestoreWriter
 
 pytestmark = pytest.mark.slow
 
@@ -55,3 +58,15 @@ def test_the_model_imports_no_product_code():
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.Import | ast.ImportFrom):
                 assert "soma" not in ast.unparse(node), path
+
+
+@pytest.mark.parametrize("backend", ["sqlite", "raft-1"])
+def test_a_restore_that_loses_rows_is_detected(backend, monkeypatch):
+    take = _RestoreWriter.take
+
+    def skip_keys(writer, line):
+        if line[1] not in KEYS:
+            take(writer, line)
+
+    monkeypatch.setattr(_RestoreWriter, "take", skip_keys)
+    assert Trial(BACKENDS[backend], 10).mismatch().startswith("restore:")

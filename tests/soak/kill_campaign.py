@@ -23,7 +23,7 @@ from typing import Any
 
 sys.path += [str(Path(__file__).parents[1] / name) for name in ("cli", "cluster")]
 
-from index_probe import SMALL_CACHE, fill_probes, probe_mismatches, with_probes
+from index_probe import SMALL_CACHE, fill_probes, probe_mismatches, restore_backup, with_probes
 from processes import free_ports
 from servers import Server, python_module
 
@@ -223,7 +223,7 @@ def audit_ledger_and_indexes(server: Server) -> dict[str, str]:
 
 def restore_with_probes(source: Path, folder: Path) -> list[str]:
     """Build a program with a large indexed slot, and restore a backup of it to `folder/data`."""
-    extended, backup = folder / source.name, str(folder / "backup.json")
+    extended = folder / source.name
     extended.write_text(with_probes(source.read_text(encoding="utf-8")), encoding="utf-8")
     command = [*build(extended, folder), *SMALL_CACHE]
     secret, port = folder / "secret", free_ports()
@@ -233,10 +233,9 @@ def restore_with_probes(source: Path, folder: Path) -> list[str]:
     server = Server(with_bus, folder, folder / "original", port)
     try:
         fill_probes(server.call)
-        assert run_command(["backup", address, "-o", backup, "--secret-file", str(secret)]) == 0
+        restore_backup(address, folder, folder / "data", secret)
     finally:
         server.kill()
-    assert run_command(["restore", backup, "--data", str(folder / "data")]) == 0
     return command
 
 

@@ -6,7 +6,7 @@ callback and an optional parameter. Exits with 1 unless, in each of the SETUPS:
 
 * every order ends as paid or declined, no job is left, and each accepted order is charged once;
 * each job reports its outcome once (under `eventual`: at least once), also to the added callback;
-* indexed queries return the same rows as a scan on every node;
+* indexed queries return the same rows as a scan on every node, also after a restore;
 * no node sends more than 60 % of the requests of a cluster;
 * the provider never has two requests of one customer at a time.
 
@@ -31,9 +31,20 @@ from io import StringIO
 from itertools import pairwise
 from pathlib import Path
 
-sys.path += [str(Path(__file__).parents[1] / name) for name in ("cluster", "cli", "postgres")]
+sys.path += [
+    str(Path(__file__).parents[1] / name)
+    for name in ("cluster", "cluster_unit", "cli", "postgres", "simulation")
+]
 
-from index_probe import SMALL_CACHE, cluster_mismatches, fill_probes, patient_caller, with_probes
+from database_faults import mismatches_after_restore
+from index_probe import (
+    SMALL_CACHE,
+    cluster_mismatches,
+    fill_probes,
+    patient_caller,
+    restored_cluster_mismatches,
+    with_probes,
+)
 from postgres_server import PostgresServer
 from processes import Cluster, build
 from provider import Provider, provider
@@ -232,6 +243,14 @@ def overlaps(bank, faults):
                 yield f"{customer} had concurrent requests from {one[2]} and {other[2]}"
 
 
+def index_mismatches(nodes, folder, rng):
+    """Compare indexed queries with scans on the nodes, and on nodes restored from their backup."""
+    found = cluster_mismatches(nodes, rng)
+    if url := nodes[0].environment.get("SOMA_DATABASE_URL"):
+        return found + mismatches_after_restore(nodes[0].package, folder, [url])
+    return found + restored_cluster_mismatches(nodes, folder, rng)
+
+
 def run(setup, orders, seed, folder):
     """Run one campaign, print its figures, and return whether it passed."""
     versions, over = {}, threading.Event()
@@ -257,7 +276,7 @@ def run(setup, orders, seed, folder):
         while (left := [job for n in nodes for job in jobs_of(n)]) and time.monotonic() < deadline:
             _PAUSE.wait(1)
         found = {order: nodes[0].get(f"/order/{order}") for order in orders}
-        wrong = cluster_mismatches(nodes, faults.rng)
+        wrong = index_mismatches(nodes, folder, faults.rng)
     wrong += [*(f"left: {job}" for job in left), *violations(setup, bank, found, versions)]
     wrong += overlaps(bank, faults) if setup != "eventual" else ()
     shares = Counter(request["node"] for request in bank.asked)

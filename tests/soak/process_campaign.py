@@ -5,7 +5,8 @@ partitioned, muted, or given a full disk or a wrong clock; occasionally all are 
 After every few faults, all data is read on every node, the histories are checked as in
 `tests/cluster`, and new ones begin. Prints statistics. If a check fails, or no node responds
 although a majority is up, it saves the histories and logs in a directory and exits with 1.
-Each node must also give the same rows for indexed queries as for a scan, in memory or on disk.
+Each node must also give the same rows for indexed queries as for a scan, in memory or on disk:
+after every round, and after a final restore.
 
 Network and disk faults need root, and clock faults need libfaketime; they are skipped otherwise.
 """
@@ -19,15 +20,23 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, redirect_stdout
 from dataclasses import dataclass, field
+from io import StringIO
 from pathlib import Path
 
 sys.path += [str(Path(__file__).parents[1] / name) for name in ("cluster", "simulation")]
 
 from history_load import Load
 from history_operations import keep
-from index_probe import SMALL_CACHE, cluster_mismatches, fill_probes, patient_caller, with_probes
+from index_probe import (
+    SMALL_CACHE,
+    cluster_mismatches,
+    fill_probes,
+    patient_caller,
+    restored_cluster_mismatches,
+    with_probes,
+)
 from machines import Network, WallClock, full, small_disk
 from processes import Cluster, Node, build
 from strong_faults import (
@@ -223,6 +232,9 @@ def main() -> int:
             faults = ", ".join(f"{count} {name}" for name, count in sorted(made.befell.items()))
             sys.stdout.write(f"{time.monotonic() - began:.0f} s: {tally}; faults: {faults}\n")
             sys.stdout.flush()
+        secret = folder / "secret" if made.network else None
+        with redirect_stdout(StringIO()):  # the cluster prints its logs
+            wrong = wrong or restored_cluster_mismatches(made.nodes, folder, made.rng, secret)
     sys.stdout.write("".join(f"{line}\n" for line in wrong))
     verdict = f"WRONG, see {folder}" if wrong else "every history explained"
     sys.stdout.write(f"seed {seed}, {tally}; faults: {faults}: {verdict}\n")
