@@ -35,4 +35,4 @@ class Bystander:
 class InGoodStanding:
     """A member that always takes writes."""
 
-    refusal = ""
+    rejection = ""

@@ -105,10 +105,10 @@ def _run(path: str, args: list[str], signal: str | None, record: bool, fresh: bo
 
 def _archive_data() -> bool:
     from somart.errors import SomaError
-    from somart.node.fresh_start import set_aside
+    from somart.node.fresh_start import archive_data
 
     try:
-        print_stderr(set_aside(Path(DATA_DIR)))
+        print_stderr(archive_data(Path(DATA_DIR)))
     except SomaError as error:
         print_error(error.message)
         return False

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from ..storage.entities import HistoryRecord, parse_history_row
 from .history.conversion import rows_of_bucket
 from .history.history_rows import HISTORY
-from .history.write_buffer import SHELVES
+from .history.write_buffer import BUCKETS
 
-_TABLE = re.compile(rf"(.+\.#machine\.\w+)(?:{re.escape(SHELVES)}|{re.escape(HISTORY)})?")
+_TABLE = re.compile(rf"(.+\.#machine\.\w+)(?:{re.escape(BUCKETS)}|{re.escape(HISTORY)})?")
 
 
 def machine_of(table: str) -> str:
@@ -21,5 +21,5 @@ def machine_of(table: str) -> str:
 
 def transitions_of(table: str, key: str, value: str) -> Iterator[tuple[str, HistoryRecord]]:
     """Yield each transition in a row of a history table, with its entity."""
-    for entity, row, _ in rows_of_bucket(value) if table.endswith(SHELVES) else [(key, value, 0)]:
+    for entity, row, _ in rows_of_bucket(value) if table.endswith(BUCKETS) else [(key, value, 0)]:
         yield from ((entity, step) for step in parse_history_row(row))

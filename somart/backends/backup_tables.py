@@ -77,7 +77,7 @@ def table_backups(engine: StandaloneEngine, shared: ReplicatedStore | None) -> l
     tables = list(engine.stored())
     parts = [_backup_table(table, shared) for table in tables]
     for beside in (table.beside for table in tables if table.beside is not None):
-        parts.append(TableBackup(beside.shelves, {}, None, beside.copy(endings=False)[1]))
+        parts.append(TableBackup(beside.buckets, {}, None, beside.copy(endings=False)[1]))
     return sorted(parts, key=lambda part: part.table.name)
 
 

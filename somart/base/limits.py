@@ -615,7 +615,7 @@ LATE_SHOWN = 5
 
 BACKLOG_BYTES = 16 * 1024 * 1024
 BACKLOG_MS = 86_400_000
-"""History lines move from buffer pages to archive shelves once this many bytes have followed them,
+"""History lines move from buffer pages to archive buckets once this many bytes have followed them,
 or after one to two times this duration. That bounds their memory and the reads at startup.
 """
 
@@ -625,28 +625,28 @@ time that one row takes.
 """
 
 BACKLOG_LOOSE_BYTES = 256 * 1024
-"""Bytes of pages sorted by shelf in one batch, in a few milliseconds; page by page is slower."""
+"""Bytes of pages sorted by bucket in one batch, in a few milliseconds; page by page is slower."""
 
-BACKLOG_SHELF_BYTES = 48 * 1024
-"""Pending bytes at which a shelf is written immediately."""
+BACKLOG_BUCKET_BYTES = 48 * 1024
+"""Pending bytes at which a bucket is written immediately."""
 
 BACKLOG_FEW = 8
 BACKLOG_WORK_BYTES = 128 * 1024
-"""A group commit flushes this many shelves, or fewer that total this many bytes, unless it adds
+"""A group commit flushes this many buckets, or fewer that total this many bytes, unless it adds
 more itself. This keeps every write short.
 """
 
 BACKLOG_PAGES = 32
 """Unused pages are deleted in batches of this many, since they are adjacent in the file."""
 
-SHELF_BYTES = 64 * 1024
-SHELF_ROWS = 16
-"""A shelf with more bytes is split, and one with more rows is merged into one row, because reading
-one entity's history reads the whole shelf.
+HISTORY_BUCKET_BYTES = 64 * 1024
+HISTORY_BUCKET_ROWS = 16
+"""A bucket with more bytes is split, and one with more rows is merged into one row, because reading
+one entity's history reads the whole bucket.
 """
 
-SHELF_SWEPT = 256
-"""Shelf rows whose age one sweep checks."""
+HISTORY_BUCKET_SWEEP_ROWS = 256
+"""Bucket rows whose age one sweep checks."""
 
 LACKING_HISTORIES = 50_000
 HISTORY_GAPS = 64

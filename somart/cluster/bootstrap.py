@@ -330,7 +330,7 @@ class ClusterNode:
             more = await self._leaving.removed(wanted.member)
             return Done(f"'{wanted.member}' was removed from the ring{more}")
         if wanted.name == "leave":
-            problem = await self._leaving.ask(self.stop)
+            problem = await self._leaving.request(self.stop)
             return Done(problem or f"'{self.id}' has left the cluster permanently", bool(problem))
         return Done(f"unknown command '{wanted.name}'", True)
 
@@ -355,7 +355,7 @@ class ClusterNode:
     @property
     def _rejection_reason(self) -> str:
         """Which peer rejected this node and why, or "" while any peer is connected."""
-        return "" if self._bus is None or self._bus.peers else self._bus.refused_by
+        return "" if self._bus is None or self._bus.peers else self._bus.rejected_by
 
     def unready(self) -> str:
         """Return why the node should get no requests or a rolling restart must wait, else ""."""
@@ -387,7 +387,7 @@ class ClusterNode:
         if service is not None and not service.raft.leader:
             return f"no leader is known: {self._no_leader_reason(core, service)}"
         agreement = None if self.driver is None else self.driver.agreement
-        rejection = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal)
+        rejection = self.engine.log.stalled() or ("" if agreement is None else agreement.rejection)
         if rejection:
             return f"strong memory is not writable: {rejection}"
         return "" if self._etcd is None else self._etcd.unready()
@@ -473,12 +473,12 @@ class ClusterNode:
         responded = trio.Event()
         failure: SomaError | None = None
 
-        def answer(error: SomaError | None) -> None:
+        def on_result(error: SomaError | None) -> None:
             nonlocal failure
             failure = error
             responded.set()
 
-        self.core.wait_for_token(token, answer)
+        self.core.wait_for_token(token, on_result)
         await responded.wait()
         if failure is not None:
             raise failure

@@ -53,7 +53,7 @@ class Decommission:
 
     # --- while the node is serving ----------------------------------------------------------------
 
-    async def ask(self, stop: Callable[[], None]) -> str:
+    async def request(self, stop: Callable[[], None]) -> str:
         """Decommission the node: give up its vote, then call `stop`.
 
         Return "" once the node has left, or the reason why it is still a member.
@@ -89,7 +89,7 @@ class Decommission:
             if not await _wait_until(VOTE_SECONDS - SILENT_SECONDS, decided):
                 problem = voting.why_still_voting()
         if problem:
-            voting.resign(stays=True)
+            voting.resign(remains_voter=True)
             self._pump()
             self._log(f"warning: cluster: cannot leave: {problem}")
         return problem

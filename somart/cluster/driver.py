@@ -224,13 +224,13 @@ class NodeDriver:
             return  # `cluster recover` still reads the shards of other survivors
         if isinstance(message, Here):
             if self.voting is not None and member_of(message.sender) == peer:
-                self.voting.heard(peer, message)
+                self.voting.on_announcement(peer, message)
                 self._compare_logs(peer, message, self.voting)
         elif isinstance(message, _CONSENSUS):
             service = self.log.service
             if service is not None and member_of(message.sender) == peer:
                 now = self._clock.monotonic()
-                self.core.membership.members.heard(peer, now)
+                self.core.membership.members.record_contact(peer, now)
                 service.receive(message, now)
         elif isinstance(message, Signal):
             self._feed.receive(message)
@@ -356,7 +356,7 @@ class NodeDriver:
 
     def _count_recent_voters(self, voters: Collection[str]) -> int:
         """Count the voters that are alive and still in the epoch in which they became voters."""
-        own, is_reachable = self._identity, self.core.membership.members.hears
+        own, is_reachable = self._identity, self.core.membership.members.is_reachable
         known = {} if self.voting is None else self.voting.identities
         peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
         return sum(map(is_reachable, peers))

@@ -70,11 +70,11 @@ def _quote_names(names: Iterable[str]) -> str:
     return ", ".join(f"'{name}'" for name in names)
 
 
-async def write_recovery_backup(pieces: Iterator[bytes], data: Path) -> None:
+async def write_recovery_backup(chunks: Iterator[bytes], data: Path) -> None:
     """Atomically write the backup that seeds the new cluster. Raises OSError or SomaError."""
     fresh = data / f".{FILE}.new"
     async with await trio.open_file(fresh, "wb", opener=private_opener) as out:
-        for chunk in pieces:  # yields, so that probes are still acknowledged
+        for chunk in chunks:  # yields, so that probes are still acknowledged
             await out.write(chunk)
         await out.flush()
         sync_file(out.fileno())

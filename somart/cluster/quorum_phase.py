@@ -47,7 +47,7 @@ class QuorumState:
         self._asking = False
         self.look_at = 0
         """When to call `look` next."""
-        self.refusal = self._rejection_reason()
+        self.rejection = self._rejection_reason()
         """Why this node rejects writes to strong memory, or "" if it accepts them."""
 
     @property
@@ -68,14 +68,14 @@ class QuorumState:
         self.look_at = now + LOOK_MS
         before = self.members, self.reachable
         self.members, self.reachable = self._count_reachable()
-        if not (self.behind or self.refusal) and (self.members, self.reachable) == before:
+        if not (self.behind or self.rejection) and (self.members, self.reachable) == before:
             return
         if self.reachable < required_members(self.members, STRONG):
             self._losses += 1
         self.behind = still_behind(self.behind, self.members, self.reachable, STRONG)
         if self.phase == SINGLE:
             self.behind = False
-        self.refusal = self._rejection_reason()
+        self.rejection = self._rejection_reason()
         if self.behind and not self._asking and self._can_request_catch_up():
             self._asking = True
             losses = self._losses
@@ -96,4 +96,4 @@ class QuorumState:
         self._asking = False
         if failure is None and losses == self._losses:
             self.behind = False
-            self.refusal = self._rejection_reason()
+            self.rejection = self._rejection_reason()

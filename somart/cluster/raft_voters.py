@@ -62,15 +62,15 @@ class VoterManager:
         )
         self._emit(Send(peer, here))
 
-    def heard(self, peer: str, message: Here) -> None:
+    def on_announcement(self, peer: str, message: Here) -> None:
         """Record a peer's Raft identity and intent to vote. Claims about others are ignored."""
         if member_of(message.sender) != peer:
             return
         self.identities[peer] = message.sender
         self._set_flag(self._service.spanning, message.sender, message.spans)
         self._set_flag(self._service.unscoped, message.sender, not message.scoped_keys)
-        self._set_flag(self.older_members, peer, message.stays is None)
-        self._set_flag(self._leavers, peer, message.stays is False)
+        self._set_flag(self.older_members, peer, message.remains_voter is None)
+        self._set_flag(self._leavers, peer, message.remains_voter is False)
 
     @staticmethod
     def _set_flag(members: dict[str, None], peer: str, holds: bool) -> None:
@@ -86,11 +86,11 @@ class VoterManager:
 
     # --- resigning --------------------------------------------------------------------------------
 
-    def resign(self, stays: bool = False) -> None:
-        """Announce that this node wants to give up its vote, or withdraw that with `stays`."""
-        if stays != self._remains_member:
-            self._remains_member = stays
-            self._set_flag(self._leavers, self._core.me, not stays)
+    def resign(self, remains_voter: bool = False) -> None:
+        """Offer to give up this node's vote, or withdraw the offer with `remains_voter`."""
+        if remains_voter != self._remains_member:
+            self._remains_member = remains_voter
+            self._set_flag(self._leavers, self._core.me, not remains_voter)
             for peer in self._core.context.linked:
                 self.greet(peer)
 
@@ -214,7 +214,7 @@ class VoterManager:
         answering = {raft.node} | {
             node
             for node, progress in raft.progress.items()
-            if progress.heard >= since and self._core.membership.is_linked(member_of(node))
+            if progress.last_contact >= since and self._core.membership.is_linked(member_of(node))
         }
         return sum(voter in answering for voter in wanted.voters) > len(wanted.voters) // 2
 

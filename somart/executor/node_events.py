@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
 
 TABLE = "#news"
-_KEPT = 50
+_MAX_EVENTS = 50
 _ID = 8
 """The number of digest characters in a build id."""
 _VIEW = re.compile(r"^node '(.+)' \((\d+) nodes, leader: (yes|no)\)")
@@ -38,18 +38,18 @@ class NodeEvents:
 
     def __init__(self, app: Host) -> None:
         self._app = app
-        self._heard: deque[HistoryRecord] = deque(maxlen=_KEPT)
+        self._received: deque[HistoryRecord] = deque(maxlen=_MAX_EVENTS)
         self._table = app.engine.table(TABLE, SlotRules(persistent=app.persistent))
 
     def notify(self, what: str) -> None:
         """Record an event at the current time."""
-        self._heard.append(
+        self._received.append(
             HistoryRecord(self._app.engine.clock(), printable(_VIEW.sub(_describe_view, what)))
         )
 
     def steps(self, hints: Reader | None = None) -> Iterator[HistoryRecord]:
         """Yield all known events, unordered. Each record's `state` holds the description."""
-        yield from self._heard
+        yield from self._received
         entry = (hints or self._app.engine.hints()).get(self._table, "builds")
         yield from () if entry is None else parse_history_row(entry.value)
 
@@ -65,7 +65,7 @@ class NodeEvents:
         if known:
             what += f" replaced {known['id']}{_difference(known['handlers'], handlers)}"
         entry = transaction.get(self._table, "builds")
-        retained = [] if entry is None else entry.value.splitlines(keepends=True)[1 - _KEPT :]
+        retained = [] if entry is None else entry.value.splitlines(keepends=True)[1 - _MAX_EVENTS :]
         lines = "".join([*retained, f"{self._app.engine.clock()}\t{what}\n"])
         transaction.write(self._table, "builds", TableEntry(lines))
         now = {"id": build, "handlers": handlers}

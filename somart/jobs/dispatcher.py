@@ -59,14 +59,14 @@ class JobDispatcher:
         self._job_owner = job_owner
         self._rng = rng or random.Random()
         self._queue: JobQueue[JobRef] = JobQueue(self._turn_at)
-        self._keepers = {
+        self._maintenances = {
             table: self._new_maintenance(table) for table in app.attempt_tables.values()
         }
         self._outboxes: dict[TableHandle, OutboxSelection] = {}
         self._feeds: dict[TableHandle, OutboxFeed] = {}
         for owner, table in app.outboxes.items():
-            keeper = self._keepers[app.attempt_tables[table]]
-            outbox = self._outboxes[table] = OutboxSelection(app, owner, keeper, job_owner)
+            maintenance = self._maintenances[app.attempt_tables[table]]
+            outbox = self._outboxes[table] = OutboxSelection(app, owner, maintenance, job_owner)
             outbox.log, outbox.on_claimed_job = log, self._on_claimed_job
             self._feeds[table] = OutboxFeed(app.engine, table, self._queue, outbox)
         self._running: dict[JobRef, RunningJob] = {}
@@ -88,42 +88,44 @@ class JobDispatcher:
 
     def _new_maintenance(self, table: TableHandle) -> LedgerMaintenance:
         outboxes = [box for box, own in self._app.attempt_tables.items() if own is table]
-        keeper = LedgerMaintenance(self._app, AttemptLedger(self._app, table, outboxes))
-        keeper.ledger.on_job = self._on_attempt_change
-        keeper.ledger.on_runner = partial(self._on_runner_change, keeper)
-        return keeper
+        maintenance = LedgerMaintenance(self._app, AttemptLedger(self._app, table, outboxes))
+        maintenance.ledger.on_job = self._on_attempt_change
+        maintenance.ledger.on_runner = partial(self._on_runner_change, maintenance)
+        return maintenance
 
     def __contains__(self, ref: object) -> bool:
         """Return whether a job, given as its table and key, is known to run on some node."""
-        return ref in self._running or any(ref in k.ledger.attempts for k in self._keepers.values())
+        return ref in self._running or any(
+            ref in k.ledger.attempts for k in self._maintenances.values()
+        )
 
     def _turn_at(self, ref: JobRef, concurrency_key: Hashable, now: int) -> int:
-        return self._outboxes[ref.table].keeper.monitor.turn_at(concurrency_key, now)
+        return self._outboxes[ref.table].maintenance.monitor.turn_at(concurrency_key, now)
 
     # --- Changes ----------------------------------------------------------------------------------
 
     def watch(self) -> None:
         """Subscribe to changes of the outboxes, the attempts and the paused queues."""
-        for table in (*self._feeds, *self._keepers):
+        for table in (*self._feeds, *self._maintenances):
             self._app.engine.watch(table, self._on_row_change)
         self._app.operator_actions.on_change.append(self._search_again)
 
     def _on_row_change(self, table: TableHandle, key: Key | None) -> None:
-        if table in self._keepers:
-            self._keepers[table].ledger.changed(key)
+        if table in self._maintenances:
+            self._maintenances[table].ledger.changed(key)
         else:
             self._feeds[table].changed(key if self._follows(table) else None)
         self._wake()
 
     def _follows(self, table: TableHandle) -> bool:
         """Return whether this node reads an outbox. One that runs no jobs has no need to."""
-        keeper = self._outboxes[table].keeper
-        return keeper.may_claim or bool(self._queue.running or keeper.ledger.retries)
+        maintenance = self._outboxes[table].maintenance
+        return maintenance.may_claim or bool(self._queue.running or maintenance.ledger.retries)
 
     def _on_attempt_change(self, ref: JobRef, before: AttemptRecord | None) -> None:
-        keeper, running = self._outboxes[ref.table].keeper, self._running.get(ref)
-        record = keeper.ledger.attempts.get(ref)
-        keeper.monitor.on_activity()
+        maintenance, running = self._outboxes[ref.table].maintenance, self._running.get(ref)
+        record = maintenance.ledger.attempts.get(ref)
+        maintenance.monitor.on_activity()
         if running is not None and before == running.record != record:
             running.interrupt()  # another node has taken it over, unless it has just ended
         if record is not None:
@@ -133,8 +135,8 @@ class JobDispatcher:
         if before is not None and before.key is not None:
             self._queue.unblock(before.key)
 
-    def _on_runner_change(self, keeper: LedgerMaintenance, runner: str) -> None:
-        if keeper.monitor.on_runner(runner):
+    def _on_runner_change(self, maintenance: LedgerMaintenance, runner: str) -> None:
+        if maintenance.monitor.on_runner(runner):
             self._search_again()
 
     def _on_claimed_job(self, ref: JobRef, job: Job | None) -> None:
@@ -162,10 +164,10 @@ class JobDispatcher:
         if now < self._last_update - limits.CLOCK_BACK_MS or view != self._view:
             self._search_again()
         self._last_update, self._view = now, view
-        for table, keeper in self._keepers.items():
-            keeper.lease.state = state
-            await self._read(table, keeper.ledger.update)
-            if ownership is not None and keeper.observe_leader(ownership.leader()):
+        for table, maintenance in self._maintenances.items():
+            maintenance.lease.state = state
+            await self._read(table, maintenance.ledger.update)
+            if ownership is not None and maintenance.observe_leader(ownership.leader()):
                 self._search_again()
         for table, feed in self._feeds.items():
             if self._follows(table):
@@ -184,7 +186,11 @@ class JobDispatcher:
             self._failing[table] = str(error)
 
     def _has_more_to_read(self) -> bool:
-        tables = [table for table, keeper in self._keepers.items() if keeper.ledger.has_work]
+        tables = [
+            table
+            for table, maintenance in self._maintenances.items()
+            if maintenance.ledger.has_work
+        ]
         tables += [t for t, feed in self._feeds.items() if feed.has_work and self._follows(t)]
         return any(table not in self._failing for table in tables)
 
@@ -231,10 +237,10 @@ class JobDispatcher:
 
     async def _sign_off(self) -> None:
         """Tell the other nodes that they need not leave jobs to this one."""
-        for keeper in self._keepers.values():
-            keeper.lease.state = STOPPED
-            if keeper.lease.is_misstated:
-                await self._do(None, keeper.lease.renew)
+        for maintenance in self._maintenances.values():
+            maintenance.lease.state = STOPPED
+            if maintenance.lease.is_misstated:
+                await self._do(None, maintenance.lease.renew)
 
     async def _dispatch(self, nursery: trio.Nursery, updated: trio.lowlevel.ParkingLot) -> None:
         import trio
@@ -294,13 +300,13 @@ class JobDispatcher:
         while True:
             self._start_duties(nursery)
             await trio.sleep(limits.JOB_DUTY_SECONDS)
-            if not any(keeper.may_have_duties for keeper in self._keepers.values()):
+            if not any(maintenance.may_have_duties for maintenance in self._maintenances.values()):
                 await updated.park()
 
     def _start_duties(self, nursery: trio.Nursery) -> None:
         for running in self._running.values():
             outbox, job = running.outbox, running.job
-            if job.is_limited and not (outbox.keeper.lease.is_valid and outbox.is_owned(job)):
+            if job.is_limited and not (outbox.maintenance.lease.is_valid and outbox.is_owned(job)):
                 running.interrupt()  # another node may be given its slot
         for name, step in list(self._due_duties()):
             if name not in self._duties:
@@ -308,9 +314,9 @@ class JobDispatcher:
                 nursery.start_soon(self._do, name, step)
 
     def _due_duties(self) -> Iterator[Duty]:
-        for table, keeper in self._keepers.items():
+        for table, maintenance in self._maintenances.items():
             if table not in self._failing:
-                yield from keeper.duties(self._queue.running, self._recover)
+                yield from maintenance.duties(self._queue.running, self._recover)
         node, actions = self._app.node, self._app.operator_actions
         is_idle = not (self._app.runs_jobs or self._queue.running)
         for outbox in self._outboxes.values():
@@ -350,7 +356,7 @@ class JobDispatcher:
             nursery.start_soon(self._claim, self._outboxes[table], requests, nursery)
 
     def _ledger_of(self, ref: JobRef) -> AttemptLedger:
-        return self._outboxes[ref.table].keeper.ledger
+        return self._outboxes[ref.table].maintenance.ledger
 
     async def _claim(
         self, outbox: OutboxSelection, requests: list[ClaimRequest], nursery: trio.Nursery
@@ -368,7 +374,7 @@ class JobDispatcher:
                 self._feeds[outbox.table].withdraw(request.ref.key)
                 nursery.start_soon(self._run_job, outbox, verdict)
             else:  # another node may have been first
-                ledger = outbox.keeper.ledger
+                ledger = outbox.maintenance.ledger
                 ledger.changed(ledger.key_of(ATTEMPT, request.ref))
                 self._end(request.ref, verdict)
 

@@ -138,22 +138,22 @@ class JobQueue(Generic[Position]):
 
     # --- Waiting jobs -----------------------------------------------------------------------------
 
-    def note(self, place: Position, wanted: JobSchedule | None, now: int = 0) -> None:
+    def note(self, position: Position, wanted: JobSchedule | None, now: int = 0) -> None:
         """Set or replace a job's schedule, or remove the job if `wanted` is None.
 
         This has no effect on a running job: call it again after `finished`.
         """
-        known = self._waiting.get(place)
-        if place in self.running or wanted == (None if known is None else known.schedule):
+        known = self._waiting.get(position)
+        if position in self.running or wanted == (None if known is None else known.schedule):
             return
-        self._waiting.pop(place, None)
+        self._waiting.pop(position, None)
         if known is not None and known.rank is not None:
             self._drop_ready(known)
         if wanted is None:
             return
-        entry = self._waiting[place] = _Entry(wanted, self._next_number())
+        entry = self._waiting[position] = _Entry(wanted, self._next_number())
         due = max(wanted.due, now) + wanted.delay if wanted.delay else wanted.due
-        heappush(self._future, (due, entry.number, place))
+        heappush(self._future, (due, entry.number, position))
         if len(self._future) > 2 * len(self._waiting) + _VOID:  # left by cancelled jobs
             self._future = [one for one in self._future if self._is_future(one)]
             heapify(self._future)
@@ -226,9 +226,9 @@ class JobQueue(Generic[Position]):
                 best = heap if best is None or heap[0] < best[0] else best
         return best
 
-    def _start(self, place: Position, group: _Group[Position], now: int) -> None:
+    def _start(self, position: Position, group: _Group[Position], now: int) -> None:
         heappop(group.ready)
-        entry = self.running[place] = self._waiting.pop(place)
+        entry = self.running[position] = self._waiting.pop(position)
         entry.pool = entry.schedule.pool
         self._pools[entry.pool] += 1
         group.running += 1
@@ -302,43 +302,43 @@ class JobQueue(Generic[Position]):
 
     # --- Running jobs -----------------------------------------------------------------------------
 
-    def move(self, place: Position, pool: Hashable) -> None:
+    def move(self, position: Position, pool: Hashable) -> None:
         """Count a running job in another pool."""
-        entry = self.running[place]
-        if place not in self._idle:
+        entry = self.running[position]
+        if position not in self._idle:
             self._pools[entry.pool] -= 1
             self._pools[pool] += 1
         entry.pool = pool
 
-    def set_idle(self, place: Position, is_idle: bool) -> None:
+    def set_idle(self, position: Position, is_idle: bool) -> None:
         """Stop counting a running job against the node's capacity, or count it again."""
-        if is_idle and place not in self._idle and len(self._idle) < limits.IDLE_JOBS:
-            self._idle.add(place)
-            self._pools[self.running[place].pool] -= 1
-        elif not is_idle and place in self._idle:
-            self._idle.remove(place)
-            self._pools[self.running[place].pool] += 1
+        if is_idle and position not in self._idle and len(self._idle) < limits.IDLE_JOBS:
+            self._idle.add(position)
+            self._pools[self.running[position].pool] -= 1
+        elif not is_idle and position in self._idle:
+            self._idle.remove(position)
+            self._pools[self.running[position].pool] += 1
 
-    def finished(self, place: Position) -> None:
+    def finished(self, position: Position) -> None:
         """Mark a job as no longer running, so that it can be queued again."""
-        self._offer(self._stop(place))
+        self._offer(self._stop(position))
 
-    def put_back(self, place: Position, until: int) -> None:
+    def put_back(self, position: Position, until: int) -> None:
         """Return a job that was taken but has not started, and block its key until a time."""
-        entry = self.running[place]
-        name = self._stop(place)
+        entry = self.running[position]
+        name = self._stop(position)
         group = self._groups[name]
         group.blocked_until = until
         if entry.schedule.rate and group.window is not None:
             group.window.remove_last()
         assert entry.rank is not None
-        self._waiting[place] = entry
-        heappush(group.ready, (entry.rank, place))
+        self._waiting[position] = entry
+        heappush(group.ready, (entry.rank, position))
         self._offer(name)
 
-    def _stop(self, place: Position) -> Hashable:
-        self.set_idle(place, False)
-        entry = self.running.pop(place)
+    def _stop(self, position: Position) -> Hashable:
+        self.set_idle(position, False)
+        entry = self.running.pop(position)
         self._pools[entry.pool] -= 1
         name = _group_of(entry.schedule)
         self._groups[name].running -= 1

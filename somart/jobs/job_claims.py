@@ -46,7 +46,7 @@ async def claim_jobs(
     app: App, outbox: OutboxSelection, requests: Sequence[ClaimRequest]
 ) -> list[Verdict]:
     """Claim jobs in order. The lease is valid on return. Raises SomaError."""
-    ledger, lease = outbox.keeper.ledger, outbox.keeper.lease
+    ledger, lease = outbox.maintenance.ledger, outbox.maintenance.lease
 
     def claim_all() -> tuple[list[Verdict], float | None]:
         prefetch(row for one in requests for row in ledger.rows_of_claim(one.ref, one.slot))
@@ -65,7 +65,7 @@ async def claim_jobs(
 
 def _claim(app: App, outbox: OutboxSelection, request: ClaimRequest, now: int) -> Verdict:
     ref, schedule, slot, number = request
-    ledger, me = outbox.keeper.ledger, outbox.keeper.lease.id
+    ledger, me = outbox.maintenance.ledger, outbox.maintenance.lease.id
     found, record = outbox.rows.read(ref), ledger.attempt(ref)
     if found is None:
         return None

@@ -105,14 +105,16 @@ class OutboxSelection:
     """The decisions about the jobs of one outbox: a `JobPolicy` for its feed."""
 
     def __init__(
-        self, app: App, owner: Cell, keeper: LedgerMaintenance, ownership: JobOwnership | None
+        self, app: App, owner: Cell, maintenance: LedgerMaintenance, ownership: JobOwnership | None
     ) -> None:
         self._app = app
         self._ownership = ownership
         self.owner = owner
-        self.keeper = keeper
+        self.maintenance = maintenance
         self.table: TableHandle = app.outboxes[owner]
-        self.rows = JobRows(keeper.ledger, ownership is not None and ownership.is_convergent(owner))
+        self.rows = JobRows(
+            maintenance.ledger, ownership is not None and ownership.is_convergent(owner)
+        )
         self.log: Callable[[str], None] = lambda line: None
         self.on_claimed_job: Callable[[JobRef, Job | None], None] = lambda ref, job: None
         self._paused: dict[str, bool] = {}
@@ -127,7 +129,7 @@ class OutboxSelection:
         retry = self.rows.ledger.retries.get(ref)
         if entry is None:
             if retry is not None:
-                self.keeper.finished_elsewhere[ref] = None
+                self.maintenance.finished_elsewhere[ref] = None
             return None
         try:
             return merged(decode_job(entry.value), retry)
@@ -164,7 +166,7 @@ class OutboxSelection:
     def _is_eligible(self, job: Job) -> bool:
         if job.is_dead:
             return False
-        return self.keeper.may_claim and self.is_owned(job) and not self._missing_for(job)
+        return self.maintenance.may_claim and self.is_owned(job) and not self._missing_for(job)
 
     def _missing_for(self, job: Job) -> str:
         if (signature := job.signature) not in self._missing:
@@ -202,8 +204,8 @@ class OutboxSelection:
             version=job.version,
         )
         if not job.is_limited:
-            return schedule(due, delay=self.keeper.monitor.delay_of(ref))
-        first = self.keeper.limits_start_at
+            return schedule(due, delay=self.maintenance.monitor.delay_of(ref))
+        first = self.maintenance.limits_start_at
         if self._ownership is not None:
             first = max(first, self._ownership.limits_start_at(self.owner))
         return schedule(max(due, first), job.by, policy.at_once, policy.rate, policy.per)

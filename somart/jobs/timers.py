@@ -142,14 +142,16 @@ def schedule_of(app: App, log: Log = print, gate: TimerGate | None = None) -> Ti
             *timers, recovery = _timers_of(app, cell, log, gate)
             schedule.timers += timers
             schedule.recoveries.append(recovery)
-    stays = [timer.stay for timer in schedule.timers if timer.stay is not None]
-    for table in {stay.arrivals: None for stay in stays}:
-        app.engine.watch(table, partial(_on_arrival, [s for s in stays if s.arrivals is table]))
+    state_timeouts = [timer.stay for timer in schedule.timers if timer.stay is not None]
+    for table in {stay.arrivals: None for stay in state_timeouts}:
+        app.engine.watch(
+            table, partial(_on_arrival, [s for s in state_timeouts if s.arrivals is table])
+        )
     return schedule
 
 
-def _on_arrival(stays: list[StateTimeout], _table: TableHandle, key: Key | None) -> None:
-    for stay in stays:
+def _on_arrival(state_timeouts: list[StateTimeout], _table: TableHandle, key: Key | None) -> None:
+    for stay in state_timeouts:
         stay.changed(key)
 
 

@@ -76,7 +76,7 @@ class Converter:
 
     def _indexed(self, slot: str, steps: list[ConversionSpec]) -> frozenset[str] | None:
         retained = [
-            self._types.kept(step)
+            self._types.unchanged_fields(step)
             for step in steps
             if slot == step.target or (slot == step.source and not self._types.is_record(step.old))
         ]
@@ -183,7 +183,12 @@ class Converter:
         own = next((step for step in steps if step.target == slot), None)
         if own is not None and earlier and type(row) is type(earlier[0]) is dict:
             found.append(
-                {**earlier[0], **{name: row[name] for name in self._types.kept(own) if name in row}}
+                {
+                    **earlier[0],
+                    **{
+                        name: row[name] for name in self._types.unchanged_fields(own) if name in row
+                    },
+                }
             )
         return found
 

@@ -40,7 +40,7 @@ class RowTypes:
     def _seen(self, stored: Value, declared: str) -> Value:
         return self._readers.of(parse_type(declared))(stored)
 
-    def kept(self, step: ConversionSpec) -> frozenset[str]:
+    def unchanged_fields(self, step: ConversionSpec) -> frozenset[str]:
         """Return the stored names of the fields that a conversion leaves as they are stored."""
         old, new = (self._records.get(one.removesuffix("?")) for one in (step.old, step.new))
         if old is None or new is None:

@@ -24,10 +24,10 @@ T = TypeVar("T")
 
 
 class LoopPortal(Generic[T]):
-    """Runs async functions inside the context manager `life`, whose result is `value`.
+    """Runs async functions inside the context manager `lifespan`, whose result is `value`.
 
     The context stays open until `close`, which gives in-flight calls `grace` seconds to finish. The
-    constructor raises any error from entering `life`.
+    constructor raises any error from entering `lifespan`.
     """
 
     value: T
@@ -79,7 +79,7 @@ class LoopPortal(Generic[T]):
             self._token.run_sync_soon(function)
 
     def close(self) -> None:
-        """Let in-flight calls finish, exit `life`, and wait for the thread to end."""
+        """Let in-flight calls finish, exit `lifespan`, and wait for the thread to end."""
         if self._process != os.getpid():
             return  # the thread belongs to the parent of this forked process
         if threading.current_thread() is self._thread:
@@ -151,7 +151,7 @@ class LoopPortal(Generic[T]):
         self._stop = trio.Event()
         async with self._lifespan as self.value, trio.open_nursery() as self._nursery:
             scope = self._nursery.cancel_scope
-            self._context = copy_context()  # calls inherit the context variables set by `life`
+            self._context = copy_context()  # calls inherit the context variables set by `lifespan`
             self._begun.set_result(None)
             try:
                 await self._stop.wait()

@@ -15,7 +15,7 @@ from ..errors import SomaError
 _KEY = "soma.key"
 
 
-def set_aside(folder: Path) -> str:
+def archive_data(folder: Path) -> str:
     """Move the data into a subdirectory, which `--data` can open, and return a line for the log.
 
     Raises SomaError if the data is in use or belongs to a cluster.

@@ -30,7 +30,7 @@ from ..schema.check import SchemaMismatch, check_schema
 from ..storage.interface import AnyStore
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
-from .fresh_start import set_aside
+from .fresh_start import archive_data
 from .listeners import listen, websocket_port
 from .options import MAX_PORT, ServeOptions, make_parser, options_of, warn_of_empty_url
 from .otel_exporter import telemetry_of
@@ -168,7 +168,7 @@ async def _run_node(
 ) -> int:
     try:
         if options.fresh:
-            log.line(set_aside(options.data))
+            log.line(archive_data(options.data))
         node: ServerNode | None = ServerNode(spec, options, log, worker)
         while node is not None:
             await node.run(stopper)

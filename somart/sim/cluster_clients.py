@@ -51,7 +51,7 @@ class ClusterWorkload(ClientWorkload):
         """Remove nodes whose departure was missed, as an operator would."""
         first, *_ = self.processes()
         for machine in self.simulation.machines:
-            if not machine.enlisted and machine.life:
+            if not machine.enlisted and machine.incarnation:
                 first.machine.do(lambda process, id=machine.name: process.membership.remove(id))
 
     def may_wipe(self, machine: Machine) -> bool:

@@ -81,13 +81,13 @@ class WriteLedger:
             _join(self.promised, row_id, state)
             self.by.setdefault(row_id, []).append(operation)
 
-    def culprits(self, place: RowId, held: Version | None) -> str:
-        """Return the names of the calls whose writes to `place` are not covered by `held`."""
+    def culprits(self, row_id: RowId, held: Version | None) -> str:
+        """Return the names of the calls whose writes to `row_id` are not covered by `held`."""
         lost = [
             f"c{operation.number}"
-            for operation in self.by.get(place, ())
+            for operation in self.by.get(row_id, ())
             for written in operation.writes
-            if (written.table, written.key) == place
+            if (written.table, written.key) == row_id
             and (held is None or not covers(held, written.version))
         ]
         return " ".join(dict.fromkeys(lost))
@@ -99,14 +99,14 @@ def _advances_version(written: RecordedWrite) -> bool:
     )
 
 
-def _join(states: dict[RowId, KeyState], place: RowId, state: KeyState) -> None:
-    known = states.get(place)
-    states[place] = state if known is None else merge(known, state)
+def _join(states: dict[RowId, KeyState], row_id: RowId, state: KeyState) -> None:
+    known = states.get(row_id)
+    states[row_id] = state if known is None else merge(known, state)
 
 
-def held_state(process: ReplicaView, place: RowId) -> KeyState | None:
+def held_state(process: ReplicaView, row_id: RowId) -> KeyState | None:
     """Return a key's state on a process, or None if it has no version there."""
-    write = process.replica.write_of(*place)
+    write = process.replica.write_of(*row_id)
     return None if write is None else state_of(from_wire(write.version), entry_of_write(write))
 
 
@@ -153,16 +153,16 @@ def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> 
 # --- Placement ------------------------------------------------------------------------------------
 
 
-def owners(processes: Sequence[ReplicaView], place: RowId) -> list[ReplicaView]:
+def owners(processes: Sequence[ReplicaView], row_id: RowId) -> list[ReplicaView]:
     """Return those of `processes` that own a key."""
     from ..protocols.wire.ring_hash import segment_of
 
     if not processes:
         return []
-    copies = processes[0].replica.copies(place[0])
+    copies = processes[0].replica.copies(row_id[0])
     if copies is None:
         return list(processes)
-    ids = processes[0].ring.owners(segment_of(place[1]), copies)
+    ids = processes[0].ring.owners(segment_of(row_id[1]), copies)
     return [process for process in processes if process.id in ids]
 
 

@@ -26,7 +26,7 @@ class SimulatedDrive:
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._epoch = machine.life
+        self._epoch = machine.incarnation
         self._storing = False
         self._waiters = trio.lowlevel.ParkingLot()
 
@@ -42,7 +42,7 @@ class SimulatedDrive:
 
     def _begin(self, commits: CommitQueue) -> None:
         machine = self._machine
-        if machine.life != self._epoch or not commits.waiting:
+        if machine.incarnation != self._epoch or not commits.waiting:
             self._storing = False
             return
         changes = commits.take_group()
@@ -53,7 +53,7 @@ class SimulatedDrive:
     def _on_written(
         self, commits: CommitQueue, group: list[PendingCommit], changes: Changes
     ) -> None:
-        if self._machine.life == self._epoch:
+        if self._machine.incarnation == self._epoch:
             if commits.writing is group:  # unless `flush` has already written it
                 self._complete_group(commits, changes)
             self._begin(commits)

@@ -76,16 +76,16 @@ class Minimiser:
     def _shrink_faults(self) -> None:
         numbers = [fault.number for fault in self.best.faults]
 
-        def fails(kept: Sequence[int]) -> bool:
-            return self._fails(replace(self.best.settings, only_faults=frozenset(kept)))
+        def fails(retained: Sequence[int]) -> bool:
+            return self._fails(replace(self.best.settings, only_faults=frozenset(retained)))
 
         ddmin(numbers, fails)
 
     def _shrink_calls(self) -> None:
         calls = self.best.settings.only_calls or frozenset()
 
-        def fails(kept: Sequence[int]) -> bool:
-            return self._fails(replace(self.best.settings, only_calls=frozenset(kept)))
+        def fails(retained: Sequence[int]) -> bool:
+            return self._fails(replace(self.best.settings, only_calls=frozenset(retained)))
 
         ddmin(sorted(calls), fails)
 

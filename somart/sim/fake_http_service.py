@@ -43,13 +43,13 @@ class FakeHttpService:
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
-        self.asked: list[RecordedRequest] = []
+        self.requests: list[RecordedRequest] = []
         self.done: dict[str, RecordedRequest] = {}
 
     async def request(self, url: Value = "", body: Value = None, *_: Value) -> dict[str, Value]:
         """Simulate `http_get` and `http_post`."""
         key = body.get("key") if type(body) is dict else None
-        why = await self._ask(RecordedRequest(text(url), body), key)
+        why = await self._handle(RecordedRequest(text(url), body), key)
         if why:
             return {"error": f"{text(url)}: {why}"}
         return body if type(body) is dict else {"body": body}
@@ -60,7 +60,7 @@ class FakeHttpService:
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
         headers = {name.lower(): value for name, value in (given.get("headers") or {}).items()}
         key = headers.get("idempotency-key") or (body.get("key") if type(body) is dict else None)
-        why = await self._ask(RecordedRequest(text(url), body), key)
+        why = await self._handle(RecordedRequest(text(url), body), key)
         if why == _REJECTED:
             return {"status": 503, "headers": {}, "url": text(url), "body": ""}
         if why:
@@ -69,13 +69,13 @@ class FakeHttpService:
             body = []
         return {"status": 200, "headers": {}, "url": text(url), "body": body}
 
-    async def _ask(self, request: RecordedRequest, key: Value) -> str:
+    async def _handle(self, request: RecordedRequest, key: Value) -> str:
         """Execute or fail a request at random. Return the error message, or "" on success."""
-        self.asked.append(request)
+        self.requests.append(request)
         fate = self._rng.random()
         rejected = fate < SILENT + REFUSING
         if not rejected:  # takes effect even if the caller crashes before the response
-            self.done.setdefault(text(key) if key else f"request {len(self.asked)}", request)
+            self.done.setdefault(text(key) if key else f"request {len(self.requests)}", request)
         usual = self._rng.expovariate(1 / USUAL_SECONDS)
         await trio.sleep(SILENCE_SECONDS if fate < SILENT else usual)
         if rejected:

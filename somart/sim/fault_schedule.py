@@ -31,14 +31,14 @@ class Fault:
     number: int
     kind: str
     at: int
-    lasts: int
+    duration_ms: int
     nodes: tuple[int, ...]
     extent: int = 0
 
     def __str__(self) -> str:
         names = " ".join(f"n{node + 1}" for node in self.nodes)
         extent = f" {self.extent:+}" if self.extent else ""
-        return f"f{self.number} {self.kind} {names}{extent} for {self.lasts / SECOND:.1f} s"
+        return f"f{self.number} {self.kind} {names}{extent} for {self.duration_ms / SECOND:.1f} s"
 
 
 class FaultTarget(Protocol):
@@ -85,19 +85,19 @@ def draw_faults(rng: Random, kinds: Sequence[str], nodes: int, until: int) -> tu
             break
         name = rng.choice(list(kinds))
         kind = KINDS[name]
-        lasts = rng.randint(*kind.span) * SECOND + rng.randrange(SECOND)
+        duration_ms = rng.randint(*kind.span) * SECOND + rng.randrange(SECOND)
         if name == "rolling":
-            lasts = nodes * ROLLING_PAUSE_MS
-        elif at + lasts > until and not kind.whole:
-            lasts = max(SECOND, until - at)
+            duration_ms = nodes * ROLLING_PAUSE_MS
+        elif at + duration_ms > until and not kind.whole:
+            duration_ms = max(SECOND, until - at)
         who, extent = kind.nodes(rng, nodes), kind.extent(rng)
-        if kind.whole and at + lasts > until:
+        if kind.whole and at + duration_ms > until:
             continue
         if kind.newcomer:
             if machines == nodes + NEWCOMERS:
                 continue
             who, machines = (*who, machines), machines + 1
-        faults.append(Fault(len(faults), name, at, lasts, who, extent))
+        faults.append(Fault(len(faults), name, at, duration_ms, who, extent))
     return tuple(faults)
 
 

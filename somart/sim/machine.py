@@ -121,7 +121,7 @@ Factory = Callable[[ProcessContext], SimulatedProcess]
 
 
 class Machine:
-    """A host that runs successive processes of one node. `life` counts their starts."""
+    """A host that runs successive processes of one node. `incarnation` counts their starts."""
 
     def __init__(
         self,
@@ -146,7 +146,7 @@ class Machine:
         """Whether the machine has stopped accepting calls."""
         self.busy = 0
         """The number of running calls and timers."""
-        self.life = 0
+        self.incarnation = 0
         self.wipes = 0
         self.reverts = 0
         self._copies: deque[dict[str, dict[Any, Any]]] = deque()
@@ -221,12 +221,12 @@ class Machine:
     def do(self, action: Callable[[SimulatedProcess], None]) -> None:
         """Deliver an input to the current process, or hold it while the machine is paused."""
         if self._paused:
-            self._held.append(partial(self._run_action, self.life, action))
+            self._held.append(partial(self._run_action, self.incarnation, action))
         else:
-            self._run_action(self.life, action)
+            self._run_action(self.incarnation, action)
 
     def _run_action(self, epoch: int, action: Callable[[SimulatedProcess], None]) -> None:
-        if self.process is None or self.life != epoch:
+        if self.process is None or self.incarnation != epoch:
             return
         try:
             action(self.process)
@@ -282,10 +282,10 @@ class Machine:
         """Start a process on the existing disk, unless one is running or `enlisted` is False."""
         if self.process is not None or not self.enlisted:
             return
-        self.life += 1
+        self.incarnation += 1
         self.stopping = False
-        self.world.note(self.name, "start", f"life {self.life}")
-        rng = self.world.stream(f"process/{self.name}/{self.life}")
+        self.world.note(self.name, "start", f"life {self.incarnation}")
+        rng = self.world.stream(f"process/{self.name}/{self.incarnation}")
         self._dialler = SimulatedDialler(self.world, self.network, self, self.config, rng)
         birth = ProcessContext(self, self.seeds, self.clock, self.disk, rng, self.config)
         try:
@@ -316,8 +316,8 @@ class Machine:
         self.world.note(self.name, "leave", "permanently" if for_good else "")
         self.enlisted = not for_good
         self.do(lambda process: process.leave(for_good))
-        life = self.life
-        self.world.after(LEAVING_MS, partial(self._left, life))
+        incarnation = self.incarnation
+        self.world.after(LEAVING_MS, partial(self._left, incarnation))
 
     def depart(self) -> None:
         """Decommission the node, if it is allowed to leave.
@@ -331,10 +331,12 @@ class Machine:
             self.world.note(self.name, "stays", rejected)
             return
         self.stopping = True  # accept no new calls, and let running ones finish
-        self._await_handoff(self.life, process.start_decommission(), self.world.now + DRAIN_MS)
+        self._await_handoff(
+            self.incarnation, process.start_decommission(), self.world.now + DRAIN_MS
+        )
 
     def _await_handoff(self, epoch: int, done: Callable[[], bool], until: int) -> None:
-        if self.process is None or self.life != epoch:
+        if self.process is None or self.incarnation != epoch:
             return
         if self._paused:
             self._held.append(lambda: self._await_handoff(epoch, done, until))
@@ -348,7 +350,7 @@ class Machine:
         self.drain()
 
     def _left(self, epoch: int) -> None:
-        if self.life == epoch:
+        if self.incarnation == epoch:
             self._terminate("stop", silent=False)
 
     def _terminate(self, how: str, silent: bool) -> None:

@@ -31,11 +31,11 @@ BREAK_MS = (5_000, 20_000)
 
 
 class NetworkHost(Protocol):
-    """The network's interface to a machine. `life` counts its starts."""
+    """The network's interface to a machine. `incarnation` counts its starts."""
 
     name: str
     address: str
-    life: int
+    incarnation: int
 
     @property
     def identity(self) -> str | None:
@@ -81,12 +81,22 @@ class NetworkConditions:
 class ConnectionEnd:
     """One end of a connection."""
 
-    __slots__ = ("breaking", "dialled", "host", "last", "life", "open", "other", "peer", "stalled")
+    __slots__ = (
+        "breaking",
+        "dialled",
+        "host",
+        "incarnation",
+        "last",
+        "open",
+        "other",
+        "peer",
+        "stalled",
+    )
 
     def __init__(self, host: NetworkHost, peer: str, dialled: str) -> None:
         self.host = host
         self.dialled = dialled  # the dialled address; empty at the acceptor
-        self.life = host.life
+        self.incarnation = host.incarnation
         self.peer = peer
         self.open = False
         self.other: ConnectionEnd = self
@@ -101,7 +111,7 @@ class ConnectionEnd:
     @property
     def alive(self) -> bool:
         """Whether the process that owns this end is still running."""
-        return self.host.life == self.life and self.host.identity is not None
+        return self.host.incarnation == self.incarnation and self.host.identity is not None
 
 
 class SimulatedNetwork:
@@ -131,13 +141,13 @@ class SimulatedNetwork:
 
     def dial(self, host: NetworkHost, address: str, done: Callable[[str | None], None]) -> None:
         """Make one connection attempt, and call `done` with the peer's id, or None on failure."""
-        epoch, delay = host.life, self._delay((host.name, address))
+        epoch, delay = host.incarnation, self._delay((host.name, address))
         self._world.after(delay, partial(self._arrive, host, epoch, address, done))
 
     def _arrive(
         self, host: NetworkHost, epoch: int, address: str, done: Callable[[str | None], None]
     ) -> None:
-        if host.life != epoch or host.identity is None:
+        if host.incarnation != epoch or host.identity is None:
             return
         target = self._hosts.get(address)
         cut = self.conditions.cut

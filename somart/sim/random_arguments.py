@@ -29,18 +29,18 @@ class IdentifierPool:
         self.values: list[Value] = []
         self._most = most
 
-    def learn(self, answer: Value) -> None:
+    def learn(self, response: Value) -> None:
         """Add the integers and short strings of a response, which may be identifiers."""
-        kind = answer.__class__
-        if kind is int or (kind is str and 0 < len(answer) <= 40):
-            if answer not in self.values:
-                self.values.append(answer)
+        kind = response.__class__
+        if kind is int or (kind is str and 0 < len(response) <= 40):
+            if response not in self.values:
+                self.values.append(response)
                 del self.values[: -self._most]
         elif kind is list:
-            for item in answer[-5:]:
+            for item in response[-5:]:
                 self.learn(item)
         elif kind is dict:
-            for item in list(answer.values())[:10]:
+            for item in list(response.values())[:10]:
                 self.learn(item)
 
 

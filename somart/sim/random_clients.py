@@ -78,7 +78,7 @@ class ClientWorkload:
         process: Any = machine.process
         self.observer.watch(machine, process.app, self._report_violation)
         spawn = self.simulation.spawn
-        rng = self.simulation.world.stream(f"calls/{machine.name}/{machine.life}")
+        rng = self.simulation.world.stream(f"calls/{machine.name}/{machine.incarnation}")
         if any(cell.soma_stores or cell.soma_timers for cell in process.app.cells.values()):
             process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
             process.app.node = process.id

@@ -296,7 +296,7 @@ class Simulation:
         kind = fault_schedule.KINDS[fault.kind]
         self.world.note("", "fault", fault)
         kind.begin(self, fault)
-        self.world.after(fault.lasts, partial(self._end_fault, fault))
+        self.world.after(fault.duration_ms, partial(self._end_fault, fault))
 
     def _end_fault(self, fault: Fault) -> None:
         if self.world.now < self.settings.heal_time:
@@ -307,7 +307,7 @@ class Simulation:
         settings, rng = self.settings, self.world.stream("calls")
         last = settings.heal_time
         first = at = min(5_000, max(START_SPREAD_MS, last // 10), last // 2)
-        moments = [m for fault in self._drawn for m in (fault.at, fault.at + fault.lasts)]
+        moments = [m for fault in self._drawn for m in (fault.at, fault.at + fault.duration_ms)]
         for number in range(settings.calls):
             if rng.random() < BURST:
                 at = min(last - 1, at + int(rng.expovariate(1 / BURST_MS)))

@@ -78,17 +78,17 @@ class StateObserver:
         app.engine.hints().estimate(table)  # loads the table
         loaded = True
 
-    def _roll_back_to(self, place: tuple[str, str, str], state: str) -> None:
+    def _roll_back_to(self, entity: tuple[str, str, str], state: str) -> None:
         """Truncate a history to `state`, after a crash or full disk undid later transitions."""
-        history = self._seen.setdefault(place, [])
+        history = self._seen.setdefault(entity, [])
         while history and history[-1] != state:
             history.pop()
         if not history:
             history.append(state)
 
-    def _enter(self, place: tuple[str, str, str], state: str, report: Report) -> None:
-        node, table, instance = place
-        history = self._seen.setdefault(place, [])
+    def _enter(self, entity: tuple[str, str, str], state: str, report: Report) -> None:
+        node, table, instance = entity
+        history = self._seen.setdefault(entity, [])
         if history and history[-1] == state:
             return
         lifecycle = table.rpartition(".")[2]

@@ -44,7 +44,7 @@ class SimulatedTimers:
         self._gate = gate
         self._tape = tape
         self._spawn = spawn
-        self._epoch = machine.life
+        self._epoch = machine.incarnation
         self._timer: virtual_time.VirtualTimer | None = None
         self._schedule: TimerSchedule = schedule_of(app, self._log, gate)
         self._spawn(machine, self._begin)
@@ -69,7 +69,7 @@ class SimulatedTimers:
             self._timer = self._machine.world.after(delay, self._wake)
 
     def _wake(self) -> None:
-        if self._machine.life == self._epoch:
+        if self._machine.incarnation == self._epoch:
             self._machine.do(lambda _: self._run_due())
 
     def _run_due(self) -> None:

@@ -139,14 +139,14 @@ class Pacer:
     """Spreads tasks that wake together over time, so that requests are served in between."""
 
     def __init__(self) -> None:
-        self._places: trio.Semaphore | None = None
+        self._permits: trio.Semaphore | None = None
 
     async def wait(self) -> None:
         """Return to `JOBS_PER_TURN` callers at a time."""
         import trio
 
-        self._places = self._places or trio.Semaphore(limits.JOBS_PER_TURN)
-        async with self._places:
+        self._permits = self._permits or trio.Semaphore(limits.JOBS_PER_TURN)
+        async with self._permits:
             await yield_to_requests()
 
 

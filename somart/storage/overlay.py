@@ -114,13 +114,13 @@ class Overlay(Generic[T]):
         for column, op, value in sorted(query.conditions, key=_cost):
             index, wanted = pending.column(column), index_key(value)[0]
             if is_state(column):
-                keys = [key for key in keys if key in index.places]
+                keys = [key for key in keys if key in index.sort_keys]
                 keys = [key for key in keys if may_satisfy(self._state(query, key), op, wanted)]
             elif op == EQUAL:
                 equal = index.by_index_key.get(wanted, {})
                 keys = equal if keys is pending.data else [key for key in keys if key in equal]
             else:
-                index_keys = index.places
+                index_keys = index.sort_keys
                 keys = [
                     key
                     for key in keys

@@ -21,14 +21,14 @@ Key = str | int
 
 
 class RangeBound(NamedTuple):
-    """A predicate: a row's index key in `column` must compare to `place` by `op`.
+    """A predicate: a row's index key in `column` must compare to `sort_key` by `op`.
 
     `op` is ==, <, <=, > or >=. The result is unknown for values with type flags outside `sorts`.
     """
 
     column: str
     op: str
-    place: IndexKey
+    sort_key: IndexKey
     sorts: int
 
 
@@ -38,7 +38,7 @@ class RangeRead(NamedTuple):
 
     `seen` lists the rows that were found; if `values` is false, only their keys were read. Rows are
     ordered by key (descending if `backwards`), or by the column of `order` and then by key. In that
-    case `order.place` is the index key of the row `last`, and `order.op` is `<` for ascending or
+    case `order.sort_key` is the index key of the row `last`, and `order.op` is `<` for ascending or
     `>` for descending. State columns refer to the table `machine`, where an entity without a row is
     in state `initial`.
     """
@@ -68,13 +68,13 @@ class RangeRead(NamedTuple):
             row_id, sort = column_index_key(bound.column, key, row.value, status)
             if sort & ~bound.sorts or _is_decimal(row, bound.column):
                 return True
-            within = within and may_satisfy(row_id, bound.op, bound.place)
+            within = within and may_satisfy(row_id, bound.op, bound.sort_key)
         if within and (order := self.order) is not None:
             row_id, sort = column_index_key(order.column, key, row.value, status)
             if sort & ~order.sorts or _is_decimal(row, order.column):
                 return True
-            if self.last is not None and row_id != order.place:
-                return may_satisfy(row_id, order.op, order.place)
+            if self.last is not None and row_id != order.sort_key:
+                return may_satisfy(row_id, order.op, order.sort_key)
         return within and self._covers_key(key)
 
     def _covers_key(self, key: Key) -> bool:

@@ -18,10 +18,10 @@ Changed = dict[Key, TableEntry | None]
 class ColumnIndex:
     """The index keys of the written rows in one column, and the type flags that they have had."""
 
-    __slots__ = ("by_index_key", "places", "sorts", "stale")
+    __slots__ = ("by_index_key", "sort_keys", "sorts", "stale")
 
     def __init__(self, data: Changed) -> None:
-        self.places: dict[Key, IndexKey] = {}
+        self.sort_keys: dict[Key, IndexKey] = {}
         self.by_index_key: dict[IndexKey, dict[Key, None]] = {}
         self.sorts = 0
         self.stale = dict.fromkeys(data)
@@ -29,13 +29,13 @@ class ColumnIndex:
     def update(self, column: str, data: Changed) -> None:
         """Index the keys that were written since the last update."""
         for key in self.stale:
-            if (old := self.places.pop(key, None)) is not None:
+            if (old := self.sort_keys.pop(key, None)) is not None:
                 del self.by_index_key[old][key]
                 if not self.by_index_key[old]:
                     del self.by_index_key[old]
             if (entry := data.get(key)) is not None and not is_reserved_key(key):
                 sort_key, sort = column_index_key(column, key, entry.value, "")
-                self.places[key] = sort_key
+                self.sort_keys[key] = sort_key
                 self.by_index_key.setdefault(sort_key, {})[key] = None
                 self.sorts |= sort
         self.stale.clear()

@@ -115,7 +115,7 @@ async def running_bus(
 
 
 def hello(id: str = "peer", role: Any = "node", **more: Any) -> Hello:
-    return Hello(role, id, f"{id}-{random.getrandbits(64):x}", pieces=True, **more)
+    return Hello(role, id, f"{id}-{random.getrandbits(64):x}", fragmentation=True, **more)
 
 
 async def connect(

@@ -35,7 +35,7 @@ def test_an_after_timer_runs_once_and_only_on_the_leader() -> None:
     assert a.after_due("t")
     assert not a.after_due("t")  # it is running
     assert not b.after_due("t")
-    b.heard(a.after_ran("t"))
+    b.on_timer_ran(a.after_ran("t"))
     leader = "b"
     assert a.take_over_timers() == []
     assert b.take_over_timers() == []
@@ -48,7 +48,7 @@ def test_a_new_leader_runs_overdue_timers() -> None:
     assert b.take_over_timers() == []
     assert not b.after_due("run")
     assert not b.after_due("lost")
-    b.heard(TimerRan("run"))
+    b.on_timer_ran(TimerRan("run"))
     leader = "b"
     assert b.take_over_timers() == ["lost"]
     assert b.take_over_timers() == []

@@ -23,8 +23,10 @@ from somart.protocols.wire.handshake import (
 from somart.protocols.wire.messages import Handled
 
 SECRET = b"a secret of the cluster"
-ALICE = Hello("node", "alice", "i-alice", "10.0.0.1:8082", "10.0.0.1:8080", "c1", pieces=True)
-BOB = Hello("node", "bob", "i-bob", "10.0.0.2:8082", "10.0.0.2:8080", "c1", pieces=True)
+ALICE = Hello(
+    "node", "alice", "i-alice", "10.0.0.1:8082", "10.0.0.1:8080", "c1", fragmentation=True
+)
+BOB = Hello("node", "bob", "i-bob", "10.0.0.2:8082", "10.0.0.2:8080", "c1", fragmentation=True)
 
 
 def anybody(_hello: Hello) -> None:

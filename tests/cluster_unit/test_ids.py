@@ -260,7 +260,7 @@ def test_duplicate_requests_and_responses_never_reuse_ids() -> None:
     net = Net(2, Random(0))
     net.collect()
     requests = [(s, t, m) for s, t, m in net.wire if isinstance(m, IdRequest)]
-    asked = [(s, t, m) for s, t, m in requests if not m.region and not m.only_told]
+    asked = [(s, t, m) for s, t, m in requests if not m.region and not m.announce_only]
     net.wire.clear()
     a, b = net.peers["a"], net.peers["b"]
     for _ in range(2):

@@ -25,9 +25,9 @@ AFTER = Signal("a", 1, "tick", "[1]")
 BEAT = Heartbeat(3, "a~1", 6, 0)
 
 
-def handshakes(pieces: bool) -> tuple[Handshake, Handshake]:
+def handshakes(fragmentation: bool) -> tuple[Handshake, Handshake]:
     """Both ends, which have come to trust each other."""
-    with patch.object(handshake, "PIECES", pieces):
+    with patch.object(handshake, "FRAGMENTATION", fragmentation):
         ends = [
             Handshake(Hello("node", name), dials, KEY, name.encode() * NONCE_BYTES, lambda _: None)
             for name, dials in (("a", True), ("b", False))
@@ -35,11 +35,13 @@ def handshakes(pieces: bool) -> tuple[Handshake, Handshake]:
     said, turn = ends[0].start(), 1
     while said is not None:
         said, turn = ends[turn].receive(said), 1 - turn
-    assert [end.pieces for end in ends] == [pieces, pieces]
+    assert [end.fragmentation for end in ends] == [fragmentation, fragmentation]
     return ends[0], ends[1]
 
 
-def talk(sent: list[Message], pieces: bool, config: ClusterConfig) -> tuple[list[Message], str]:
+def talk(
+    sent: list[Message], fragmentation: bool, config: ClusterConfig
+) -> tuple[list[Message], str]:
     """Post the messages at once. Return those that arrive, and why the link closed."""
     found: list[Message] = []
 
@@ -49,7 +51,7 @@ def talk(sent: list[Message], pieces: bool, config: ClusterConfig) -> tuple[list
         channels = [
             Channel(stream, FrameReader(100), shaken, protection, config, dials)
             for stream, shaken, dials in zip(
-                streams, handshakes(pieces), (True, False), strict=True
+                streams, handshakes(fragmentation), (True, False), strict=True
             )
         ]
 
@@ -73,28 +75,28 @@ def talk(sent: list[Message], pieces: bool, config: ClusterConfig) -> tuple[list
 
 def test_only_heartbeats_overtake_a_large_message() -> None:
     sent = [LARGE, AFTER, BEAT, Alive(1, "a", [])]
-    found, reason = talk(sent, pieces=True, config=ClusterConfig())
+    found, reason = talk(sent, fragmentation=True, config=ClusterConfig())
     assert (found, reason) == ([BEAT, Alive(1, "a", []), LARGE, AFTER], "")
 
 
 def test_older_peers_get_one_frame() -> None:
     sent = [LARGE, AFTER, BEAT]
-    assert talk(sent, pieces=False, config=ClusterConfig()) == (sent, "")
+    assert talk(sent, fragmentation=False, config=ClusterConfig()) == (sent, "")
 
 
 def test_one_message_may_exceed_the_queue_limit() -> None:
     config = ClusterConfig(queue_bytes=1024 * 1024, frame_bytes=CHUNK_BYTES * 2)
-    assert talk([LARGE, AFTER, BEAT], pieces=True, config=config)[1] == ""
-    found, reason = talk([LARGE, LARGE, AFTER], pieces=True, config=config)
+    assert talk([LARGE, AFTER, BEAT], fragmentation=True, config=config)[1] == ""
+    found, reason = talk([LARGE, LARGE, AFTER], fragmentation=True, config=config)
     assert found == []
     assert reason.startswith("peer reads too slowly: 2 frames (314")
 
 
 def test_a_queued_message_is_sent_chunk_by_chunk() -> None:
     writer = FrameWriter(2 * CHUNK_BYTES, KEY)
-    held = LargeMessageQueue(writer, pieces=True)
+    held = LargeMessageQueue(writer, fragmentation=True)
     assert held.most == WHOLE_BYTES
-    assert not LargeMessageQueue(writer, pieces=False).most < 2**60
+    assert not LargeMessageQueue(writer, fragmentation=False).most < 2**60
     size = held.add(writer.body(LARGE))
     held.add(writer.body(AFTER))
     reader, found, frames = FrameReader(100), [], 0

@@ -187,5 +187,5 @@ def test_a_late_joiner_does_not_repeat_an_after_timer() -> None:
     late.ticks = first.ticks
     assert late.gate.judge(block, None).run
     for message in first.schedules.announcements():
-        late.schedules.heard(message)
+        late.schedules.on_timer_ran(message)
     assert late.gate.judge(block, None) == SKIP

@@ -36,14 +36,14 @@ class Group:
 def test_a_node_accepts_writes_once_it_has_caught_up() -> None:
     group = Group("a", "b", "c")
     assert group.look() == "recovering"
-    assert "has not caught up" in group.agreement.refusal
+    assert "has not caught up" in group.agreement.rejection
     group.look()
     assert len(group.reads) == 1, "it asks once at a time"
     group.answer(ConsensusFailure("no quorum", definite=True))
     assert group.look() == "recovering"
     group.answer()
     assert group.look() == "distributed"
-    assert group.agreement.refusal == ""
+    assert group.agreement.rejection == ""
 
 
 def test_losing_a_minority_is_tolerated_and_losing_a_majority_is_not() -> None:
@@ -54,7 +54,7 @@ def test_losing_a_minority_is_tolerated_and_losing_a_majority_is_not() -> None:
     assert group.look() == "distributed"
     group.heard.discard("c")
     assert group.look() == "partitioned"
-    assert group.agreement.refusal == "1 of 3 voters are reachable"
+    assert group.agreement.rejection == "1 of 3 voters are reachable"
     group.heard |= {"b"}
     assert group.look() == "recovering"
 

@@ -80,7 +80,9 @@ def test_a_member_with_tls_admits_clients_with_a_certificate(tmp_path: Path) -> 
         listed = tuple(parse_endpoint(one) for one in member.endpoints)
         client = EtcdClient(replace(access, endpoints=listed))
         with trio.fail_after(60):
-            await client.ask("kv/put", {"key": to_wire("a"), "value": to_wire("1")}, 10)
+            await client.call_with_retries(
+                "kv/put", {"key": to_wire("a"), "value": to_wire("1")}, 10
+            )
             assert len((await client.call("kv/range", {"key": to_wire("a")}))["kvs"]) == 1
             await client.aclose()
             stranger = EtcdClient(EtcdOptions(listed, access.authority))
@@ -104,7 +106,7 @@ def test_with_users_a_certificate_must_not_have_a_common_name(tmp_path: Path) ->
         named = replace(access, endpoints=listed, user="root", password="geheim")
         nameless = replace(named, certificate=certificate, key=key)
         admin = EtcdClient(replace(named, user=""))
-        await admin.ask("kv/range", {"key": to_wire("a")}, 10)  # it has started
+        await admin.call_with_retries("kv/range", {"key": to_wire("a")}, 10)  # it has started
         await lock(admin)
         refused, user = EtcdClient(named), EtcdClient(nameless)
         with pytest.raises(EtcdError, match="CommonName of client") as error:
@@ -158,7 +160,7 @@ def test_nodes_share_their_memory_over_tls(spec: ProgramSpec, tmp_path: Path) ->
 
     async def test() -> None:
         admin = EtcdClient(replace(access, endpoints=(parse_endpoint(member.endpoints[0]),)))
-        await admin.ask("kv/range", {"key": to_wire("a")}, 10)  # it has started
+        await admin.call_with_retries("kv/range", {"key": to_wire("a")}, 10)  # it has started
         await admin.aclose()
         async with nodes(spec, member.endpoints, 2, access=access) as (a, b):
             for number in range(5):

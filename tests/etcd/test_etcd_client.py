@@ -251,7 +251,7 @@ def test_an_unavailable_member_is_skipped(why: str) -> None:
     learner = Member([answered(body, b"400 Bad Request")])
 
     async def test(client: EtcdClient) -> None:
-        assert (await client.ask("kv/range", {}, 5))["n"] == 2
+        assert (await client.call_with_retries("kv/range", {}, 5))["n"] == 2
 
     run([learner, Member([answered(b'{"n":2}')])], test)
 

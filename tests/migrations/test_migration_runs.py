@@ -179,7 +179,7 @@ def test_a_migration_that_the_data_needs_cannot_be_removed(tmp_path, kept):
         opened(counters(kept), tmp_path)
 
 
-def test_a_start_is_refused_if_a_conversion_expects_other_rows(tmp_path):
+def test_a_start_is_rejected_if_a_conversion_expects_other_rows(tmp_path):
     def start(source):
         with opened(source, tmp_path) as app:
             check_schema_blocking(app, pytest.fail)

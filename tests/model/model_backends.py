@@ -89,7 +89,7 @@ class SqliteProcess(StandaloneProcess):
     """A node with a real SQLite database, and a cache so small that all reads go to it."""
 
     def __init__(self, root, context, spec):
-        self._folder, self._next = (root / str(context.machine.life + n) for n in (0, 1))
+        self._folder, self._next = (root / str(context.machine.incarnation + n) for n in (0, 1))
         super().__init__(context, spec)
 
     def _open(self, context, spec):
@@ -101,7 +101,7 @@ class SqliteProcess(StandaloneProcess):
     def stop(self):
         """Leave the next process the files as they are, like `kill -9`."""
         shutil.copytree(self._folder, self._next)
-        if self.machine.life % 3 == 2:
+        if self.machine.incarnation % 3 == 2:
             drop_index_files(self._next)
         for mismatch in index_mismatches(self.app.engine):
             self.machine.report_violation(mismatch, self.id)

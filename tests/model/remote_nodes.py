@@ -58,7 +58,7 @@ class RemoteCluster(SimulatedCluster):
     def start_background_work(self, machine):
         """Run the production loops, because the simulator's timers cannot wait for reads."""
         process = machine.process
-        rng = self.world.stream(f"jobs/{machine.name}/{machine.life}")
+        rng = self.world.stream(f"jobs/{machine.name}/{machine.incarnation}")
         process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
         process.app.node = process.id
 

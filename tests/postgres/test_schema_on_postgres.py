@@ -35,7 +35,7 @@ def opened(text, url):
     return open_app(spec, None, database=url)
 
 
-def test_renames_are_refused_until_they_are_declared(database_url):
+def test_renames_are_rejected_until_they_are_declared(database_url):
     with opened(OLD, database_url) as old:
         old.People.put("a")
         with pytest.raises(

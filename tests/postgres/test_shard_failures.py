@@ -220,7 +220,7 @@ def test_handlers_that_do_not_need_a_database_work_while_it_is_down(servers, at,
     run(test)
 
 
-def test_a_server_without_prepared_transactions_is_refused(database_url):
+def test_a_server_without_prepared_transactions_is_rejected(database_url):
     async def test():
         async with node([database_url, server.create_database()]):
             pass

@@ -196,7 +196,7 @@ def test_a_worker_that_died_while_idle_is_replaced(open_program: Open) -> None:
     assert app.call("A", "pid") != first
 
 
-def test_a_crash_is_noticed_although_a_child_lives(open_program: Open) -> None:
+def test_a_crash_is_noticed_while_a_child_is_running(open_program: Open) -> None:
     with pytest.raises(SomaError, match="has ended its process"):
         open_program(WORKER_PROGRAM, WORKER).call("A", "crash")
 

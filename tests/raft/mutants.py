@@ -548,7 +548,7 @@ MUTANTS: dict[str, Mutant] = {
     "what was refused is proposed after all": Mutant(
         service,
         "ConsensusService._handle_forward",
-        "if this <= self._heard.get(message.sender, (0, 0)):",
+        "if this <= self._received.get(message.sender, (0, 0)):",
         "if False:",
         (REFUSED,),
     ),

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from mutant_detectors import chunk_upto, lead, member, turn
 from service_cluster import MemoryTables, World
 
-from somart.protocols.raft.follower_progress import PIECES
+from somart.protocols.raft.follower_progress import MAX_INFLIGHT_CHUNKS
 from somart.protocols.raft.messages import (
     Append,
     AppendReply,
@@ -104,7 +104,7 @@ def test_a_duplicate_chunk_request_triggers_no_further_requests() -> None:
         progress.waiting = False
         service.raft._send_entries("c")
     sent = [chunk for now in range(100) for chunk in pieces_at(service, now)]
-    assert len({chunk.offset for chunk in sent}) == len(sent) == PIECES
+    assert len({chunk.offset for chunk in sent}) == len(sent) == MAX_INFLIGHT_CHUNKS
 
 
 def pieces_at(service: ConsensusService, now: int) -> list[SnapshotChunk]:
@@ -126,7 +126,7 @@ def times_of_pieces(reading: bool) -> list[int]:
     service.raft._send_entries(other)
     times, now = [], begin
     assert not pieces_at(service, now)
-    while len(times) < PIECES:
+    while len(times) < MAX_INFLIGHT_CHUNKS:
         now = max(now, service.wakeup())
         assert now < begin + world.raft.election_ms
         service.tick(now)

@@ -123,9 +123,9 @@ def shrink(patch: pytest.MonkeyPatch, backlog: int) -> None:
     }
     for name, value in {
         **small,
-        "BACKLOG_SHELF_BYTES": 400,
-        "SHELF_BYTES": 250,
-        "SHELF_ROWS": 3,
+        "BACKLOG_BUCKET_BYTES": 400,
+        "HISTORY_BUCKET_BYTES": 250,
+        "HISTORY_BUCKET_ROWS": 3,
     }.items():
         patch.setattr(limits, name, value)
 

@@ -150,7 +150,7 @@ def test_removing_all_persistent_slots_is_detected(data, migrate):
         assert app.warnings == []
 
 
-def test_fresh_sets_the_data_aside(data, tmp_path, capsys):
+def test_fresh_archives_the_data(data, tmp_path, capsys):
     (tmp_path / "app.cell").write_text(OLD)
     assert run_command(["run", "app.cell", "count", "--fresh"]) == 0
     assert capsys.readouterr().out == "0\n"

@@ -171,7 +171,7 @@ def test_a_previous_version_can_be_rolled_back_to(tmp_path):
         assert app.warnings == []
 
 
-def test_a_rollback_that_would_misread_rows_is_refused(tmp_path):
+def test_a_rollback_that_would_misread_rows_is_rejected(tmp_path):
     fill(tmp_path)
     fill(tmp_path, changed(SHOP, {"price: Int": "price: Any", "price: 5": 'price: "five"'}))
     with pytest.raises(SchemaMismatch, match="Any is Int now"), started(tmp_path, SHOP):

@@ -64,7 +64,7 @@ class IndexedMember(SimulatedMember):
             weakref.finalize(machine, shutil.rmtree, folder, ignore_errors=True)
             for name in (DATA, f"{DATA}-wal"):  # what a killed process leaves behind
                 (folder / name).write_text("simulated")
-        if machine.life % 3 == 0:
+        if machine.incarnation % 3 == 0:
             drop_index_files(_FOLDERS[machine])
         _, drive = super()._storage(machine)
         drive.has_files = True

@@ -50,7 +50,7 @@ class Payments(Bundled):
         return wrong
 
     def _count(self) -> None:
-        asked = len(self.simulation.outside.asked)
+        asked = len(self.simulation.outside.requests)
         self.figures["asked again"] += asked - len(self.simulation.outside.done)
         self.figures["orders"] += len(self.results("pay"))
         self.figures["told again"] += sum(self._told()) - len(self._told())

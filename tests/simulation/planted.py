@@ -99,7 +99,7 @@ def never_sends_again(patch: Patch) -> None:
     """Lost messages are not resent, and there is no anti-entropy."""
     patch.setattr(BatchOutbox, "_arm_timer", lambda self, stream: None)
     _no_anti_entropy(patch)
-    patch.setattr(BatchInbox, "ask", lambda self, origin: None)
+    patch.setattr(BatchInbox, "request_stream", lambda self, origin: None)
 
 
 @mutant("registers counters")
@@ -408,7 +408,7 @@ def the_frontier_of_ids_goes_back(patch: Patch) -> None:
         plain(self, *args)
         for counter in self._counters.values():
             if counter.frontier:
-                counter.frontier, counter.blocks, counter.told = 1, [], 1 << 40
+                counter.frontier, counter.blocks, counter.reported_ceiling = 1, [], 1 << 40
 
     patch.setattr(IdAllocator, "restore", restore)
     patch.setattr(IdAllocator, "doubt", lambda self: None)

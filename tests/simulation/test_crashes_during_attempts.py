@@ -21,7 +21,7 @@ def test_a_job_that_crashes_every_node_fails_permanently(consistency, tmp_path):
     path = tmp_path / "app.cell"
     path.write_text(source.replace("consistency: eventual", f"consistency: {consistency}"), "utf-8")
     stage = Stage(compiled(path)[0], 3, seed=5)
-    ask, crashes = stage.outside._ask, []
+    ask, crashes = stage.outside._handle, []
 
     async def crashing(request, key):
         if request.body["id"] == POISON:
@@ -53,7 +53,7 @@ def test_a_job_that_crashes_every_node_fails_permanently(consistency, tmp_path):
         assert told.keys() == {f"o{number}" for number in range(ORDERS)} - {POISON}
         assert consistency != "strong" or set(told.values()) == {1}
 
-    stage.outside._ask = crashing
+    stage.outside._handle = crashing
     with stage.outside.intercept_calls():
         stage.direct(script)
     assert 5 <= len(crashes) <= (5 if consistency == "strong" else 15)

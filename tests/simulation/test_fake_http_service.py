@@ -29,5 +29,5 @@ def test_requests_with_an_idempotency_key_take_effect_once() -> None:
         trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
     assert std.http_request is plain
     assert {*statuses} == {0, 200, 503}
-    assert len(outside.asked) == 201
+    assert len(outside.requests) == 201
     assert 45 <= len(outside.done) <= 50

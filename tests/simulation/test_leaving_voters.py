@@ -76,7 +76,7 @@ def test_a_voter_cannot_leave_without_a_remaining_majority() -> None:
         await stage.wait(5_000)
         assert voting.counts
         assert (await stage.ask(first, "write", "k", 2)).status == OK
-        voting.resign(stays=True)
+        voting.resign(remains_voter=True)
         third.start()
         await goes_on(stage, [first, second, third])
 
@@ -91,7 +91,7 @@ def test_a_voter_that_cancels_leaving_is_promoted_again() -> None:
         voting.resign()
         await stage.until(lambda: not voting.counts)
         assert (await stage.ask(second, "write", "k", 2)).status == OK, "it still serves"
-        voting.resign(stays=True)
+        voting.resign(remains_voter=True)
         await goes_on(stage, [first, second])
         second.crash()
         assert (await stage.ask(first, "write", "k", 9)).status != OK, "two vote again"

@@ -23,7 +23,7 @@ def counted(outside: FakeHttpService) -> Iterator[list[int]]:
     """Record the concurrency at each request. A request ends when its sender does."""
     running: list[object] = []
     found: list[int] = []
-    plain = outside._ask
+    plain = outside._handle
 
     async def ask(request: object, key: object) -> str:
         running.append(request)
@@ -33,7 +33,7 @@ def counted(outside: FakeHttpService) -> Iterator[list[int]]:
         finally:
             running.remove(request)
 
-    outside._ask = ask  # type: ignore[method-assign]
+    outside._handle = ask  # type: ignore[method-assign]
     with outside.intercept_calls():
         yield found
 

@@ -124,7 +124,7 @@ class EtcdClient:
                 self.fail_over_from(endpoint)
             raise
 
-    async def ask(self, path: str, message: Json, seconds: float) -> Json:
+    async def call_with_retries(self, path: str, message: Json, seconds: float) -> Json:
         """Make an idempotent call, retrying on other members for up to `seconds`."""
         deadline = trio.current_time() + seconds
         while True:
@@ -137,47 +137,56 @@ class EtcdClient:
             await trio.sleep(0.05)
 
     async def _call(
-        self, endpoint: Endpoint, path: str, message: Json, patience: _AttemptDeadline
+        self, endpoint: Endpoint, path: str, message: Json, attempt_deadline: _AttemptDeadline
     ) -> Json:
         if self._options.user and not self._token:
-            await self._refresh_token(endpoint, "", patience)
+            await self._refresh_token(endpoint, "", attempt_deadline)
         token = self._token
         try:
-            return await self._exchange(endpoint, path, message, token, patience)
+            return await self._exchange(endpoint, path, message, token, attempt_deadline)
         except EtcdError as error:
             outdated = any(reason in str(error) for reason in _OUTDATED)
             if not self._options.user or not outdated:
                 raise
-        await self._refresh_token(endpoint, token, patience)
-        return await self._exchange(endpoint, path, message, self._token, patience)
+        await self._refresh_token(endpoint, token, attempt_deadline)
+        return await self._exchange(endpoint, path, message, self._token, attempt_deadline)
 
     async def _refresh_token(
-        self, endpoint: Endpoint, outdated: str, patience: _AttemptDeadline
+        self, endpoint: Endpoint, outdated: str, attempt_deadline: _AttemptDeadline
     ) -> None:
         """Replace an outdated token, unless another call has just done so.
 
         Authentication is expensive, and a hundred at once would overload a member.
         """
-        patience.extend(LOGIN_SECONDS)
+        attempt_deadline.extend(LOGIN_SECONDS)
         async with self._entering:
             if self._token == outdated:
-                await self._authenticate(endpoint, patience)
-        patience.heard()
+                await self._authenticate(endpoint, attempt_deadline)
+        attempt_deadline.restart()
 
-    async def _authenticate(self, endpoint: Endpoint, patience: _AttemptDeadline) -> None:
+    async def _authenticate(self, endpoint: Endpoint, attempt_deadline: _AttemptDeadline) -> None:
         message = {"name": self._options.user, "password": self._options.password}
-        response = await self._exchange(endpoint, "auth/authenticate", message, "", patience)
+        response = await self._exchange(
+            endpoint, "auth/authenticate", message, "", attempt_deadline
+        )
         self._token = str(response["token"])
 
     async def _exchange(
-        self, endpoint: Endpoint, path: str, message: Json, token: str, patience: _AttemptDeadline
+        self,
+        endpoint: Endpoint,
+        path: str,
+        message: Json,
+        token: str,
+        attempt_deadline: _AttemptDeadline,
     ) -> Json:
         body = _encoder.encode(message)
         connection = await self._connection(endpoint)
-        if patience.sending is not None:
-            patience.sending()
+        if attempt_deadline.sending is not None:
+            attempt_deadline.sending()
         try:
-            status, response = await connection.post(f"/v3/{path}", body, token, patience.heard)
+            status, response = await connection.post(
+                f"/v3/{path}", body, token, attempt_deadline.restart
+            )
         except BaseException:
             with trio.CancelScope(shield=True):
                 await connection.aclose()
@@ -252,7 +261,7 @@ class _AttemptDeadline:
         self._scope = scope
         self._seconds = seconds
 
-    def heard(self) -> None:
+    def restart(self) -> None:
         """Restart the timeout, because data has arrived."""
         self._scope.deadline = trio.current_time() + self._seconds
 

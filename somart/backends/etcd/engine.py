@@ -122,7 +122,7 @@ class EtcdBackend:
         """Return "": callers wait until etcd responds."""
         return ""
 
-    def refusal(self) -> str:
+    def rejection(self) -> str:
         """Return "": callers wait until etcd responds."""
         return ""
 

@@ -107,7 +107,7 @@ class EtcdSession:
         response = await self._client.call("lease/grant", {"TTL": str(self._ttl)})
         lease = int(response["ID"])
         about = msgspec.json.encode(self.about).decode()
-        await self._client.ask(
+        await self._client.call_with_retries(
             "kv/put",
             {
                 "key": self._mirror.wire(NODES + self._node),
@@ -122,7 +122,9 @@ class EtcdSession:
     async def _keep_alive(self) -> None:
         lease = self.lease
         try:
-            response = await self._client.ask("lease/keepalive", {"ID": str(lease)}, CALL_SECONDS)
+            response = await self._client.call_with_retries(
+                "lease/keepalive", {"ID": str(lease)}, CALL_SECONDS
+            )
         except EtcdError as error:
             if error.code == NOT_FOUND:
                 self.lost(lease)
@@ -144,7 +146,7 @@ class EtcdSession:
             ],
             "failure": [{"request_range": {"key": key}}],
         }
-        response = await self._client.ask("kv/txn", message, CALL_SECONDS)
+        response = await self._client.call_with_retries("kv/txn", message, CALL_SECONDS)
         pairs = response["responses"][-1]["response_range"].get("kvs", [])
         holder = from_wire(pairs[0]["value"]) if pairs else ""
         term = int(pairs[0]["create_revision"]) if holder == mine else 0
@@ -156,7 +158,7 @@ class EtcdSession:
     async def _list_nodes(self) -> None:
         first = self._mirror.prefix + NODES
         message = {"key": to_wire(first), "range_end": to_wire(first[:-1] + "0")}
-        response = await self._client.ask("kv/range", message, CALL_SECONDS)
+        response = await self._client.call_with_retries("kv/range", message, CALL_SECONDS)
         found: dict[str, dict[str, Any]] = {}
         for pair in response.get("kvs", []):
             name = from_wire(pair["key"])[len(first) :]
@@ -167,7 +169,7 @@ class EtcdSession:
     async def _allocate_ids(self, counter: str) -> None:
         """Reserve a block of ids with a compare-and-swap on the counter's high-water mark."""
         key = self._mirror.wire(IDS + counter)
-        response = await self._client.ask("kv/range", {"key": key}, CALL_SECONDS)
+        response = await self._client.call_with_retries("kv/range", {"key": key}, CALL_SECONDS)
         pairs: list[Json] = response.get("kvs", [])
         given = int(from_wire(pairs[0]["value"])) if pairs else 0
         at = pairs[0]["mod_revision"] if pairs else "0"

@@ -278,12 +278,12 @@ class EtcdMirror:
             "failure": [{"request_range": each} for each in failure],
         }
 
-    def verdict(self, plan: TxnPlan, channel: TxnChannel, number: int, answer: Json) -> TxnResult:
+    def verdict(self, plan: TxnPlan, channel: TxnChannel, number: int, response: Json) -> TxnResult:
         """Interpret etcd's response, and update the channel's revision."""
-        if answer.get("succeeded"):
-            channel.revision = int(answer["header"]["revision"])
+        if response.get("succeeded"):
+            channel.revision = int(response["header"]["revision"])
             return TxnResult(applied=True, revision=channel.revision)
-        ranges = [each["response_range"].get("kvs", []) for each in answer["responses"]]
+        ranges = [each["response_range"].get("kvs", []) for each in response["responses"]]
         seen = ranges[0][0] if ranges[0] else None
         at = 0 if seen is None else int(seen["mod_revision"])
         last = "" if seen is None else from_wire(seen["value"])

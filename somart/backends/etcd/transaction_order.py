@@ -268,7 +268,7 @@ class EtcdSequencer:
             left = max(0.01, readers[0][1] - trio.current_time())
             before = self.revision  # the watch may overtake the response
             try:
-                response = await self._client.ask("kv/range", message, left)
+                response = await self._client.call_with_retries("kv/range", message, left)
             except EtcdError as error:
                 self._fail_readers(readers, str(error))
                 continue

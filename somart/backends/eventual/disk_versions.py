@@ -285,8 +285,8 @@ def _expiry_key(key: str, held: VersionInfo) -> str:
     return f"{_DELETED}{max(held.version.stamp.physical, 0):016x}:{key}"
 
 
-def _row(place: str, held: VersionInfo) -> Row:
-    return (place, encode_version(held.version), "string", int(held.present), held.expires)
+def _row(row_key: str, held: VersionInfo) -> Row:
+    return (row_key, encode_version(held.version), "string", int(held.present), held.expires)
 
 
 def _decode_version_info(entry: TableEntry) -> VersionInfo:

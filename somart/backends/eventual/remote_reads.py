@@ -34,18 +34,23 @@ class RemoteReader(Protocol):
         """Return whether this node has all of a table, and no connected owner may have newer
         rows."""
 
-    def get(self, table: str, key: str, answer: GotOne) -> None:
+    def get(self, table: str, key: str, on_result: GotOne) -> None:
         """Read a key from its owners."""
 
-    def entries(self, table: str, values: bool, answer: GotMany) -> None:
+    def entries(self, table: str, values: bool, on_result: GotMany) -> None:
         """Read all entries except reserved keys, or only their keys if `values` is false."""
 
     def search(
-        self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: GotRows
+        self,
+        table: str,
+        query: ShardQuery,
+        after: str | None,
+        limit: int | None,
+        on_result: GotRows,
     ) -> None:
         """Read the first `limit` rows after a key that may match, from the owners' indexes."""
 
-    def count(self, table: str, answer: GotCount) -> None:
+    def count(self, table: str, on_result: GotCount) -> None:
         """Count the entries of a table."""
 
 

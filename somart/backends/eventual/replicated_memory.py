@@ -524,10 +524,10 @@ class ReplicatedStore:
         )
         return self._versioning.enqueue(stored, undo, steps)
 
-    def on_durable(self, ticket: int, told: DurableCallback) -> None:
-        """Call `told` when a ticket is stored or lost, possibly at once. Calls are in ticket
+    def on_durable(self, ticket: int, callback: DurableCallback) -> None:
+        """Call `callback` when a ticket is stored or lost, possibly at once. Calls are in ticket
         order."""
-        self._commits.on_durable(ticket, told)
+        self._commits.on_durable(ticket, callback)
 
 
 def key_encodes_version(key: str, version: Version, entry: TableEntry | None) -> bool:

@@ -68,9 +68,9 @@ class ShardQuery(NamedTuple):
         return self.descending and not self.order
 
 
-def _rank(place: IndexKey) -> tuple[bool, IndexKey]:
+def _rank(sort_key: IndexKey) -> tuple[bool, IndexKey]:
     """Return a sort key that orders index keys as SQLite does: numbers before strings."""
-    return isinstance(place, str), place
+    return isinstance(sort_key, str), sort_key
 
 
 def search(

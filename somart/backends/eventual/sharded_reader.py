@@ -96,12 +96,12 @@ class ShardedReader(TableReader):
         return super().get(table, key)
 
     async def _fetch_key(self, remote: RemoteReader, table: Table, key: Key) -> None:
-        def request(answer: GotOne) -> None:
+        def request(on_result: GotOne) -> None:
             def on_response(found: Write | SomaError | None) -> None:
                 # The answer includes this node's writes so far. A later one is a conflict.
                 if self.reads is not None and not isinstance(found, SomaError):
                     self.reads.keys.setdefault((table, key), table.revision(key))
-                answer(found)
+                on_result(found)
 
             remote.get(table.name, key, on_response)
 

@@ -95,7 +95,9 @@ class VersionStore:
 
     # --- opening ---------------------------------------------------------------------------------
 
-    def renew(self, kept: Sequence[VersionedTable], last_boot: str | None, boot: int) -> Changes:
+    def renew(
+        self, retained: Sequence[VersionedTable], last_boot: str | None, boot: int
+    ) -> Changes:
         """Adopt the copies left by the start `last_boot`, unless their tables have become small.
 
         `last_boot` is None if another process has written since. Returns the new marks, which must
@@ -103,7 +105,7 @@ class VersionStore:
         """
         self._boot, self._movable, self._move = boot, {}, None
         marks: Changes = {}
-        for one in kept:
+        for one in retained:
             self.tables[one.table] = VersionsInMemory(one.table.name)
             with suppress(SomaError):  # the database reports corruption
                 rows = self._rows(one.table)
@@ -116,36 +118,36 @@ class VersionStore:
                     self._mark(one.table.name, marks)
         return marks
 
-    def open(self, kept: Sequence[VersionedTable]) -> None:
+    def open(self, retained: Sequence[VersionedTable]) -> None:
         """Load the remaining tables' versions on first use, or copy them now if they are large."""
-        for one in kept:
+        for one in retained:
             versions = self.tables[one.table]
             if isinstance(versions, VersionsInMemory):
                 versions.load_lazily(partial(self._stored, one, _scan))
                 with suppress(SomaError):  # full or corrupt: stay in memory until a restart
                     self._rebuild(one)
 
-    def _rebuild(self, kept: VersionedTable) -> None:
-        table, rows = kept.table, self._rows(kept.table)
+    def _rebuild(self, retained: VersionedTable) -> None:
+        table, rows = retained.table, self._rows(retained.table)
         if rows is None:
             return
         copy = self._local.internal_table(_COPY + table.name)
         if rows.more_than(0):
             self._database.rewrite(copy, [])
-        if not self._is_large(kept):
+        if not self._is_large(retained):
             self._movable[table] = rows
             return
         self._local.notify(f"cluster: building the version index of '{table.name}' on disk")
         try:
-            self.tables[table] = self._copy_all(kept, rows)
+            self.tables[table] = self._copy_all(retained, rows)
         except SomaError:
             self._database.rewrite(copy, [])  # free the space of the partial copy
             raise
 
-    def _copy_all(self, kept: VersionedTable, rows: RowStore) -> VersionsOnDisk:
-        table = kept.table
+    def _copy_all(self, retained: VersionedTable, rows: RowStore) -> VersionsOnDisk:
+        table = retained.table
         target, stored = self._open_disk_versions(table, rows), self._stored(
-            kept, self._database.load
+            retained, self._database.load
         )
         while page := list(islice(stored, max(self._room // 4, limits.ROWS_PER_PAGE))):
             steps = [
@@ -166,10 +168,10 @@ class VersionStore:
         self._local.check(ticket)
 
     def _stored(
-        self, kept: VersionedTable, records: _Records
+        self, retained: VersionedTable, records: _Records
     ) -> Iterator[tuple[str, str, int, bool]]:
         """See `version_table.Loader`. A log record needs no row, because its key is its version."""
-        table, stamps, stamped = kept
+        table, stamps, stamped = retained
         known = set()
         for key, entry in self._database.load(stamps):
             if stamped:
@@ -180,8 +182,8 @@ class VersionStore:
                 if key not in known:
                     yield key, encode_version(Version(record_timestamp(key))), entry.expires, True
 
-    def _is_large(self, kept: VersionedTable) -> bool:
-        tables = (kept.stamps, kept.table) if kept.stamped else (kept.stamps,)
+    def _is_large(self, retained: VersionedTable) -> bool:
+        tables = (retained.stamps, retained.table) if retained.stamped else (retained.stamps,)
         found = [self._database.rows_of(table) for table in tables]
         return any(rows is not None and rows.more_than(self._room) for rows in found)
 

@@ -1,6 +1,6 @@
 """Long-term disk storage for history lines (decision 031).
 
-Each entity is hashed by name to one of 1,024 buckets (*shelves* in the code). New lines are
+Each entity is hashed by name to one of 1,024 buckets. New lines are
 appended to a bucket as an additional row, so nothing is read or rewritten. When a bucket grows to
 three times the size of its first row, it is compacted into one row, dropping the lines that are no
 longer retained. If the result is large, it is split into 16 child buckets by the next digit of the
@@ -28,7 +28,7 @@ _SPARED = 2
 lines per write, which makes transitions cheaper; more buckets make reading a history cheaper.
 """
 TOP_SHIFT = 32 - 4 * TOP + _SPARED
-SHELVES_AT_THE_TOP = 1 << 32 - TOP_SHIFT
+ROOT_BUCKETS = 1 << 32 - TOP_SHIFT
 _LOWEST = 6
 """The number of digits in the name of a bucket that is not split any further."""
 
@@ -105,7 +105,7 @@ class HistoryStore:
 
     def used(self) -> Iterator[int]:
         """Return the numbers of the root buckets that may hold data, directly or in children."""
-        most = SHELVES_AT_THE_TOP
+        most = ROOT_BUCKETS
         keys = self._rows.keys(None, most, False, 0)
         return iter(range(most)) if len(keys) == most else (int(k[:TOP], 16) for k, _ in keys)
 
@@ -116,14 +116,16 @@ class HistoryStore:
         """
         keys, _ = self._keys(f"{bucket}-")
         sizes = [*(int(key.rpartition("-")[2]) for key in keys), len(text)]
-        most = 3 * min(sizes[0], limits.SHELF_BYTES) if keys else limits.BACKLOG_SHELF_BYTES
-        if len(keys) < limits.SHELF_ROWS and sum(sizes) < most:
+        most = (
+            3 * min(sizes[0], limits.HISTORY_BUCKET_BYTES) if keys else limits.BACKLOG_BUCKET_BYTES
+        )
+        if len(keys) < limits.HISTORY_BUCKET_ROWS and sum(sizes) < most:
             stored[key_of(bucket, now, number, text)] = text
             return len(text)
         stored.update(dict.fromkeys(keys))
         lines = self._wanted("".join([*(self._read_rows(keys) or ()), text]))
         whole = join_lines(lines)
-        if len(whole) <= limits.SHELF_BYTES or len(bucket) == _LOWEST:
+        if len(whole) <= limits.HISTORY_BUCKET_BYTES or len(bucket) == _LOWEST:
             if whole:
                 stored[key_of(bucket, now, number, whole)] = whole
             return sum(sizes)
@@ -134,8 +136,11 @@ class HistoryStore:
 
     def older(self, time: int) -> list[str]:
         """Scan the next batch of rows and return the keys of those written before `time`."""
-        keys = [key for key, _ in self._rows.keys(self._swept, limits.SHELF_SWEPT, False, 0)]
-        self._swept = keys[-1] if len(keys) == limits.SHELF_SWEPT else None
+        keys = [
+            key
+            for key, _ in self._rows.keys(self._swept, limits.HISTORY_BUCKET_SWEEP_ROWS, False, 0)
+        ]
+        self._swept = keys[-1] if len(keys) == limits.HISTORY_BUCKET_SWEEP_ROWS else None
         return [key for key in keys if int(key.split("-")[1]) < time]
 
 

@@ -49,7 +49,7 @@ class EntityHistory:
         rows = self._rows = HistoryRows(engine.table, states, cell, settings)
         self._keep = rows.keep
         self.table: Table = rows.table
-        self._backlog = HistoryBuffer(states.name, cell, rows.keep, rows.life, engine.clock)
+        self._backlog = HistoryBuffer(states.name, cell, rows.keep, rows.retention_ms, engine.clock)
         if not states.rows_only:
             states.beside = self._backlog
 
@@ -98,7 +98,7 @@ class EntityHistory:
         """Return whether an operator made the entity's transition at time `at`."""
         return any(step.at == at and step.handler == BY_HAND for step in self.of(instance, at))
 
-    def stays(self, instances: Iterable[str], now: int) -> dict[str, list[int]]:
+    def durations(self, instances: Iterable[str], now: int) -> dict[str, list[int]]:
         """Return the time (ms) that these entities spent in each state.
 
         Periods ended by a manual transition are excluded.
@@ -171,7 +171,7 @@ class EntityRecords:
         counts = self.counts
         if counts.usual(state) is not None or counts.learnt:
             return
-        for known, times in self.past.stays(sorted(counts.sample()), self._clock()).items():
+        for known, times in self.past.durations(sorted(counts.sample()), self._clock()).items():
             counts.learn(known, times)
         counts.learnt = True
 

@@ -39,7 +39,7 @@ def durations_by_state(histories: Iterable[list[HistoryRecord]]) -> dict[str, li
 class HistoryRows:
     """The history table of the machine whose states are in `states`, which `declare` creates.
 
-    The newest `keep` transitions of each entity are retained for `life` milliseconds.
+    The newest `keep` transitions of each entity are retained for `retention_ms` milliseconds.
     """
 
     def __init__(
@@ -51,7 +51,7 @@ class HistoryRows:
     ) -> None:
         self._cell = cell
         self.keep = min(int(settings.get("keep", KEEP)), HISTORY_KEEP)
-        self.life = int(settings.get("days", DAYS) * _DAY_MS)
+        self.retention_ms = int(settings.get("days", DAYS) * _DAY_MS)
         # rows set their own expiry
         rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)
         self.table = declare(states.name + HISTORY, rules)
@@ -64,7 +64,9 @@ class HistoryRows:
             past = f"{'' if row is None else row.value}{now}\t{state}\t"
             past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
             retained = join_lines(past.split("\n")[-self.keep - 1 : -1])
-            end = (now // _DAY_MS + 1) * _DAY_MS + self.life  # shared by all rows of one day
+            end = (
+                now // _DAY_MS + 1
+            ) * _DAY_MS + self.retention_ms  # shared by all rows of one day
             transaction.write(self.table, instance, TableEntry(retained, now, end))
         return TableEntry(state, now)
 
@@ -81,5 +83,7 @@ class HistoryRows:
     def retained(self, steps: list[HistoryRecord], now: int) -> list[HistoryRecord]:
         """Return those of an entity's transitions that are still to be shown."""
         return [
-            step for step in steps[max(0, len(steps) - self.keep) :] if step.at > now - self.life
+            step
+            for step in steps[max(0, len(steps) - self.keep) :]
+            if step.at > now - self.retention_ms
         ]

@@ -130,10 +130,10 @@ class StateCounts:
         """Return some of the newest entities of each state, however many are stuck in any one."""
         return {key for keys in self._newest.values() for key in keys}
 
-    def learn(self, state: str, stays: Iterable[int]) -> None:
+    def learn(self, state: str, samples: Iterable[int]) -> None:
         """Seed a state's typical durations, unless enough have been observed since the start."""
         if self.usual(state) is None:
-            self._durations[state] = deque(stays, maxlen=limits.STATE_DURATION_SAMPLES)
+            self._durations[state] = deque(samples, maxlen=limits.STATE_DURATION_SAMPLES)
 
     def usual(self, state: str) -> TypicalDuration | None:
         """Return the typical time in a state, or None while too few entities have left it."""
@@ -178,30 +178,30 @@ class StateCounts:
 
 def typical_duration(durations: Iterable[int]) -> TypicalDuration | None:
     """Return the typical one of the times spent in a state, or None if there are too few."""
-    stays = _without_outliers(sorted(durations))
-    if len(stays) < limits.STATE_DURATION_SAMPLES_MIN:
+    samples = _without_outliers(sorted(durations))
+    if len(samples) < limits.STATE_DURATION_SAMPLES_MIN:
         return None
-    return TypicalDuration(stays[len(stays) // 2], _overdue_threshold(stays))
+    return TypicalDuration(samples[len(samples) // 2], _overdue_threshold(samples))
 
 
-def _overdue_threshold(stays: list[int]) -> int:
-    """Return the duration after which an entity is overdue. `stays` must be sorted."""
-    return max(stays[(len(stays) * 19) // 20] * limits.LATE_FACTOR, limits.LATE_LEAST_MS)
+def _overdue_threshold(samples: list[int]) -> int:
+    """Return the duration after which an entity is overdue. `samples` must be sorted."""
+    return max(samples[(len(samples) * 19) // 20] * limits.LATE_FACTOR, limits.LATE_LEAST_MS)
 
 
-def _without_outliers(stays: list[int]) -> list[int]:
+def _without_outliers(samples: list[int]) -> list[int]:
     """Drop the few longest durations if they were overdue themselves.
 
     They would otherwise hide entities that are still overdue. If there are more than a few, they
     count as typical.
     """
     for few in range(limits.STATE_DURATION_SAMPLES_MIN - 1, 0, -1):
-        others = stays[:-few]
-        if len(others) >= limits.STATE_DURATION_SAMPLES_MIN and stays[-few] > _overdue_threshold(
+        others = samples[:-few]
+        if len(others) >= limits.STATE_DURATION_SAMPLES_MIN and samples[-few] > _overdue_threshold(
             others
         ):
             return others
-    return stays
+    return samples
 
 
 class InitialStateTracker:

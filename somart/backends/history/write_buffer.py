@@ -24,7 +24,7 @@ from ...errors import SomaError
 from ...model.slot_properties import SlotRules
 from ...storage.rows import Key, Move, TableEntry
 from ..tables.table import BackingDatabase, StoredRows, Table
-from .archive import SHELVES_AT_THE_TOP, TOP_SHIFT, HistoryStore, Stored, key_of, root_bucket
+from .archive import ROOT_BUCKETS, TOP_SHIFT, HistoryStore, Stored, key_of, root_bucket
 from .line_codec import (
     ENDING,
     encode_entity,
@@ -36,7 +36,7 @@ from .line_codec import (
     timestamp_at,
 )
 
-PAGES, SHELVES = ".#pages", ".#shelves"
+PAGES, BUCKETS = ".#pages", ".#shelves"
 """The name suffixes of the page table and the bucket table."""
 
 _DURABLE = SlotRules(persistent=True)
@@ -104,20 +104,20 @@ class _FlushBatch(NamedTuple):
     """
 
     own: str
-    heard: dict[str, None]
+    received: dict[str, None]
     page: int
     shelved: list[int]
     gone: int
 
 
 class HistoryBuffer:
-    """A `table.HistorySink` that retains `keep` lines per entity, each for `life` ms."""
+    """A `table.HistorySink` that retains `keep` lines per entity, each for `retention_ms` ms."""
 
     def __init__(
         self, states: str, cell: str, keep: int, retention_ms: int, clock: Callable[[], int]
     ) -> None:
         self.pages = Table(states + PAGES, _DURABLE, log=True)
-        self.shelves = Table(states + SHELVES, _DURABLE)
+        self.buckets = Table(states + BUCKETS, _DURABLE)
         self.mark = timestamp_at(0)
         """The largest mark seen."""
         self.unread = False
@@ -138,7 +138,7 @@ class HistoryBuffer:
         self._reset_pages()
 
     def _reset_pages(self) -> None:
-        self._shares: list[bytes | bytearray] = [b""] * SHELVES_AT_THE_TOP
+        self._shares: list[bytes | bytearray] = [b""] * ROOT_BUCKETS
         """For each bucket, the lines that are stored only in pages. Non-empty buffers are
         bytearrays.
         """
@@ -180,7 +180,7 @@ class HistoryBuffer:
     def _disk_store(self) -> HistoryStore | None:
         """Return the bucket store, or None without a database or disk space for its table."""
         if self._buckets is None and self._database is not None:
-            rows = self._database.rows_of(self.shelves)
+            rows = self._database.rows_of(self.buckets)
             self._buckets = None if rows is None else HistoryStore(rows, self._retained)
         return self._buckets
 
@@ -200,7 +200,7 @@ class HistoryBuffer:
         )
 
     def _unbucketed_lines(self) -> str:
-        group = () if self._group is None else (self._group.own, *self._group.heard)
+        group = () if self._group is None else (self._group.own, *self._group.received)
         self._encode_pending(0)
         own = (lines for _, lines in self._own)
         return "".join(chain(self._loose, group, own, self._received, self._agreed))
@@ -242,14 +242,16 @@ class HistoryBuffer:
         lines, self.mark = encode_transitions(transitions, self._cell, self.mark)
         return lines
 
-    def add(self, news: Sequence[Move] | str, ticket: int) -> None:
+    def add(self, entries: Sequence[Move] | str, ticket: int) -> None:
         """See `HistorySink.add`."""
         if self._database is None:
-            self._keep_in_memory(news if isinstance(news, str) else self.encode_transitions(news))
-        elif isinstance(news, str):
-            self._own.append((ticket, news))
+            self._keep_in_memory(
+                entries if isinstance(entries, str) else self.encode_transitions(entries)
+            )
+        elif isinstance(entries, str):
+            self._own.append((ticket, entries))
         else:
-            self._transitions.append((ticket, news))
+            self._transitions.append((ticket, entries))
 
     def _encode_pending(self, ticket: int) -> None:
         """Encode the pending transitions, as one batch if none has a later ticket than `ticket`."""
@@ -286,7 +288,7 @@ class HistoryBuffer:
             self._received["".join(self._agreed)], self._agreed = None, []
 
     def _distribute(self, text: str, page: int) -> None:
-        shares, full = self._shares, limits.BACKLOG_SHELF_BYTES
+        shares, full = self._shares, limits.BACKLOG_BUCKET_BYTES
         for line in text.encode().splitlines(keepends=True):
             number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
             if share := shares[number]:
@@ -348,7 +350,7 @@ class HistoryBuffer:
             return False
         assert self._database is not None
         damaged = self._database.condition.damaged
-        return not (damaged and {self.pages.name, self.shelves.name} & damaged.keys())
+        return not (damaged and {self.pages.name, self.buckets.name} & damaged.keys())
 
     def _local_lines_up_to(self, ticket: int) -> str:
         self._encode_pending(ticket)
@@ -394,7 +396,7 @@ class HistoryBuffer:
         except SomaError:
             return []  # the lines stay in their pages
         for key, row in stored.items():
-            changes[self.shelves.name, key] = None if row is None else (key, row, "string", 0, 0)
+            changes[self.buckets.name, key] = None if row is None else (key, row, "string", 0, 0)
         return list(shelved)
 
     def _delete_pages(self, changes: StoredRows) -> int:
@@ -413,7 +415,7 @@ class HistoryBuffer:
         if not stored:
             self._own, self._transitions = [], []
             if group is not None:
-                self._received.update(group.heard)
+                self._received.update(group.received)
         elif group is not None:
             for number in group.shelved:
                 self._shares[number] = b""
@@ -421,7 +423,7 @@ class HistoryBuffer:
                 self._full.pop(number, None)
             for _ in range(group.gone):
                 self._retained_pages.popleft()
-            self._on_page_stored(group.page, group.own + "".join(group.heard))
+            self._on_page_stored(group.page, group.own + "".join(group.received))
 
     # --- expiry -----------------------------------------------------------------------------------
 
@@ -437,14 +439,14 @@ class HistoryBuffer:
         with suppress(SomaError):  # the buckets are corrupt
             if (buckets := self._disk_store()) is not None:
                 over = buckets.older(now - self._retention_ms)
-                changes.update({(self.shelves.name, key): None for key in over})
+                changes.update({(self.buckets.name, key): None for key in over})
 
     def purge(self, write: Callable[[StoredRows], None]) -> Iterator[None]:
         """See `HistorySink.purge`."""
         assert self._database is not None
         self.ready()
         self._distribute_pending()
-        yield from erase_lines(self._database, (self.pages, self.shelves), write, self._shares)
+        yield from erase_lines(self._database, (self.pages, self.buckets), write, self._shares)
 
     @property
     def waits(self) -> bool:

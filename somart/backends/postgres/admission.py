@@ -100,11 +100,11 @@ class Grant:
     """What a call was admitted with, and what its earlier runs have shown.
 
     Rows cached after the tick `since` were read for this call or later. `reader` is that of
-    its last run. `stays` means that it lost only against a write which it can read, so it runs
-    again at once, within its turn and with the ranges that it has.
+    its last run. `reruns_at_once` means it lost only against a write which it can read, so it
+    runs again at once, within its turn and with the ranges that it has.
     """
 
-    __slots__ = ("lost", "reader", "since", "snapshot", "stays", "turn")
+    __slots__ = ("lost", "reader", "reruns_at_once", "since", "snapshot", "turn")
 
     def __init__(self, since: int) -> None:
         self.since = since
@@ -112,7 +112,7 @@ class Grant:
         self.lost: set[PostgresTable] = set()
         self.snapshot: Snapshot | None = None
         self.turn: Turn | None = None
-        self.stays = False
+        self.reruns_at_once = False
 
     @property
     def is_alone(self) -> bool:
@@ -191,13 +191,13 @@ class Admission(Prefetching):
         last = grant.reader
         fetcher = self._fetcher if snapshot is None else snapshot.fetchers[self._snapshot_pool]
         reader = PostgresReader(fetcher, local_commits, () if snapshot is None else self._guards)
-        if last is not None and grant.stays:
+        if last is not None and grant.reruns_at_once:
             reader.inherit(last)
         elif last is not None and (plan.memory_only or plan.sliced or snapshot is not None):
             await reader.prefetch(last)
         elif plan.memory_only and (rows := self._to_fetch(plan, plan.args)):
             await reader.fetch(rows)
-        grant.reader, grant.stays = reader, False
+        grant.reader, grant.reruns_at_once = reader, False
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
         """See `Prefetching.prefetch`."""
@@ -228,7 +228,7 @@ class Admission(Prefetching):
             return
         if conflict.table in self._tables:
             grant.lost.add(self._tables[conflict.table])
-        if grant.stays:
+        if grant.reruns_at_once:
             return
         if isinstance(conflict, LocalBusy):
             await conflict.wait()
@@ -265,7 +265,7 @@ class Admission(Prefetching):
         if alone or tables:
             turn = grant.turn = self._committer.next_turn(alone)
             turn.join(tables | grant.lost)
-            grant.stays = False
+            grant.reruns_at_once = False
             await turn.begun.wait()
             grant.since = max(grant.since, turn.since)
 
@@ -306,6 +306,6 @@ class Admission(Prefetching):
         if grant.snapshot is not None:
             grant.snapshot.release()
             grant.snapshot = None
-        if grant.turn is not None and not grant.stays:
+        if grant.turn is not None and not grant.reruns_at_once:
             grant.turn.leave()
             grant.turn = None

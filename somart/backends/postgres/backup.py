@@ -16,7 +16,7 @@ from ...base.timer_ticks import RUNS, TICKS, due_table
 from ...errors import SomaError
 from ..history.conversion import buckets_of_rows
 from ..history.history_rows import HISTORY
-from ..history.write_buffer import SHELVES
+from ..history.write_buffer import BUCKETS
 from ..placement import ANSWERS, STRONG
 from ..sqlite.encryption import SEALED
 from .catalog import DECISIONS, PLACEMENT
@@ -84,7 +84,7 @@ class DatabaseSnapshot:
         if name == ANSWERS and STRONG not in self._consistency.values():
             yield LOCAL_RESPONSES, rows
         elif name.endswith(HISTORY):  # an eventual cluster replicates only buckets
-            yield name.removesuffix(HISTORY) + SHELVES, lambda: self._buckets(rows())
+            yield name.removesuffix(HISTORY) + BUCKETS, lambda: self._buckets(rows())
         elif name.endswith(TICKS):  # whether consensus will run the timers is unknown
             yield name, rows
             yield due_table(name.removesuffix(TICKS)), lambda: filter(None, map(due_row, rows()))

@@ -190,9 +190,11 @@ class Batch:
                 if (entry := write.entry) is None:
                     deleted.append((table.id, table.encode_key(key)))
                     continue
-                shape, places = write.index_row(layout)
+                shape, sort_keys = write.index_row(layout)
                 row = entry.revision, write.kind, write.content, entry.written, entry.expires
-                stored.append((table.id, table.encode_key(key), *row, shape, array_literal(places)))
+                stored.append(
+                    (table.id, table.encode_key(key), *row, shape, array_literal(sort_keys))
+                )
             if table.log and len(stored) > first:
                 logs.append(_appended(table, first, len(stored) - first))
         return [
@@ -208,15 +210,15 @@ class Batch:
 
     def _ranks(self) -> str | None:
         """Return how rows move in their eviction orders: to the end, and by how many uses."""
-        moves: dict[RowId, dict[str, Any]] = {}
-        places = count()
+        transitions: dict[RowId, dict[str, Any]] = {}
+        sort_keys = count()
 
         def move(row: RowId, reset: bool, uses: int) -> None:
-            if reset or row not in moves:
+            if reset or row not in transitions:
                 key = f"\\x{row[0].encode_key(row[1]).hex()}"
-                moves[row] = {"t": row[0].id, "key": key, "place": next(places), "uses": 0}
-                moves[row]["reset"] = reset
-            moves[row]["uses"] += uses
+                transitions[row] = {"t": row[0].id, "key": key, "place": next(sort_keys), "uses": 0}
+                transitions[row]["reset"] = reset
+            transitions[row]["uses"] += uses
 
         for member in self.members:
             for row in member.uses:
@@ -225,7 +227,7 @@ class Batch:
                 policy = write.table.rules.evict
                 if policy is not None and write.entry is not None and not write.table.log:
                     move((write.table, write.key), policy == "lru" or write.existed is False, 0)
-        return json.dumps(list(moves.values())) if moves else None
+        return json.dumps(list(transitions.values())) if transitions else None
 
 
 def _encode_feed(batch: Batch) -> tuple[bytes | None, bytes | None]:

@@ -32,13 +32,13 @@ _DOUBLE, _NUMBER = Struct(">d"), Struct(">BQH")
 _SIGN, _ALL_BITS = 1 << 63, (1 << 64) - 1
 
 
-def encode_index_key(place: IndexKey) -> bytes:
+def encode_index_key(sort_key: IndexKey) -> bytes:
     """Encode a place so that numbers sort by value, before all strings, and none is a prefix."""
-    if isinstance(place, str):
-        return b"\x02" + place.encode().replace(b"\0", b"\0\xff") + b"\0\0"
-    rounded = place + 0.0  # also turns -0.0 into 0.0
+    if isinstance(sort_key, str):
+        return b"\x02" + sort_key.encode().replace(b"\0", b"\0\xff") + b"\0\0"
+    rounded = sort_key + 0.0  # also turns -0.0 into 0.0
     bits = int.from_bytes(_DOUBLE.pack(rounded))
-    remainder = place - int(rounded) if isinstance(place, int) else 0
+    remainder = sort_key - int(rounded) if isinstance(sort_key, int) else 0
     return _NUMBER.pack(1, bits ^ (_ALL_BITS if rounded < 0 else _SIGN), remainder + 0x8000)
 
 

@@ -273,15 +273,15 @@ class IndexRead(RangeRead):
         if not self._query.order:
             return _CutRead(self, by_key, lambda other, _entry: bool(other <= key))
 
-        def place_of(key: Key, entry: Any) -> bytes:
+        def sort_key_of(key: Key, entry: Any) -> bytes:
             sort_keys = self._layout.index_row(key, entry)[1]
             return sort_keys[self._position] if sort_keys else b""
 
         def is_within(other: Key, entry: TableEntry) -> bool:
-            sort_key = place_of(other, entry)
+            sort_key = sort_key_of(other, entry)
             return bool(other <= key) if sort_key == last else (sort_key > last) == descending
 
-        last, sort_key = place_of(key, entry), f"places[{self._position + 1}]"
+        last, sort_key = sort_key_of(key, entry), f"places[{self._position + 1}]"
         condition = (
             f"(select {sort_key} {'>' if descending else '<'} {_literal(last)} or "
             f"({sort_key} = {_literal(last)} and {by_key}) from soma.rows "

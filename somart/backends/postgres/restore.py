@@ -24,7 +24,7 @@ from ...storage.rows import Key
 from ...txn.job_outbox import ATTEMPTS, OWN_ATTEMPTS
 from ..history.conversion import rows_of_bucket
 from ..history.history_rows import HISTORY
-from ..history.write_buffer import SHELVES
+from ..history.write_buffer import BUCKETS
 from ..placement import ANSWERS, COMMITS
 from ..program_facts import FACTS
 from ..sqlite.encryption import SEALED
@@ -136,8 +136,8 @@ class _Loader:
         elif name.endswith(DUE):
             cell = name.removesuffix(DUE)
             self._copy(cell + RUNS, self._runs_among(cell, rows))
-        elif name.endswith(SHELVES):
-            self._copy(name.removesuffix(SHELVES) + HISTORY, self._histories(rows), _JOINED)
+        elif name.endswith(BUCKETS):
+            self._copy(name.removesuffix(BUCKETS) + HISTORY, self._histories(rows), _JOINED)
         elif name.endswith(HISTORY):
             self._copy(name, rows, _JOINED)
         elif name in (ANSWERS, LOCAL_RESPONSES):

@@ -76,7 +76,7 @@ class PostgresTable(RemoteTable):
         tag, stored = encode(entry.value)
         if self.cipher is None or not self.rules.encrypted:
             return tag, stored.encode()
-        return SEALED, self.cipher.seal(f"{tag}\n{stored}", self.sealed_place(key))
+        return SEALED, self.cipher.seal(f"{tag}\n{stored}", self.associated_data(key))
 
     def _check_key(self, key: str) -> None:
         check_key(key)
@@ -86,7 +86,7 @@ class PostgresTable(RemoteTable):
                 f"{limits.POSTGRES_KEY_BYTES}: use a digest of it, such as sha256(key)"
             )
 
-    def sealed_place(self, key: Key) -> str:
+    def associated_data(self, key: Key) -> str:
         """Return the associated data of an encrypted row. A record is numbered after sealing."""
         return f"{self.name}\0{'' if self.log else key}"
 
@@ -99,7 +99,7 @@ class PostgresTable(RemoteTable):
         elif self.cipher is None:
             raise type_error(f"'{self.name}' has encrypted rows: start the node with --key-file")
         else:
-            kind, _, stored = self.cipher.open(content, self.sealed_place(key)).partition("\n")
+            kind, _, stored = self.cipher.open(content, self.associated_data(key)).partition("\n")
         return TableEntry(decode(kind, stored), written, expires, version)
 
     def notify(self, key: Key | None) -> None:

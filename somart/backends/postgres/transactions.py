@@ -202,7 +202,7 @@ def check_member(database: Database, reader: PostgresReader, member: Member) -> 
         return True
     if (conflict := _outdated_row(database.node, member)) is not None:
         if plan and grant and plan.memory_only and type(conflict) is Busy:
-            grant.stays, conflict.row = True, None  # it need not queue for the row
+            grant.reruns_at_once, conflict.row = True, None  # it need not queue for the row
         raise conflict
     if conflict := member.range_conflict(lambda table: iter(table.pending.values())):
         raise conflict

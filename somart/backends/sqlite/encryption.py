@@ -28,20 +28,20 @@ class Cipher:
 
         self._aead = AESGCM(key)
 
-    def seal(self, plain: str, place: str) -> bytes:
-        """Return the nonce followed by the ciphertext, with `place` as associated data."""
+    def seal(self, plain: str, context: str) -> bytes:
+        """Return the nonce followed by the ciphertext, with `context` as associated data."""
         nonce = os.urandom(_NONCE_BYTES)
-        return nonce + self._aead.encrypt(nonce, plain.encode(), place.encode())
+        return nonce + self._aead.encrypt(nonce, plain.encode(), context.encode())
 
-    def open(self, sealed: bytes, place: str) -> str:
+    def open(self, sealed: bytes, context: str) -> str:
         """Decrypt a record. Raises SomaError if the key is wrong or it was modified or moved."""
         from cryptography.exceptions import InvalidTag
 
         nonce, body = sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:]
         try:
-            return self._aead.decrypt(nonce, body, place.encode()).decode()
+            return self._aead.decrypt(nonce, body, context.encode()).decode()
         except (InvalidTag, ValueError) as error:
-            raise type_error(f"cannot decrypt a record of {place.split(chr(0))[0]}") from error
+            raise type_error(f"cannot decrypt a record of {context.split(chr(0))[0]}") from error
 
 
 def load_key(path: Path, create: bool) -> bytes:

@@ -253,7 +253,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                 self._journal.look()
             self.database = self.disk.open(self.data_dir, self._key_file)
         self._besides = [table.beside for table in durable if table.beside is not None]
-        histories = [table for beside in self._besides for table in (beside.pages, beside.shelves)]
+        histories = [table for beside in self._besides for table in (beside.pages, beside.buckets)]
         try:
             self.database.prepare([*self._own.values(), *durable, *histories])
         except SomaError:
@@ -397,7 +397,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         """
         assert self.database is not None
         beside = table.beside
-        for one in (table,) if beside is None else (table, beside.shelves, beside.pages):
+        for one in (table,) if beside is None else (table, beside.buckets, beside.pages):
             if one.name in self.database.condition.damaged:
                 raise damaged_error(one.name)
 

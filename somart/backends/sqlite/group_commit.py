@@ -39,7 +39,7 @@ class EvictionOrderUndo(list[tuple[Table, Key, TableEntry | None, TableEntry | N
 
     def __init__(self, undo: Undo, ranks: Ranks) -> None:
         super().__init__(undo)
-        self.places = ranks
+        self.ranks = ranks
 
 
 def apply_undo(undo: Undo) -> None:
@@ -53,7 +53,7 @@ def apply_undo(undo: Undo) -> None:
         else:
             table.put(key, before)
     if isinstance(undo, EvictionOrderUndo):
-        for (order, key), rank in undo.places.items():
+        for (order, key), rank in undo.ranks.items():
             order.restore_rank(key, rank)
 
 
@@ -116,13 +116,13 @@ class CommitQueue:
         """Return whether writing this commit has failed."""
         return any(low <= ticket <= high for low, high, _ in self.failed)
 
-    def on_durable(self, ticket: int, told: DurableCallback) -> None:
-        """Call `told` when a ticket is stored or lost, possibly at once. Calls are in ticket
+    def on_durable(self, ticket: int, callback: DurableCallback) -> None:
+        """Call `callback` when a ticket is stored or lost, possibly at once. Calls are in ticket
         order."""
         if ticket <= self.settled:
-            told(not self.is_lost(ticket))
+            callback(not self.is_lost(ticket))
         else:
-            heappush(self._callbacks, (ticket, next(self._order), told))
+            heappush(self._callbacks, (ticket, next(self._order), callback))
 
     # --- for the disk ----------------------------------------------------------------------------
 

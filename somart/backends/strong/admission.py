@@ -71,7 +71,7 @@ class Turns:
             return False
         return not self._tables.isdisjoint(tables)
 
-    def demand(self, tables: Iterable[str], now: int) -> None:
+    def require_turns(self, tables: Iterable[str], now: int) -> None:
         """Make all nodes take turns at these tables."""
         if new := set(tables) - self._tables:
             self._unannounced |= new
@@ -296,7 +296,7 @@ class Admission(AdmissionControl):
     async def _await_turn(self, plan: RunPlan, grant: Grant) -> None:
         tables = self._tables.get(plan.name, ())
         if plan.conflicts >= _LOSSES_BEFORE_TURNS:
-            self.turns.demand(tables, self._now())
+            self.turns.require_turns(tables, self._now())
         if self.turns.blocks(tables):
             event = self._waiter()
 
@@ -314,15 +314,15 @@ class Admission(AdmissionControl):
         def make(given: TransactionId, oldest: int) -> Proposal:
             return Proposal(given, oldest, order.revision, (), (), (), (), turn=request)
 
-        def done(answer: object) -> None:
+        def done(outcome: object) -> None:
             sent()
-            if isinstance(answer, ConsensusFailure):
+            if isinstance(outcome, ConsensusFailure):
                 self.turns.give_up()
             else:
                 self._shell.wake()
 
         try:
-            if why := order.refusal():
+            if why := order.rejection():
                 raise ConsensusFailure(why, definite=True)
             order.propose(make, done)
         except ConsensusFailure as failure:

@@ -137,7 +137,7 @@ class StrongCommitQueue:
         if not (proposes or any(member.needs_quorum for member in group)):
             self._succeed(group)
         elif why := self._shell.divergence_reason() or (
-            order.refusal() if proposes else order.absent()
+            order.rejection() if proposes else order.absent()
         ):
             self._fail_group(group, lambda: SomaError(why, NO_QUORUM))
         elif not proposes:
@@ -185,26 +185,26 @@ class StrongCommitQueue:
             self._succeed(group)
 
     def _on_decided(
-        self, group: Group, mixed: bool, answer: CommandOutcome | ConsensusFailure | SomaError
+        self, group: Group, mixed: bool, outcome: CommandOutcome | ConsensusFailure | SomaError
     ) -> None:
-        if isinstance(answer, CommandOutcome) and not answer.refused:
-            self._own[answer.revision] = None
+        if isinstance(outcome, CommandOutcome) and not outcome.refused:
+            self._own[outcome.revision] = None
             self._succeed(group, mixed)
             return
-        if mixed and isinstance(answer, ConsensusFailure) and not answer.definite:
+        if mixed and isinstance(outcome, ConsensusFailure) and not outcome.definite:
             # The proposal may still commit, so the intent stays, and blocks its rows until a fence
             # in the log has decided it.
-            self._fail(dict.fromkeys(group, error_of(answer)))
+            self._fail(dict.fromkeys(group, error_of(outcome)))
             self.halves.doubt()
             self.release()
             return
         if mixed:
             self.halves.abandon()
-        if isinstance(answer, ConsensusFailure):
-            self._fail_group(group, partial(error_of, answer))
-        elif isinstance(answer, SomaError):
-            self._fail_group(group, lambda: answer)
-        elif answer.refused == DEPOSED:
+        if isinstance(outcome, ConsensusFailure):
+            self._fail_group(group, partial(error_of, outcome))
+        elif isinstance(outcome, SomaError):
+            self._fail_group(group, lambda: outcome)
+        elif outcome.refused == DEPOSED:
             served = partial(SomaError, "another node has already run this tick", TOO_LATE)
             self._fail_group(group, served)
         else:

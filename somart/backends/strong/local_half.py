@@ -161,7 +161,7 @@ class LocalHalves:
         if self._lost and self._intent is None:
             self._recover()
         intent, order = self._intent, self._order
-        if intent is None or not self.in_doubt or self.fence or order.refusal():
+        if intent is None or not self.in_doubt or self.fence or order.rejection():
             return False
         found = self._local.hints().get(self._markers, intent.node)
         last = "" if found is None else found.value
@@ -178,12 +178,12 @@ class LocalHalves:
             self.fence = None
         return self.fence is not None
 
-    def _on_fenced(self, applied: bool, answer: CommandOutcome | ConsensusFailure) -> None:
+    def _on_fenced(self, applied: bool, outcome: CommandOutcome | ConsensusFailure) -> None:
         fence, self.fence = self.fence, None
         assert fence is not None
-        if isinstance(answer, CommandOutcome) and not answer.refused:
+        if isinstance(outcome, CommandOutcome) and not outcome.refused:
             self._settle(applied)
-        fence.decide(error_of(answer) if isinstance(answer, ConsensusFailure) else None)
+        fence.decide(error_of(outcome) if isinstance(outcome, ConsensusFailure) else None)
 
     def _settle(self, applied: bool) -> None:
         unblock, self._unblock = self._unblock, None

@@ -59,7 +59,7 @@ class Sequencer(Protocol):
     def absent(self) -> str:
         """Why there is nobody to ask yet; empty if there is."""
 
-    def refusal(self) -> str:
+    def rejection(self) -> str:
         """Why no write is taken now; empty if they are."""
 
     def supports_range_reads(self) -> bool:

@@ -17,7 +17,7 @@ from ...protocols.raft.service import ConsensusService, Done, Ready
 from ...protocols.wire.clocks import Clock
 from ...storage.rows import TableEntry
 from ..eventual.replicated_memory import ReplicatedStore
-from ..history.write_buffer import SHELVES
+from ..history.write_buffer import BUCKETS
 from ..sqlite.engine import StandaloneEngine
 from ..tables.table import Table
 from .order_interface import EngineHost, Make, ScheduleFence
@@ -50,7 +50,7 @@ SWEPT = 1_000
 class QuorumStatus(Protocol):
     """A node's status relative to the other voters."""
 
-    refusal: str
+    rejection: str
     """The reason why it currently rejects writes to strong memory, or ""."""
 
 
@@ -120,11 +120,11 @@ class RaftSequencer:
             "this node is not a member of a cluster yet" if self.service is None else self._halted
         )
 
-    def refusal(self) -> str:
-        """See `Sequencer.refusal`."""
+    def rejection(self) -> str:
+        """See `Sequencer.rejection`."""
         if self.service is None or self._standing is None or self._halted:
             return self.absent()
-        why = self.stalled() or self._standing.refusal
+        why = self.stalled() or self._standing.rejection
         return f"no quorum: {why}" if why else ""
 
     def has_unscoped_members(self) -> bool:
@@ -212,7 +212,7 @@ class RaftSequencer:
             self._shared.record({(KEPT, name): _table_type(own[name]) for name in fresh})
         for name, kind in known.items():
             # An older version keeps the histories of a snapshot as a table that it does not know.
-            if name not in own and not name.endswith(SHELVES):
+            if name not in own and not name.endswith(BUCKETS):
                 self._register_table(name, kind == _table_type(log=True))
 
     def unknown(self, name: str, log: bool) -> Table | None:

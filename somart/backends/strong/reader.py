@@ -83,12 +83,12 @@ class SnapshotReader(NodeReader):
     or a table is reloaded, the snapshot is `broken`.
     """
 
-    __slots__ = ("_kept", "_tables", "broken")
+    __slots__ = ("_saved_rows", "_tables", "broken")
 
     def __init__(self, root: TableReader, tables: Iterable[Table], plan: RunPlan) -> None:
         super().__init__(root, {}, plan)
         self._tables = [table for table in tables if not table.remote]
-        self._kept = 0
+        self._saved_rows = 0
         self.broken = False
         for table in self._tables:
             table.watchers += (self._on_change,)
@@ -98,17 +98,17 @@ class SnapshotReader(NodeReader):
     ) -> None:
         if table.loading and key is not None:
             return
-        if key is None or self._kept >= limits.SNAPSHOT_ROWS:
+        if key is None or self._saved_rows >= limits.SNAPSHOT_ROWS:
             self.broken = True
         elif key not in self._changed(table) and not (new is None and self._has_expired(old)):
-            self._kept += 1
+            self._saved_rows += 1
             self.write(table, key, None if self._has_expired(old) else old)
 
     def _has_expired(self, entry: TableEntry | None) -> bool:
         return entry is not None and 0 < entry.expires <= self.root.clock()
 
     def key_version(self, table: Table, local: bool = False) -> tuple[Any, int]:
-        return self.root.key_version(table, local), self._kept
+        return self.root.key_version(table, local), self._saved_rows
 
     def has_read_earlier_rows(self) -> bool:
         """Return whether it may have returned an entry that is no longer the current one."""

@@ -12,7 +12,7 @@ from ...protocols.raft.proposal import Key, Row
 from ...protocols.raft.snapshot_chunks import Placed
 from ...storage.rows import TableEntry
 from ...storage.value_codec import decode, encode
-from ..history.write_buffer import SHELVES
+from ..history.write_buffer import BUCKETS
 from ..sqlite.staging_tables import NEXT, STEPS, staging_step
 from ..tables.durable_table import StoredTable
 from ..tables.table import Table
@@ -46,7 +46,7 @@ class StrongTableStorage(Protocol):
 
 
 class StrongTables:
-    """Strong tables by name. Without a `keeper`, nothing is stored and other tables are skipped."""
+    """Strong tables by name. Without `storage`, nothing is stored and other tables are skipped."""
 
     def __init__(self, storage: StrongTableStorage | None = None) -> None:
         self.tables: dict[str, Table] = {}
@@ -161,7 +161,7 @@ class StrongTables:
         number = sum(table.total() for table in tables)
         for beside in (table.beside for table in tables if table.beside is not None):
             more, rows = beside.copy()
-            moments.append(_snapshot_rows(beside.shelves.name, rows))
+            moments.append(_snapshot_rows(beside.buckets.name, rows))
             number += more
         return number, chain.from_iterable(moments)
 
@@ -194,9 +194,9 @@ class StrongTables:
         Histories only grow, so they need no staging.
         """
         name, _, row = placed
-        if not name.endswith(SHELVES):
+        if not name.endswith(BUCKETS):
             return False
-        found = self.tables.get(name.removesuffix(SHELVES))
+        found = self.tables.get(name.removesuffix(BUCKETS))
         if found is not None and found.beside is not None:
             found.beside.hear(row[0])
         return True
@@ -230,9 +230,9 @@ class StrongTables:
             table.replace(rows, revision, self._keepalive)
         return {(STEPS, name): staging_step(name, "take") for name in begun}
 
-    def _drop_all_but(self, kept: Mapping[Key, Row], table: Table, revision: int) -> None:
+    def _drop_all_but(self, retained: Mapping[Key, Row], table: Table, revision: int) -> None:
         table.ready()
-        for key in [key for key, _ in table.scan() if key not in kept]:
+        for key in [key for key, _ in table.scan() if key not in retained]:
             self.write(table.name, key, None, revision)
 
     def dump(self) -> Iterable[tuple[str, Key, Row]]:

@@ -266,11 +266,11 @@ class StrongCommitter:
         def make(given: TransactionId, oldest: int) -> Proposal:
             return Proposal(given, oldest, at, keys, (), (), writes)
 
-        def done(answer: CommandOutcome | ConsensusFailure) -> None:
-            if isinstance(answer, ConsensusFailure):
-                outcome.decide(error_of(answer))
+        def done(response: CommandOutcome | ConsensusFailure) -> None:
+            if isinstance(response, ConsensusFailure):
+                outcome.decide(error_of(response))
             else:
-                outcome.decide(Conflict(table) if answer.refused else None)
+                outcome.decide(Conflict(table) if response.refused else None)
 
         try:
             self._order.propose(make, done)

@@ -67,14 +67,14 @@ class TableIndexes:
     def __init__(
         self,
         table: Table,
-        asked: Iterable[Columns],
+        requested: Iterable[Columns],
         machine: Table | None = None,
         initial: str = "",
     ) -> None:
         self.table = table
         self.machine = machine
         self.initial = initial
-        self._trees = {c: SqlIndex(i, c) for i, c in enumerate(dict.fromkeys(asked))}
+        self._trees = {c: SqlIndex(i, c) for i, c in enumerate(dict.fromkeys(requested))}
         self._numbered = tuple(self._trees.values())
         self._columns = tuple(dict.fromkeys(c for columns in self._trees for c in columns))
         self._by_state = tuple(tree for tree in self._numbered if tree.by_state)

@@ -65,7 +65,7 @@ class HistorySink(Protocol):
     """
 
     pages: Table
-    shelves: Table
+    buckets: Table
     mark: int
     """The largest mark in any line seen."""
 
@@ -79,7 +79,7 @@ class HistorySink(Protocol):
         """Return an entity's history, including commits not yet stored. Raises SomaError."""
 
     def copy(self, endings: bool = True) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
-        """Return a snapshot of all histories as rows for `shelves`: their count and an iterator.
+        """Return a snapshot of all histories as rows for `buckets`: their count and an iterator.
 
         The rows are built lazily. Without `endings` they name no deleted entity. Raises SomaError.
         """
@@ -93,7 +93,7 @@ class HistorySink(Protocol):
     def encode_transitions(self, transitions: Sequence[Move]) -> str:
         """Encode transitions as lines, for replication to other nodes."""
 
-    def add(self, news: Sequence[Move] | str, ticket: int) -> None:
+    def add(self, entries: Sequence[Move] | str, ticket: int) -> None:
         """Add a local commit's transitions or lines, which are stored or lost with that commit."""
 
     def hear(self, lines: str) -> None:

@@ -85,7 +85,7 @@ class Channel:
         self._reader = reader
         self._writer = FrameWriter(config.frame_bytes, keys.sending if keys else None)
         self._config = config
-        self._held = LargeMessageQueue(self._writer, handshake.pieces)
+        self._held = LargeMessageQueue(self._writer, handshake.fragmentation)
         self._most_frames = config.queue_frames
         self._most_bytes = config.queue_bytes
         self._frames: deque[bytes] = deque()

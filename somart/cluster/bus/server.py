@@ -133,10 +133,10 @@ class Bus:
         self._cluster_identity = cluster_identity
         self._strangers: dict[str, float] = {}
         """Per rejection reason, the earliest time at which it may be logged again."""
-        self.refused_by = ""
+        self.rejected_by = ""
         """Which member last rejected this node, and why. Cleared by a successful dial."""
         self.distrust = ""
-        """Like `refused_by`, for a mismatched cluster secret or certificate."""
+        """Like `rejected_by`, for a mismatched cluster secret or certificate."""
         self._links = links
         self._status = status
         self._command = command
@@ -538,7 +538,7 @@ class Bus:
                 else:
                     self._tried.add(address)
                     known, last_error = channel.peer.id, ""
-                    self.refused_by = self.distrust = ""
+                    self.rejected_by = self.distrust = ""
                     backoff.reset()
                     assert self._nursery is not None
                     self._nursery.start_soon(self._serve, channel, address)
@@ -566,7 +566,7 @@ class Bus:
                 f"{address} closed the connection; it may not trust this node's certificate"
             )
         elif rejection != reason and rejection not in (DUPLICATE, ITSELF):
-            self.refused_by = f"{address} rejected this node: {rejection}"
+            self.rejected_by = f"{address} rejected this node: {rejection}"
 
     async def _dial(self, target: str, address: str) -> Channel:
         """Dial `target`: `address` itself, or its bus address if it is an HTTP port."""

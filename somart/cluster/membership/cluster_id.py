@@ -118,7 +118,7 @@ class ClusterIdentity:
         """Return the final or proposed cluster name, and whether it is final."""
         return self.name or self._proposal, bool(self.name)
 
-    def heard(self, peer: str, join: Join) -> None:
+    def on_join(self, peer: str, join: Join) -> None:
         """Merge the cluster name from a peer's greeting.
 
         Connected nodes belong to one cluster. Their final names can still differ if one had none

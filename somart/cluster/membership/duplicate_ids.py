@@ -19,9 +19,9 @@ def _id_in_use_message(id: str) -> str:
     return f"the id '{id}' {_IN_USE}"
 
 
-def is_duplicate_id(refusal: str) -> bool:
+def is_duplicate_id(reason: str) -> bool:
     """Return whether a node was rejected because another process uses its id."""
-    return refusal.endswith(_IN_USE)
+    return reason.endswith(_IN_USE)
 
 
 class DuplicateIdDetector:
@@ -63,7 +63,7 @@ class DuplicateIdDetector:
         self._rivals[state.boot] = state.incarnation
         return before is not None and before < state.incarnation
 
-    def refuse(self, id: str, boot: str) -> str:
+    def reject(self, id: str, boot: str) -> str:
         """Return the rejection reason for a duplicate process, logging it once per process."""
         if self._rejected.get(id) != boot:
             self._outputs.append(
@@ -82,8 +82,8 @@ class DuplicateIdDetector:
         if member is None or self._links.get(peer, "") in ("", boot):
             return ""
         now = self._clock.monotonic()
-        if now - member.heard < self._config.probe_timeout_ms:
-            return self.refuse(peer, boot)
+        if now - member.last_contact < self._config.probe_timeout_ms:
+            return self.reject(peer, boot)
         self._challenge(peer)
         self._agenda.add(
             now + self._config.probe_timeout_ms, partial(self._drop_unresponsive, peer)
@@ -94,7 +94,7 @@ class DuplicateIdDetector:
         """Drop the link to the first process if it has not responded to the probe."""
         member = self._members.get(peer)
         silent = 2 * self._config.probe_timeout_ms
-        silent_ms = None if member is None else self._clock.monotonic() - member.heard
+        silent_ms = None if member is None else self._clock.monotonic() - member.last_contact
         if silent_ms is not None and peer in self._links and silent_ms >= silent:
             self._outputs.append(
                 DropLink(peer, "not responding, and another process has claimed its id")

@@ -106,7 +106,7 @@ class Prober:
         """Probe a peer immediately, outside the round."""
         self._around.send(peer, Heartbeat(self._next_sequence(), self._around.updates_for(peer)))
 
-    def answer(self, peer: str, number: int) -> None:
+    def acknowledge(self, peer: str, number: int) -> None:
         """Acknowledge a probe."""
         self._around.send(peer, Alive(number, self._me, self._around.updates_for(peer)))
 
@@ -122,7 +122,7 @@ class Prober:
             request.target, Heartbeat(number, self._around.updates_for(request.target))
         )
 
-    def answered(self, alive: Alive) -> str:
+    def on_ack(self, alive: Alive) -> str:
         """Handle an acknowledgement, forwarding it if the probe was indirect.
 
         Return the member shown to be alive, or "" if it matches no probe of this node.

@@ -53,24 +53,24 @@ class MemberTableSync:
         if join.digest == self._table.digest:
             return True
         if 2 * join.known <= self._table.known:
-            self._send_table(peer, answer=False)  # a new node cannot proceed without it
+            self._send_table(peer, is_reply=False)  # a new node cannot proceed without it
         else:
-            self._queue(peer, join.digest, answer=False)
+            self._queue(peer, join.digest, is_reply=False)
         return False
 
     def compared(self, peer: str, message: Members) -> None:
         """Respond with this node's table if it still differs after merging the peer's."""
-        if message.digest != self._table.digest and not message.answer:
-            self._queue(peer, message.digest, answer=True)
+        if message.digest != self._table.digest and not message.is_reply:
+            self._queue(peer, message.digest, is_reply=True)
 
     def lost(self, peer: str) -> None:
         """Cancel the pending transfer to a disconnected peer."""
         self._waiting.pop(peer, None)
 
-    def _queue(self, peer: str, digest: int, answer: bool) -> None:
+    def _queue(self, peer: str, digest: int, is_reply: bool) -> None:
         waiting = bool(self._waiting)
         if len(self._waiting) < MOST_WAITING or peer in self._waiting:
-            self._waiting[peer] = digest, answer
+            self._waiting[peer] = digest, is_reply
         if not waiting:
             self._agenda.add(max(self._from, self._clock.monotonic()), self._send_next)
 
@@ -85,10 +85,10 @@ class MemberTableSync:
         if self._waiting:
             self._agenda.add(self._from, self._send_next)
 
-    def _send_table(self, peer: str, answer: bool) -> None:
+    def _send_table(self, peer: str, is_reply: bool) -> None:
         states = self._table.states()
         size = self._config.members_page
         for first in range(0, len(states), size):
             last = first + size >= len(states)
             digest = self._table.digest if last else 0
-            self._send(peer, Members(states[first : first + size], digest, answer))
+            self._send(peer, Members(states[first : first + size], digest, is_reply))

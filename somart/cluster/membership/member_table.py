@@ -245,11 +245,11 @@ def _status_change(old: MemberState, new: MemberState) -> Change:
 class MemberInfo:
     """A member's state and this node's local observations, timed in monotonic ms."""
 
-    __slots__ = ("_announced", "came", "dial_from", "heard", "lost", "since", "state")
+    __slots__ = ("_announced", "came", "dial_from", "last_contact", "lost", "since", "state")
 
     def __init__(self, state: MemberState, now: int) -> None:
         self.state = state
-        self.heard = now
+        self.last_contact = now
         """When the member was last heard from, directly or indirectly."""
         self.came = 0
         """When it joined without data, or 0 if it was a member before this process started."""
@@ -273,7 +273,7 @@ class MemberInfo:
         probed_at = self.since - config.heartbeat_ms
         lately = probed_at - 2 * config.heartbeat_ms
         lost = 0 if linked else self.lost
-        seen = max(self.heard, lost if lost > max(0, lately) else probed_at, resumed)
+        seen = max(self.last_contact, lost if lost > max(0, lately) else probed_at, resumed)
         return max(seen + config.dead_ms, self.since + config.suspicion_ms)
 
     def should_notify(self, now: int, interval: int) -> bool:
@@ -311,10 +311,10 @@ class MemberTable(Mapping[str, MemberInfo]):
     def __len__(self) -> int:
         return len(self._members)
 
-    def heard(self, id: str, now: int) -> None:
+    def record_contact(self, id: str, now: int) -> None:
         """Record that a message arrived from a peer. Non-members are ignored."""
         if (member := self._members.get(id)) is not None:
-            member.heard = now
+            member.last_contact = now
 
     def put(self, state: MemberState, now: int) -> MemberInfo | None:
         """Store a member's state. Return None if the table is full and nothing can be evicted."""
@@ -353,7 +353,7 @@ class MemberTable(Mapping[str, MemberInfo]):
         member = self.get(id)
         return None if member is None else member.state
 
-    def hears(self, id: str) -> bool:
+    def is_reachable(self, id: str) -> bool:
         """Return whether a member is alive and not suspected. This node always is."""
         member = self.get(id)
         return member is not None and member.state.status == ALIVE
@@ -420,7 +420,7 @@ def predecessors(
         if not _is_gone(gone, members, before):
             continue
         for heir in heirs:
-            if heir.came > gone.heard:
+            if heir.came > gone.last_contact:
                 yield gone.state.id, heir.state.id
                 break
 

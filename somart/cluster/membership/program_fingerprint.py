@@ -150,9 +150,9 @@ def _describe_mismatch(name: str, mine: Mapping[str, str], theirs: Mapping[str, 
     return f"{shown} is missing on this node" if name not in mine else f"{shown} differs"
 
 
-def is_cluster_mismatch(refusal: str) -> bool:
+def is_cluster_mismatch(reason: str) -> bool:
     """Return whether a node was rejected for belonging to another cluster."""
-    return _BELONGS in refusal
+    return _BELONGS in reason
 
 
 def peer_rejection_reason(me: Hello, peer: Hello) -> str | None:

@@ -161,7 +161,7 @@ class Membership:
             config, clock, self.agenda, self.members, self.send, self.cluster_identity
         )
         for state in others:
-            self._put(state, news=False, at_once=True)
+            self._put(state, gossip=False, at_once=True)
         self._changes.clear()
         self._ring_ids: tuple[str, ...] = ()
         self._update_own_state(self.me)
@@ -236,7 +236,7 @@ class Membership:
         if peer != self.id:
             return self._duplicate_ids.admit(peer, boot)
         same = boot == self.me.boot
-        return "it is this node itself" if same else self._duplicate_ids.refuse(peer, boot)
+        return "it is this node itself" if same else self._duplicate_ids.reject(peer, boot)
 
     def link_up(self, peer: str, dialled: str = "") -> None:
         """Handle a new link. `dialled` is the address if this node opened it."""
@@ -246,7 +246,7 @@ class Membership:
         if member is not None:
             self._dialling.reached(peer, member.state.address)
             self._dialling.review(member.state.address)
-            if not is_live(member.state) or now - member.heard > self.config.dead_ms:
+            if not is_live(member.state) or now - member.last_contact > self.config.dead_ms:
                 self._prober.probe_next(peer)
         self._dialling.reached(peer, dialled)
         if not self._is_silent():
@@ -270,19 +270,19 @@ class Membership:
         if self._rng.random() * len(self._links) < self.config.indirect_probes:
             self._prober.probe_next(peer)  # only a few of the nodes that notice probe it
 
-    def heard(self, peer: str) -> None:
+    def record_contact(self, peer: str) -> None:
         """Record that a message of any type arrived from `peer`."""
-        self.members.heard(peer, self._now())
+        self.members.record_contact(peer, self._now())
 
     def receive(self, peer: str, message: Message) -> None:
         """Handle a membership message from `peer`, ignoring other types."""
         self._wake()
         if self._is_silent():
             return
-        self.heard(peer)
+        self.record_contact(peer)
         match message:
             case Join():
-                self.cluster_identity.heard(peer, message)
+                self.cluster_identity.on_join(peer, message)
                 if peer in self._links and message.member.id == peer:
                     self._links[peer] = message.member.boot
                 self._merge_states([message.member])
@@ -298,12 +298,12 @@ class Membership:
                 self._notify_if_gone(peer)
             case Heartbeat():
                 self._merge_states(message.gossip)
-                self._prober.answer(peer, message.number)
+                self._prober.acknowledge(peer, message.number)
                 if peer not in self.members and peer in self._links:
                     self._comparing.greet(peer, self.me)  # its own greeting was lost
             case Alive():
                 self._merge_states(message.gossip)
-                self.heard(self._prober.answered(message))
+                self.record_contact(self._prober.on_ack(message))
             case ProbeRequest():
                 self._merge_states(message.gossip)
                 self._prober.relay(peer, message)
@@ -378,20 +378,20 @@ class Membership:
             if member is None:
                 self._put(state, is_new, at_once=whole_table)
             elif member.state != state:
-                doubtful = state.status == DEAD and self._recently_heard_from(member)
+                doubtful = state.status == DEAD and self._has_recent_contact(member)
                 merged = merge(member.state, replace(state, status=SUSPECT) if doubtful else state)
                 if merged != member.state:
                     self._put(merged, is_new)
 
-    def _recently_heard_from(self, member: MemberInfo) -> bool:
+    def _has_recent_contact(self, member: MemberInfo) -> bool:
         """Return whether a connected live member was heard from within `dead_ms`.
 
         A report of its death may come from a partitioned node, so it only counts as a suspicion.
         """
-        received = self._now() - member.heard < self.config.dead_ms
+        received = self._now() - member.last_contact < self.config.dead_ms
         return received and member.state.id in self._links and is_live(member.state)
 
-    def _put(self, state: MemberState, news: bool, at_once: bool = False) -> None:
+    def _put(self, state: MemberState, gossip: bool, at_once: bool = False) -> None:
         now = self._now()
         known = self.members.get(state.id)
         old = None if known is None else known.state
@@ -401,7 +401,7 @@ class Membership:
                 self._full = True
                 self._warn(f"too many members: ignoring '{state.id}' and further nodes")
             return
-        if news:
+        if gossip:
             self._enqueue_gossip(state.id)
         if old is None:
             self._prober.add_to_round(state.id)
@@ -409,7 +409,7 @@ class Membership:
                 now if at_once else now + dial_delay_ms(self.config, self.id, state.id)
             )
         if old is None or not is_live(old):
-            member.heard = now
+            member.last_contact = now
         if state.ring == JOINING and (old is None or old.joined != state.joined):
             member.came = now
         self._schedule(member, old)
@@ -461,7 +461,7 @@ class Membership:
         """
         if id not in self._links:
             return
-        if self._now() - self.members[id].heard >= self.config.suspicion_ms:
+        if self._now() - self.members[id].last_contact >= self.config.suspicion_ms:
             self._outputs.append(DropLink(id, "no heartbeat"))
         else:
             self._notify_if_gone(id)
@@ -522,9 +522,12 @@ class Membership:
     def on_probe_timeout(self, id: str) -> None:
         """Suspect a member that failed a probe, unless it was heard from in the last period."""
         member = self.members[id]
-        if member.state.status != ALIVE or member.heard > self._now() - self.config.heartbeat_ms:
+        if (
+            member.state.status != ALIVE
+            or member.last_contact > self._now() - self.config.heartbeat_ms
+        ):
             return
-        self._put(replace(member.state, status=SUSPECT), news=True)
+        self._put(replace(member.state, status=SUSPECT), gossip=True)
         self._notify_if_gone(id)
 
     def _death_deadline(self, member: MemberInfo) -> int:
@@ -538,7 +541,7 @@ class Membership:
         if at > self._now():
             self.agenda.add(at, partial(self._mark_dead, id))
         else:
-            self._put(replace(member.state, status=DEAD), news=True)
+            self._put(replace(member.state, status=DEAD), gossip=True)
 
     def _remove_from_ring(self, id: str) -> None:
         """Remove a member absent for `forget_ms`. Removing a dead one needs a live majority."""
@@ -555,7 +558,7 @@ class Membership:
 
     def _expel(self, state: MemberState) -> None:
         expelled = max(state.expelled, state.incarnation)
-        self._put(replace(state, status=REMOVED, expelled=expelled), news=True)
+        self._put(replace(state, status=REMOVED, expelled=expelled), gossip=True)
 
     # --- callbacks for the prober -----------------------------------------------------------------
 

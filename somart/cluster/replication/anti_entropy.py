@@ -93,7 +93,7 @@ class SyncSession:
     With `push` it sends the entries that the peer lacks, and with `pull` it fetches those that this
     node lacks.
 
-    A session with a quarantine (`aside`) covers segments that this node does not serve yet. It
+    A session with a quarantine (`quarantine`) covers segments that this node does not serve yet. It
     merges every entry it receives, counts quarantined entries as held, and reinstates those that
     the peer also has. With `orphans`, it only determines which quarantined entries exist nowhere
     else, and the others may be dropped.
@@ -107,15 +107,15 @@ class SyncSession:
         *,
         push: bool,
         pull: bool,
-        aside: Quarantine | None,
+        quarantine: Quarantine | None,
         orphans: bool,
     ) -> None:
         self._context = context
-        self._quarantine = aside
-        self._held = context.replica.digests if aside is None else aside.digests
+        self._quarantine = quarantine
+        self._held = context.replica.digests if quarantine is None else quarantine.digests
         self._digests = SegmentDigests(context, self._held)
         self._home = home
-        self._accept = home.accept if aside is None else home.take
+        self._accept = home.accept if quarantine is None else home.take
         self.peer = peer
         self.push = push
         self.pull = pull
@@ -160,7 +160,7 @@ class SyncSession:
         """
         self._on_end = on_end
         roots = [(table, self._digests.root(self.peer, table)) for table in tables]
-        self._ask(SyncRequest(self._next_request_id(), TABLES, roots, settled=settled))
+        self._send_request(SyncRequest(self._next_request_id(), TABLES, roots, settled=settled))
 
     def compare_all(
         self,
@@ -205,7 +205,7 @@ class SyncSession:
         self._request = self._context.number()
         return self._request
 
-    def _ask(self, message: Message) -> None:
+    def _send_request(self, message: Message) -> None:
         self._message = message
         self._tries = 0
         self._send()
@@ -228,7 +228,7 @@ class SyncSession:
 
     # --- responses --------------------------------------------------------------------------------
 
-    def answer(self, message: SyncDiffers | SyncSummary | SyncDone) -> None:
+    def on_response(self, message: SyncDiffers | SyncSummary | SyncDone) -> None:
         """Handle the response to the current request, ignoring stale ones."""
         if message.request != self._request or self._message is None:
             return
@@ -253,7 +253,7 @@ class SyncSession:
             self._next_table()
         elif self._message.level == GROUPS:
             digests = self._digests.within(self.peer, self._table, message.numbers)
-            self._ask(self._request_for(SEGMENTS, message.numbers, digests))
+            self._send_request(self._request_for(SEGMENTS, message.numbers, digests))
         else:
             self._segments = list(message.numbers)
             self._next_page()
@@ -268,7 +268,7 @@ class SyncSession:
             return
         self._table = self._tables.pop()
         digests = self._digests.groups(self.peer, self._table)
-        self._ask(self._request_for(GROUPS, [], digests))
+        self._send_request(self._request_for(GROUPS, [], digests))
 
     def _request_for(self, level: int, within: list[int], digests: dict[int, int]) -> SyncRequest:
         listed = list(digests.items())
@@ -284,7 +284,7 @@ class SyncSession:
         digests = {s: held.get(s, 0) for s in self._segments}
         stated = {s: digest for s, digest in digests.items() if digest}
         self._page = digests
-        self._ask(self._request_for(KEYS, self._segments, stated))
+        self._send_request(self._request_for(KEYS, self._segments, stated))
 
     def _on_summary(self, message: SyncSummary) -> None:
         done = self._segments[: message.through]
@@ -385,7 +385,7 @@ class SyncSession:
         writes, self._carried = page(self._context, self._table, keys)
         wanted = self._wanted[:KEYS_MOST]
         self.sent += len(writes)
-        self._ask(
+        self._send_request(
             SyncEntries(self._next_request_id(), writes, self._table, wanted, self._home.vector())
         )
 

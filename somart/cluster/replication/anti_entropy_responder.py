@@ -30,7 +30,7 @@ class SyncResponder:
         self,
         context: ReplicationContext,
         causality: Causality,
-        aside: Quarantine,
+        quarantine: Quarantine,
         comparisons: SyncSessions,
         retained_writes: RetainedWrites,
         fetching: SegmentFetcher,
@@ -39,7 +39,7 @@ class SyncResponder:
         self._context = context
         self._digests = SegmentDigests(context)
         self._causality = causality
-        self._quarantine = aside
+        self._quarantine = quarantine
         self._comparisons = comparisons
         self._retained_writes = retained_writes
         self._fetching = fetching

@@ -38,13 +38,13 @@ class SyncSessions:
         context: ReplicationContext,
         store: SystemRowCache,
         causality: Causality,
-        aside: Quarantine,
+        quarantine: Quarantine,
         listener: MergeListener,
     ) -> None:
         self._context = context
         self._store = store
         self._causality = causality
-        self._quarantine = aside
+        self._quarantine = quarantine
         self._listener = listener
         self.open: dict[str, SyncSession] = {}
 
@@ -53,14 +53,14 @@ class SyncSessions:
         peer: str,
         push: bool,
         pull: bool,
-        aside: Quarantine | None = None,
+        quarantine: Quarantine | None = None,
         orphans: bool = False,
     ) -> SyncSession | None:
         """Create a session, or return None if `peer` already has one or is not connected."""
         if peer in self.open or peer not in self._context.linked:
             return None
         comparison = self.open[peer] = SyncSession(
-            self._context, peer, self, push=push, pull=pull, aside=aside, orphans=orphans
+            self._context, peer, self, push=push, pull=pull, quarantine=quarantine, orphans=orphans
         )
         return comparison
 

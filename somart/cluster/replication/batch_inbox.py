@@ -68,9 +68,9 @@ class BatchInbox:
         have = self._seen.get(message.origin)
         if self._context.causal and have + 1 < message.first:
             self._recipient.behind()
-        self.ask(message.origin)
+        self.request_stream(message.origin)
 
-    def ask(self, origin: str) -> None:
+    def request_stream(self, origin: str) -> None:
         """Request the stream of `origin` from after the last batch that is durable here."""
         have = self._durable.get(origin, 0)
         self._context.send(member_of(origin), Received(origin, have, True))
@@ -111,7 +111,7 @@ class BatchInbox:
         if number in early and batch.before > max(
             self._seen.get(origin), *early.keys() - {number}, 0
         ):
-            self.ask(origin)
+            self.request_stream(origin)
 
     def _deliver(self, origin: str) -> None:
         """Apply the deliverable batches of `origin`, and any others that they unblock."""

@@ -31,7 +31,7 @@ class PeerStream:
         "acked",
         "acked_at",
         "flying",
-        "heard",
+        "has_responded",
         "lost",
         "open",
         "peer",
@@ -46,7 +46,7 @@ class PeerStream:
         self.flying = 0
         self.acked = 0
         self.acked_at = 0
-        self.heard = False
+        self.has_responded = False
         self.open = False
         self.lost = False
         self.rewound = -1
@@ -280,7 +280,7 @@ class BatchOutbox:
         stream = self.streams.get(peer)
         if stream is None or message.origin != self._store.origin:
             return
-        stream.heard = True
+        stream.has_responded = True
         forgot = message.number < stream.acked  # it has rejoined and needs everything
         if message.again and (forgot or not stream.open):
             self._begin(stream, message.number)

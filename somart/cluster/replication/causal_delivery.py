@@ -156,8 +156,8 @@ class Causality:
         delay = most_ms or self._context.config.read_timeout_ms
         waiting.timer = self._context.later(delay, lambda: self._time_out_waiter(waiting))
 
-    def wait_token(self, token: str, answer: Callable[[SomaError | None], None]) -> None:
-        """Wait for the batches in a client's token, then call `answer` with None or a timeout.
+    def wait_token(self, token: str, on_result: Callable[[SomaError | None], None]) -> None:
+        """Wait for the batches in a client's token, then call `on_result` with None or a timeout.
 
         Raises SomaError if the token is invalid.
         """
@@ -165,7 +165,7 @@ class Causality:
 
         def waited(ok: bool) -> None:
             late = "cluster: this node has not caught up with the client's token; try again"
-            answer(None if ok else SomaError(late, UNAVAILABLE))
+            on_result(None if ok else SomaError(late, UNAVAILABLE))
 
         self.wait(vector if self._context.causal else {}, waited)
 

@@ -90,10 +90,10 @@ class RetainedWrites:
             for row_id in self._pop_batch(retained):
                 self._done[row_id] = True
 
-    def _pop_batch(self, kept: deque[_RetainedBatch]) -> list[tuple[str, str]]:
+    def _pop_batch(self, retained: deque[_RetainedBatch]) -> list[tuple[str, str]]:
         """Remove the first batch and return the keys that no other retained batch wrote."""
         found = []
-        for write in kept.popleft().writes:
+        for write in retained.popleft().writes:
             row_id = write.table, write.key
             self._row_ids[row_id] -= 1
             if self._row_ids[row_id] <= 0:
@@ -151,7 +151,7 @@ class RetainedWrites:
         for table, found in keys.items():
             self._handoff.drop(table, found)
 
-    def places(self) -> Iterator[tuple[str, int]]:
+    def segments(self) -> Iterator[tuple[str, int]]:
         """Yield the (table, segment) of each retained key."""
         for table, key in (*self._row_ids, *self._done):
             yield table, segment_of(key)

@@ -120,7 +120,7 @@ class ClusterCore:
         self.orphans = OrphanSegments(
             context, quarantine, sync.start_orphan_sync, sync.take, collector.latest
         )
-        self.answers = SyncResponder(
+        self.sync_responder = SyncResponder(
             context, causality, quarantine, sync, retained_writes, self.fetching, collector
         )
         self.reads = ReadCoordinator(context, causality, self.fetching, handoff)
@@ -177,7 +177,7 @@ class ClusterCore:
         self.context.linked[peer] = True
         self.membership.link_up(peer, dialled)
         self._apply_membership()
-        self.restore_guard.ask(peer)
+        self.restore_guard.query(peer)
         self.outbox.connected(peer)
         for message in self.schedules.announcements():
             self.context.send(peer, message)
@@ -210,14 +210,14 @@ class ClusterCore:
             self.membership.receive(peer, message)
             self._apply_membership()
             return
-        self.membership.heard(peer)
+        self.membership.record_contact(peer)
         if peer not in self.context.ring.ids:
             return
         match message:
             case Batch():
                 self.inbox.receive_batch(peer, message)
             case Received():
-                self.judge(self.restore_guard.told(peer, message))
+                self.judge(self.restore_guard.on_report(peer, message))
                 self.outbox.received(peer, message)
             case Everywhere():
                 self.retained_writes.everywhere(message)
@@ -225,26 +225,26 @@ class ClusterCore:
                 self.judge(self.restore_guard.offered(peer, message))
                 self.inbox.offer(peer, message)
             case SyncRequest():
-                self.collecting.heard(peer, message.settled)
-                self.answers.request(peer, message)
+                self.collecting.on_watermark(peer, message.settled)
+                self.sync_responder.request(peer, message)
             case SyncEntries():
-                self.answers.entries(peer, message)
+                self.sync_responder.entries(peer, message)
             case SyncDiffers() | SyncSummary() | SyncDone():
                 if isinstance(message, SyncDiffers):
-                    self.collecting.heard(peer, message.settled)
+                    self.collecting.on_watermark(peer, message.settled)
                 comparison = self.comparisons.open.get(peer)
                 if comparison is not None:
-                    comparison.answer(message)
+                    comparison.on_response(message)
             case Get():
-                self.reads.asked(peer, message)
+                self.reads.on_get(peer, message)
             case Values():
                 self.reads.handle_scan_request(peer, message)
-            case GetReply() if self.history_sync.answered(message):
+            case GetReply() if self.history_sync.on_response(message):
                 pass
             case GetReply() | ValuesReply():
-                self.reads.answered(peer, message)
+                self.reads.on_response(peer, message)
             case TimerRan():
-                self.schedules.heard(message)
+                self.schedules.on_timer_ran(message)
             case IdRequest() if not self.membership.established:
                 self.beginning.hold(peer, message)
             case IdRequest() | IdBlock():
@@ -480,7 +480,7 @@ class ClusterCore:
     def _catch_up_step(self) -> None:
         self.journal.purge_dropped()
         for peer in self.context.linked:
-            self.restore_guard.ask(peer)
+            self.restore_guard.query(peer)
         if not self.fetching.complete:
             self.fetching.step()
             return
@@ -507,7 +507,7 @@ class ClusterCore:
         ticket = self.causality.claim(seen) if self.context.causal else 0
         self._maybe_mark_ready(ticket)
         for origin in self.inbox.current.values():
-            self.inbox.ask(origin)
+            self.inbox.request_stream(origin)
 
     def _maybe_mark_ready(self, ticket: int) -> None:
         """Mark a joining node ready once its data is durable and causally complete."""
@@ -558,9 +558,9 @@ class ClusterCore:
         """Return a token with which a client sees on other nodes what it has seen here."""
         return self.causality.token()
 
-    def wait_for_token(self, token: str, answer: Callable[[SomaError | None], None]) -> None:
-        """Call `answer` once this node covers `token`. Raises SomaError if it is invalid."""
-        self.causality.wait_token(token, answer)
+    def wait_for_token(self, token: str, on_result: Callable[[SomaError | None], None]) -> None:
+        """Call `on_result` once this node covers `token`. Raises SomaError if it is invalid."""
+        self.causality.wait_token(token, on_result)
         self.context.wake()
 
     # --- status -----------------------------------------------------------------------------------

@@ -46,7 +46,7 @@ class HistorySync:
             self._requested[request] = entity
             context.send(peer if peer in linked else linked[0], Get(request, *entity, {}))
 
-    def answered(self, reply: GetReply) -> bool:
+    def on_response(self, reply: GetReply) -> bool:
         """Merge the history in a response. Return False if it belongs to another request."""
         entity = self._requested.pop(reply.request, None)
         if entity is None:

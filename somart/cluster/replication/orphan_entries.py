@@ -21,13 +21,13 @@ class OrphanSegments:
     def __init__(
         self,
         context: ReplicationContext,
-        aside: Quarantine,
+        quarantine: Quarantine,
         begin: Callable[[str], SyncSession | None],
         take: Callable[[list[Write], VectorWire], bool],
         collected: Callable[[str, int], int],
     ) -> None:
         self._context = context
-        self._quarantine = aside
+        self._quarantine = quarantine
         self._begin = begin
         self._take = take
         self._collected = collected
@@ -48,7 +48,7 @@ class OrphanSegments:
                     self._open.setdefault(table, {})[segment] = set()
                 else:
                     quarantine.discard(table, segment)
-        note = quarantine.told()
+        note = quarantine.take_report()
         if note:
             context.note(note)
 
@@ -65,14 +65,14 @@ class OrphanSegments:
                 if peers:
                     requested.setdefault(peers[0], []).append(segment)
             for peer, wanted in requested.items():
-                self._ask(peer, table, wanted)
+                self._send_request(peer, table, wanted)
 
     def _owners(self, table: str, segment: int) -> set[str]:
         context = self._context
         owners = {*context.owners(table, segment), *context.ready_owners(table, segment)}
         return owners - {context.me}
 
-    def _ask(self, peer: str, table: str, segments: list[int]) -> None:
+    def _send_request(self, peer: str, table: str, segments: list[int]) -> None:
         comparison = self._begin(peer)
         if comparison is None:
             return

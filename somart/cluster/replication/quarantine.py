@@ -25,7 +25,7 @@ class Quarantine:
         self._versions: dict[str, VersionsInMemory] = {}
         self._writes: dict[tuple[str, str], Write] = {}
         self.taken = 0
-        """The number of entries reinstated since the last call to `told`."""
+        """The number of entries reinstated since the last call to `take_report`."""
         self.dropped = 0
         self.seen: VectorWire = {}
         """Under `causal`, the version vector at the time of the quarantine. The entries may reflect
@@ -35,13 +35,13 @@ class Quarantine:
     def __len__(self) -> int:
         return len(self._writes)
 
-    def fill(self, stays: Callable[[Write], bool]) -> int:
-        """Quarantine the replica entries that do not satisfy `stays`. Return how many stay."""
+    def fill(self, should_keep: Callable[[Write], bool]) -> int:
+        """Quarantine the replica entries that fail `should_keep`. Return how many remain."""
         replica, retained = self._replica, 0
         for table in replica.tables:
             for segment in replica.segments(table):
                 writes = replica.writes_of(table, replica.keys_of(table, segment))
-                gone = [write for write in writes if not stays(write)]
+                gone = [write for write in writes if not should_keep(write)]
                 retained += len(writes) - len(gone)
                 self.put(gone)
                 replica.forget(table, [write.key for write in gone])
@@ -72,7 +72,7 @@ class Quarantine:
             self.dropped += 1
             self._pop(self._versions[table], table, key)
 
-    def told(self) -> str:
+    def take_report(self) -> str:
         """Return a log line on the entries reinstated and dropped since the last call, or ""."""
         if not self.taken and not self.dropped:
             return ""

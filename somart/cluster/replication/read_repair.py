@@ -85,14 +85,14 @@ class KeyRead:
         reads: ReadCoordinator,
         table: str,
         key: str,
-        answer: Callable[[Write | SomaError | None], None],
+        on_result: Callable[[Write | SomaError | None], None],
     ) -> None:
         self._reads = reads
         self._context = reads.context
         self._table = table
         self._key = key
         self._segment = segment_of(key)
-        self._answer = answer
+        self._on_result = on_result
         self._found: Write | None = None
         self._authority = reads.serves(table, self._segment)
         self._open: dict[str, bool] = {}
@@ -131,7 +131,7 @@ class KeyRead:
         self._timer = context.later(context.config.read_timeout_ms, self._finish)
         context.wake()
 
-    def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
+    def on_response(self, peer: str, message: GetReply | ValuesReply) -> None:
         if not isinstance(message, GetReply) or peer not in self._open:
             return
         del self._open[peer]
@@ -158,7 +158,7 @@ class KeyRead:
         self._reads.open.pop(self._request, None)
         if not self._authority:
             nodes = [*self._silent, *self._open]
-            self._answer(unavailable(nodes, self._table, [self._segment]))
+            self._on_result(unavailable(nodes, self._table, [self._segment]))
             return
         # Read the local entry only now: a failed commit may have rolled back an earlier one.
         self._found = newest(self._context.replica.write_of(self._table, self._key), self._found)
@@ -171,9 +171,9 @@ class KeyRead:
         Responding earlier could expose an effect before its cause.
         """
         if ok:
-            self._answer(self._found)
+            self._on_result(self._found)
         else:
-            self._answer(unavailable(self._versions, self._table, [self._segment]))
+            self._on_result(unavailable(self._versions, self._table, [self._segment]))
 
     def _read_repair(self) -> None:
         """Write the newest state to the stale owners, including this node if it is one.

@@ -69,44 +69,53 @@ class ReadCoordinator:
             return self.causality.caught_up() and self._fetching.has_whole_table(table)
         return False  # other owners may have newer entries
 
-    def get(self, table: str, key: str, answer: Callable[[Write | SomaError | None], None]) -> None:
+    def get(
+        self, table: str, key: str, on_result: Callable[[Write | SomaError | None], None]
+    ) -> None:
         """Read a key from its owners."""
-        KeyRead(self, table, key, answer).begin()
+        KeyRead(self, table, key, on_result).begin()
 
     def entries(
-        self, table: str, values: bool, answer: Callable[[list[Write] | SomaError], None]
+        self, table: str, values: bool, on_result: Callable[[list[Write] | SomaError], None]
     ) -> None:
         """Read all entries of `table`, or only its keys if `values` is false."""
 
         def listed(found: list[Write] | int | SomaError) -> None:
             assert not isinstance(found, int)
-            answer(found)
+            on_result(found)
 
         TableScan(self, table, VALUES if values else KEYS, listed).begin()
 
     def search(
-        self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: GotRows
+        self,
+        table: str,
+        query: ShardQuery,
+        after: str | None,
+        limit: int | None,
+        on_result: GotRows,
     ) -> None:
         """Read the first `limit` rows of a sharded table that may match `query`, in its order.
 
         `after` is the key at which to start, exclusively, if the query has no sort field.
         """
-        TableSearch(self, table, query, limit, answer).begin(None if after is None else (0, after))
+        TableSearch(self, table, query, limit, on_result).begin(
+            None if after is None else (0, after)
+        )
 
-    def count(self, table: str, answer: Callable[[int | SomaError], None]) -> None:
+    def count(self, table: str, on_result: Callable[[int | SomaError], None]) -> None:
         """Count the entries of `table`."""
 
         def counted(found: list[Write] | int | SomaError) -> None:
             assert not isinstance(found, list)
-            answer(found)
+            on_result(found)
 
         TableScan(self, table, LEN, counted).begin()
 
-    def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
+    def on_response(self, peer: str, message: GetReply | ValuesReply) -> None:
         """Route a response to its read, ignoring late ones."""
         request = self.open.get(message.request)
         if request is not None:
-            request.answered(peer, message)
+            request.on_response(peer, message)
 
     def disconnected(self, peer: str) -> None:
         """Tell the open reads that `peer` will not respond."""
@@ -151,7 +160,7 @@ class ReadCoordinator:
 
     # --- incoming reads ---------------------------------------------------------------------------
 
-    def asked(self, peer: str, message: Get) -> None:
+    def on_get(self, peer: str, message: Get) -> None:
         """Respond to a peer's read of one key."""
 
         def reply(ok: bool) -> None:
@@ -217,11 +226,11 @@ class ReadCoordinator:
             size += sum(map(size_of, found))
             if message.segments and not message.deleted:
                 counting = message.what == LEN
-                summaries.append((segment, *self.told(table, segment, counting)))
+                summaries.append((segment, *self.summary(table, segment, counting)))
         seen = self.causality.vector()
         return ValuesReply(message.request, writes, cursor, lacking, "", seen, summaries)
 
-    def told(self, table: str, segment: int, counting: bool = True) -> tuple[int, int]:
+    def summary(self, table: str, segment: int, counting: bool = True) -> tuple[int, int]:
         """Return a segment's visible key count and the digest of its undeleted keys."""
         replica = self.context.replica
         count = replica.count(table, segment) if counting else 0

@@ -28,7 +28,7 @@ class ScanPlan(NamedTuple):
     """Where each segment of a table is read from."""
 
     local: list[int]
-    asked: dict[str, list[int]]
+    requested: dict[str, list[int]]
     orphans: list[int]
     """The segments that no connected node has."""
     checked: dict[str, list[int]]
@@ -50,13 +50,13 @@ class SegmentScan:
         self.needed = not what
         self.request = 0
         self.writes: list[Write] = []
-        self.told: SegmentSummaries = {}
+        self.summaries: SegmentSummaries = {}
         self.lacking: list[int] = []
         self._what = what or many.what
         self._deleted = deleted
         self._timer: ScheduledAction | None = None
 
-    def ask(self, cursor: str = "") -> None:
+    def request_page(self, cursor: str = "") -> None:
         many = self._many
         context = many.context
         self._close()
@@ -74,7 +74,7 @@ class SegmentScan:
         if self._timer is not None:
             self._timer.cancel()
 
-    def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
+    def on_response(self, peer: str, message: GetReply | ValuesReply) -> None:
         if not isinstance(message, ValuesReply) or peer != self.peer:
             return
         if message.refused:
@@ -82,14 +82,16 @@ class SegmentScan:
             return
         self.writes.extend(message.writes)
         self.lacking = message.lacking
-        self.told.update({segment: (count, digest) for segment, count, digest in message.digests})
+        self.summaries.update(
+            {segment: (count, digest) for segment, count, digest in message.digests}
+        )
         for origin, number in message.seen.items():
             self._many.seen[origin] = max(number, self._many.seen.get(origin, 0))
         if message.lacking and self.needed:
             self._close()  # a page's counts are useless if a segment is missing
             self._many.on_partial_reply(self)
         elif message.cursor:
-            self.ask(message.cursor)
+            self.request_page(message.cursor)
         else:
             self._close()
             self._many.through(self)
@@ -111,13 +113,13 @@ class TableScan:
         reads: ReadCoordinator,
         table: str,
         what: str,
-        answer: Callable[[list[Write] | int | SomaError], None],
+        on_result: Callable[[list[Write] | int | SomaError], None],
     ) -> None:
         self.reads = reads
         self.context = reads.context
         self.table = table
         self.seen: VectorWire = {}
-        self._answer = answer
+        self._on_result = on_result
         self._copies = self.context.replica.copies(table)
         own = any(held == table for held, _ in reads.handoff.foreign)
         self._counting = what == LEN
@@ -139,12 +141,12 @@ class TableScan:
     def begin(self) -> None:
         self._timer = self.context.later(self.context.config.read_timeout_ms, self._timeout)
         if self._copies is None:
-            self._ask([WHOLE])
+            self._send_request([WHOLE])
         else:
             self._execute_plan(self.reads.plan(self.table, self._copies))
         self.context.wake()
 
-    def _ask(self, segments: list[int]) -> None:
+    def _send_request(self, segments: list[int]) -> None:
         """Read `segments` locally or from owners that have not failed yet."""
         requested: dict[str, list[int]] = {}
         local: list[int] = []
@@ -165,7 +167,7 @@ class TableScan:
             self._fail(plan.orphans)
             return
         self._read_local(plan.local)
-        for peer, group in plan.asked.items():
+        for peer, group in plan.requested.items():
             self._requested_from[peer] = True
             self._begin(SegmentScan(self, peer, group))
         for peer, group in plan.checked.items():
@@ -174,7 +176,7 @@ class TableScan:
 
     def _begin(self, part: SegmentScan) -> None:
         self._parts[id(part)] = part
-        part.ask()
+        part.request_page()
 
     def _choose_owner(self, segment: int) -> str | None:
         context, tried = self.context, self._tried.get(segment, ())
@@ -197,7 +199,7 @@ class TableScan:
         wanted = frozenset(segments)
         for segment in sorted(held):
             if segment in wanted:
-                self._summaries[segment] = self.reads.told(self.table, segment, self.what == LEN)
+                self._summaries[segment] = self.reads.summary(self.table, segment, self.what == LEN)
                 if self.what != LEN:
                     self._add(self.reads.local(self.table, segment, self.what))
 
@@ -210,12 +212,12 @@ class TableScan:
         """Handle an owner's complete response."""
         del self._parts[id(part)]
         if part.needed:
-            self._summaries.update(part.told)
+            self._summaries.update(part.summaries)
             self._source.update(dict.fromkeys(part.segments, part.peer))
         elif not self._compared:
             absent = frozenset(part.lacking)
             checked = [segment for segment in part.segments if segment not in absent]
-            self._checks[part.peer] = checked, part.told
+            self._checks[part.peer] = checked, part.summaries
         self._add(part.writes)
         self._check()
 
@@ -228,7 +230,7 @@ class TableScan:
             self._begin(SegmentScan(self, part.peer, rest))
         missing = [s for s in part.segments if s in absent or s == WHOLE]
         self._exclude_peer(part.peer, missing)
-        self._ask(missing)
+        self._send_request(missing)
 
     def failed(self, part: SegmentScan) -> None:
         """Handle an owner that did not respond, retrying needed segments on other owners."""
@@ -236,7 +238,7 @@ class TableScan:
         if part.needed:
             self._failed[part.peer] = True
             self._exclude_peer(part.peer, part.segments)
-            self._ask(part.segments)
+            self._send_request(part.segments)
         else:
             self._check()
 
@@ -281,13 +283,13 @@ class TableScan:
 
     def _on_caught_up(self, ok: bool) -> None:
         if not ok:
-            self._answer(unavailable(sorted(self._requested_from), self.table, []))
+            self._on_result(unavailable(sorted(self._requested_from), self.table, []))
         elif self._counting:
             apart = len(self._visible_writes())
             counted = sum(count for count, _ in self._summaries.values())
-            self._answer(counted + apart if self.what == LEN else apart)
+            self._on_result(counted + apart if self.what == LEN else apart)
         else:
-            self._answer(self._visible_writes())
+            self._on_result(self._visible_writes())
 
     def _visible_writes(self) -> list[Write]:
         return [write for write in self._found.values() if write.kind is not None]
@@ -330,7 +332,7 @@ class TableScan:
             nodes.update(dict.fromkeys(silent, True))
         if not self._over:
             self._close()
-            self._answer(unavailable(nodes, self.table, listed))
+            self._on_result(unavailable(nodes, self.table, listed))
 
     def _close(self) -> None:
         self._over = True

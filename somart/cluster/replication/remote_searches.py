@@ -91,14 +91,14 @@ class TableSearch:
         table: str,
         query: ShardQuery,
         limit: int | None,
-        answer: GotRows,
+        on_result: GotRows,
     ) -> None:
         self._reads = reads
         self._context = reads.context
         self._table = table
         self._query = query
         self._limit = limit
-        self._answer = answer
+        self._on_result = on_result
         self._most = min(limits.ROWS_PER_PAGE if limit is None else max(limit, 1), KEYS_MOST)
         self._found: dict[str, tuple[Position, Write]] = {}
         self._sorts = 0
@@ -122,7 +122,7 @@ class TableSearch:
         if _is_sendable(self._query, after):
             self._request_page(after)
         else:
-            self._answer(None)
+            self._on_result(None)
 
     # --- merging ----------------------------------------------------------------------------------
 
@@ -198,9 +198,9 @@ class TableSearch:
         """Respond once this node has seen everything that the owners had (`causal`)."""
         if ok:
             rows = self._query.sorted(self._found.values())[: self._limit]
-            self._answer([write for _, write in rows])
+            self._on_result([write for _, write in rows])
         else:
-            self._answer(unavailable({**self._confirmed, **self._pages}, self._table, []))
+            self._on_result(unavailable({**self._confirmed, **self._pages}, self._table, []))
 
     # --- requests ---------------------------------------------------------------------------------
 
@@ -229,7 +229,7 @@ class TableSearch:
         ]
         context.wake()
 
-    def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
+    def on_response(self, peer: str, message: GetReply | ValuesReply) -> None:
         if not isinstance(message, ValuesReply) or peer not in self._waiting:
             return
         found, context = message.found, self._context
@@ -237,7 +237,7 @@ class TableSearch:
             self.lost(peer)
         elif found is None or not found.indexed:
             self._close()
-            self._answer(None)
+            self._on_result(None)
         else:
             owned = context.segments_of(peer, context.replica.copies(self._table) or 0)
             served = int.from_bytes(found.served) & _bitmap(owned)
@@ -277,12 +277,12 @@ class TableSearch:
         try:
             self._then()
         except NoIndex:
-            self._answer(None)
+            self._on_result(None)
 
     def _fail(self, segments: list[int]) -> None:
         context = self._context
         owners = {node for segment in segments for node in context.owners(self._table, segment)}
-        self._answer(unavailable(owners - {context.me}, self._table, segments))
+        self._on_result(unavailable(owners - {context.me}, self._table, segments))
 
     def _close(self) -> None:
         self._reads.open.pop(self._request, None)

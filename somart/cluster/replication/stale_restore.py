@@ -40,7 +40,7 @@ class StaleRestoreGuard:
         self._on_rename = on_rename
         self._former = store.origin
         self._last = journal.last
-        self._heard: dict[str, bool] = {}
+        self._reports: dict[str, bool] = {}
         self._met: dict[str, bool] = {}
         self._resumed = False
         self._certain = True
@@ -66,15 +66,15 @@ class StaleRestoreGuard:
 
     # --- reports from peers -----------------------------------------------------------------------
 
-    def ask(self, peer: str) -> None:
+    def query(self, peer: str) -> None:
         """Request a peer's last batch number for this node's former origin.
 
         The batch stream does the same for the current origin, and must be offered after this call.
         """
-        if self._former not in ("", self._store.origin) and peer not in self._heard:
+        if self._former not in ("", self._store.origin) and peer not in self._reports:
             self._context.send(peer, Stream(self._former, 1, self._last))
 
-    def told(self, peer: str, message: Received) -> str:
+    def on_report(self, peer: str, message: Received) -> str:
         """Check a peer's report of the batches that it has from this node.
 
         If it has more than this node knows of, return that as evidence of stale data, else "".
@@ -87,8 +87,8 @@ class StaleRestoreGuard:
                 f"'{peer}' has this node's commits up to number {message.number}, but the local "
                 f"data ends at {last}"
             )
-        self._heard[peer] = True
-        if all(other in self._heard for other in self.others()):
+        self._reports[peer] = True
+        if all(other in self._reports for other in self.others()):
             self._certain, self.asking = True, False
         return ""
 

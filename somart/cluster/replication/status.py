@@ -132,7 +132,7 @@ def _count_unowned(core: ClusterCore) -> dict[str, int]:
     """
     replica = core.context.replica
     keys = weighed = size = 0
-    held_segments = {*core.handoff.foreign, *core.retained_writes.places()}
+    held_segments = {*core.handoff.foreign, *core.retained_writes.segments()}
     for table, segment in held_segments:
         keys += replica.size(table, segment)
         if weighed < WEIGHED:

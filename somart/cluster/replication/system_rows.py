@@ -37,8 +37,8 @@ class ReplicationEngine(Protocol):
     def record(self, rows: SystemRows) -> int:
         """Store system rows in their own commit, and return its ticket."""
 
-    def on_durable(self, ticket: int, told: Callable[[bool], None]) -> None:
-        """Call `told` once: with True when the commit is durable, or False if it is lost.
+    def on_durable(self, ticket: int, callback: Callable[[bool], None]) -> None:
+        """Call `callback` once: with True when the commit is durable, or False if it is lost.
 
         A lost commit takes all later ones with it.
         """
@@ -102,12 +102,12 @@ class SystemRowCache:
         """Store rows without caching them, and return the commit's ticket."""
         return self._engine.record(rows)
 
-    def when_stored(self, told: Callable[[bool], None]) -> None:
-        """Call `told` with True once all commits so far are durable, or False if they are lost.
+    def when_stored(self, callback: Callable[[bool], None]) -> None:
+        """Call `callback` with True once all commits so far are durable, or False if they are lost.
 
         The call is immediate if no commit is pending.
         """
-        self._engine.on_durable(self._engine.next_ticket - 1, told)
+        self._engine.on_durable(self._engine.next_ticket - 1, callback)
 
     def on_durable(self, ticket: int, callback: Callable[[bool], None]) -> None:
         """Call `callback` once, with whether the commit `ticket` became durable.

@@ -72,7 +72,7 @@ class TombstoneCollector:
         """Return this node's low watermark as a message."""
         return Settled((*self.settled(),), self._ring)
 
-    def heard(self, peer: str, message: Settled | None) -> None:
+    def on_watermark(self, peer: str, message: Settled | None) -> None:
         """Record a peer's low watermark.
 
         It counts only if the ring fingerprints match, since it refers to the owners that the peer

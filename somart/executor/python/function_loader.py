@@ -93,7 +93,7 @@ class PythonFailure(NamedTuple):
 
     kind: str
     text: str
-    place: str
+    location: str
     loading: bool = False
 
 

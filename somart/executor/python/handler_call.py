@@ -182,6 +182,6 @@ def _log_failure(target: str, failure: PythonFailure) -> str:
     what = "cannot be loaded" if failure.loading else "has failed"
     sys.stderr.write(
         f"[python] {target} {what}: {printable(f'{failure.kind}: {failure.text}')}\n"
-        f"  at {printable(failure.place)}\n"
+        f"  at {printable(failure.location)}\n"
     )
     return f"{target} {what}: {failure.kind}"

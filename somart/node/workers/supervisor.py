@@ -65,13 +65,13 @@ class _Process:
         self.pid = 0
         self.started = time.monotonic()
         self.accepting = self.retiring = self.stopping = False
-        self._said = b""
+        self._received = b""
 
     def hear(self) -> None:
         """Read the worker's messages."""
         with suppress(BlockingIOError):
-            self._said += self.channel.recv(1 << 16)
-        messages = self._said.partition(FAILED)[0]
+            self._received += self.channel.recv(1 << 16)
+        messages = self._received.partition(FAILED)[0]
         self.accepting, self.retiring = ACCEPTING in messages, RETIRING in messages
 
     def stop(self) -> None:
@@ -82,7 +82,7 @@ class _Process:
 
     @property
     def failure(self) -> str:
-        return self._said.partition(FAILED)[2].decode(errors="replace")
+        return self._received.partition(FAILED)[2].decode(errors="replace")
 
     def unreceived(self) -> Iterator[Connection]:
         with suppress(BlockingIOError):
@@ -302,21 +302,21 @@ class Supervisor:
         """Hand over the backlog, let the workers finish, and kill them at a second signal."""
         deadline = time.monotonic() + self._options.limits.grace_seconds + STOP_SECONDS
 
-        def is_patient() -> bool:
+        def may_wait() -> bool:
             return self._stopper.requests < 2 and time.monotonic() < deadline
 
         self._started |= any(process.accepting for process in self._processes())
         for listener in self._listeners:
             block_new_connections(listener)
         closing = time.monotonic() + _HANDSHAKE_SECONDS
-        while is_patient() and any(p.accepting and not p.stopping for p in self._processes()):
+        while may_wait() and any(p.accepting and not p.stopping for p in self._processes()):
             if not self._step(closing - time.monotonic()) and time.monotonic() >= closing:
                 break
         while self._listeners:
             self._listeners.popitem()[0].close()
         for process in self._processes():
             process.stop()
-        while is_patient() and self._processes():
+        while may_wait() and self._processes():
             self._step(deadline - time.monotonic())
         self._signal_all(signal.SIGKILL)
         while self._processes():

@@ -17,7 +17,7 @@ from .config_entries import configuration_entry
 from .follower_progress import Progress
 from .log import RaftLog
 from .messages import (
-    NO_ANSWER,
+    NO_RESPONSE,
     Append,
     AppendReply,
     Configuration,
@@ -393,7 +393,7 @@ class Raft:
             case Heartbeat():
                 self._accept_leader(message)
                 self._advance_commit(min(message.commit, self.log.last))
-                if message.round != NO_ANSWER:
+                if message.round != NO_RESPONSE:
                     self._signed = self.now
                     reply = HeartbeatReply(self.term, self.node, message.round, self.log.last)
                     self._send(message.sender, reply)
@@ -669,16 +669,20 @@ class Raft:
             if eager is not None and eager.get(node, 0) < self.now:
                 continue
             commit = min(progress.match, self.commit)
-            if progress.told < commit and node != self.node and progress.state == "replicate":
-                progress.told = commit
-                self.out.early.append((node, Heartbeat(self.term, self.node, commit, NO_ANSWER)))
+            if (
+                progress.commit_sent < commit
+                and node != self.node
+                and progress.state == "replicate"
+            ):
+                progress.commit_sent = commit
+                self.out.early.append((node, Heartbeat(self.term, self.node, commit, NO_RESPONSE)))
 
     def _send_heartbeats(self) -> None:
         self.beat = self.now + self.config.heartbeat_ms
         for node, progress in self.progress.items():
             if node != self.node:
                 # Cap at the match index: later entries there may be from another leader.
-                progress.told = commit = min(progress.match, self.commit)
+                progress.commit_sent = commit = min(progress.match, self.commit)
                 self._send(node, Heartbeat(self.term, self.node, commit, self.round))
 
     def _urgent_heartbeats(self) -> list[tuple[str, RaftMessage]]:
@@ -743,10 +747,10 @@ class Raft:
             if not entries:
                 return
             if progress.state == "replicate":
-                progress.told = max(progress.told, self.commit)
+                progress.commit_sent = max(progress.commit_sent, self.commit)
             else:
                 size = sum(len(entry.data) for entry in entries if entry.kind != "noop")
-                progress.patience = size // self.config.append_bytes
+                progress.grace_heartbeats = size // self.config.append_bytes
             progress.sent(entries[-1].index)
 
     def _send_snapshot(self, node: str, progress: Progress) -> None:
@@ -780,7 +784,7 @@ class Raft:
         progress = self.progress.get(message.sender)
         if progress is None:
             return
-        progress.active, progress.heard = True, self.now
+        progress.active, progress.last_contact = True, self.now
         match message:
             case AppendReply():
                 self._handle_append_reply(message, progress)
@@ -800,7 +804,7 @@ class Raft:
             self._handle_append_rejection(reply, progress)
             return
         if reply.match > self.log.last:  # a leader has every committed entry
-            self._send(reply.sender, Heartbeat(self.term, self.node, 0, NO_ANSWER, diverged=True))
+            self._send(reply.sender, Heartbeat(self.term, self.node, 0, NO_RESPONSE, diverged=True))
             return
         advanced = progress.agreed(reply.match)
         if progress.state == "probe" or (

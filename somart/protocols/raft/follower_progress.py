@@ -8,7 +8,7 @@ from typing import Literal
 
 State = Literal["probe", "replicate", "snapshot"]
 
-PIECES = 3
+MAX_INFLIGHT_CHUNKS = 3
 """The number of snapshot chunks in flight: one being read, one being sent, one being stored."""
 
 
@@ -25,15 +25,15 @@ class Progress:
     match: int = 0
     state: State = "probe"
     waiting: bool = False
-    patience: int = 0
+    grace_heartbeats: int = 0
     """In `probe`, how many more heartbeat replies to wait for before the message is considered
     lost. A large message takes longer than a heartbeat interval.
     """
     active: bool = True
     """Whether the follower has been heard from since the last quorum check."""
-    heard: int = -1
+    last_contact: int = -1
     """When the follower was last heard from, by the leader's clock."""
-    told: int = 0
+    commit_sent: int = 0
     """The last commit index sent to the follower."""
     round: int = 0
     """The last read round that the follower acknowledged."""
@@ -50,7 +50,7 @@ class Progress:
 
     def probe(self) -> None:
         """Return to sending one message at a time."""
-        self.state, self.waiting, self.patience = "probe", False, 0
+        self.state, self.waiting, self.grace_heartbeats = "probe", False, 0
         self.next = self.match + 1
         self.inflight.clear()
 
@@ -61,7 +61,7 @@ class Progress:
         self.inflight.clear()
 
     def send_snapshot(self, index: int) -> None:
-        self.state, self.waiting, self.patience = "snapshot", False, 0
+        self.state, self.waiting, self.grace_heartbeats = "snapshot", False, 0
         self.snapshot_index, self.offset, self.ahead = index, 0, 0
         self.inflight.clear()
 
@@ -69,7 +69,9 @@ class Progress:
         """Return whether flow control forbids sending now."""
         if self.state == "replicate":
             return len(self.inflight) >= window
-        return self.waiting or (self.state == "snapshot" and len(self.inflight) >= PIECES)
+        return self.waiting or (
+            self.state == "snapshot" and len(self.inflight) >= MAX_INFLIGHT_CHUNKS
+        )
 
     def sent(self, last: int) -> None:
         """Record that the entries up to `last` are in flight."""
@@ -87,8 +89,8 @@ class Progress:
         if self.state == "replicate":
             if len(self.inflight) >= window:
                 self.inflight.popleft()
-        elif self.patience:
-            self.patience -= 1
+        elif self.grace_heartbeats:
+            self.grace_heartbeats -= 1
         elif self.state == "probe":
             self.waiting = False
         elif (self.snapshot_index, self.offset) != self.stalled_at:

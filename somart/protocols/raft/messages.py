@@ -115,7 +115,7 @@ class AppendReply(_Message, frozen=True, tag="RAFT APPENDED"):
     round: int
 
 
-NO_ANSWER = -1
+NO_RESPONSE = -1
 """The `round` of a heartbeat that only carries the commit index and needs no reply."""
 
 
@@ -211,8 +211,8 @@ class NotLeader(Struct, frozen=True, array_like=True, tag="RAFT NOT LEADER"):
 class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     """An announcement that the sender takes part in Raft. `sender` identifies its data directory.
 
-    * `stays`: False if it is about to leave and should be demoted. None if it runs an older version
-      of Soma, whose leaders do not support that.
+    * `remains_voter`: False if it is about to leave and should be demoted. None if it runs an older
+      version of Soma, whose leaders do not support that.
     * `last`: its last log index, or -1 if not reported.
     * `known`: the index up to which the receiver once had all entries. If the receiver now lacks
       some, its data is an older copy (decision 017).
@@ -220,7 +220,7 @@ class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     """
 
     sender: str
-    stays: bool | None = None
+    remains_voter: bool | None = None
     last: int = -1
     known: int = 0
     spans: bool = False

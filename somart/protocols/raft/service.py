@@ -190,7 +190,7 @@ class ConsensusService:
         self._queue: list[tuple[int, bytes]] = []
         self._attempt = 0
         self._forwards: dict[str, tuple[int, list[bytes]]] = {}
-        self._heard: dict[str, tuple[int, int]] = {}
+        self._received: dict[str, tuple[int, int]] = {}
         """The session and number of each sender's last `Forward`."""
         self._sends: list[tuple[str, ServiceMessage]] = []
         self._extra: Changes = {}
@@ -244,7 +244,7 @@ class ConsensusService:
         raw = pack((command,))
         if len(raw) > self.config.command_bytes:
             raise ProposalTooLarge(len(raw))
-        times = min(1 + len(raw) // self.config.entry_bytes, self.config.patience)
+        times = min(1 + len(raw) // self.config.entry_bytes, self.config.max_timeout_factor)
         entry = _PendingCommand(raw, done, now + times * self.config.give_up_ms, now)
         self._before_request()
         self.pending[self.number] = entry
@@ -317,7 +317,7 @@ class ConsensusService:
             return
         self._sweep_at = now + self.config.sweep_ms
         if now < self.stores_until:  # a large write delays everyone, so extend the deadlines
-            now -= (self.config.patience - 1) * self.config.give_up_ms
+            now -= (self.config.max_timeout_factor - 1) * self.config.give_up_ms
         for number, entry in list(self.pending.items()):
             if now >= entry.deadline:
                 del self.pending[number]
@@ -334,7 +334,7 @@ class ConsensusService:
                 self._complete_reads(reading, ConsensusFailure("no quorum", definite=True))
             elif now >= reading.resend and not reading.index:
                 del self._reads[number]
-                self._ask(reading)
+                self._send_request(reading)
 
     def abandon(self, reason: str) -> None:
         """Step down and fail all pending requests. The driver must not poll this member again."""
@@ -385,9 +385,9 @@ class ConsensusService:
         Each attempt is handled only once, so that a rejected one is never proposed later.
         """
         this = message.session, message.number
-        if this <= self._heard.get(message.sender, (0, 0)):
+        if this <= self._received.get(message.sender, (0, 0)):
             return
-        self._heard[message.sender] = this
+        self._received[message.sender] = this
         if self.leads:
             self._queue.extend((message.number, raw) for raw in message.commands)
             return
@@ -448,7 +448,7 @@ class ConsensusService:
             self._propose_queue()
         if self._joining is not None:
             joining, self._joining = self._joining, None
-            self._ask(joining)
+            self._send_request(joining)
         if self._loading.wanted:
             self._loading.send_due(now)
         write: Changes | None = None
@@ -471,7 +471,7 @@ class ConsensusService:
         for number, reading in list(self._reads.items()):
             if not reading.index:
                 del self._reads[number]
-                self._ask(reading)
+                self._send_request(reading)
 
     def _take_sends(self) -> list[tuple[str, ServiceMessage]]:
         for leader, (attempt, commands) in self._forwards.items():
@@ -594,7 +594,7 @@ class ConsensusService:
 
     # --- reads -----------------------------------------------------------------------------------
 
-    def _ask(self, reading: _PendingReads) -> None:
+    def _send_request(self, reading: _PendingReads) -> None:
         reading.resend = self.now + self.config.resend_ms
         self._read_number += 1
         self._reads[self._read_number] = reading

@@ -35,7 +35,7 @@ class ServiceConfig:
     """The maximum size of one command."""
     light_bytes: int = 32 * 1024
     """A command's resend timeout grows by `resend_ms` for each multiple of this size."""
-    patience: int = 4
+    max_timeout_factor: int = 4
     """The maximum timeout, in multiples of `give_up_ms`. A command gets one, plus one for each
     `entry_bytes` of its size.
     """

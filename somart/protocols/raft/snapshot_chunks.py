@@ -12,7 +12,7 @@ from itertools import chain
 
 import msgspec
 
-from .follower_progress import PIECES
+from .follower_progress import MAX_INFLIGHT_CHUNKS
 from .messages import SnapshotChunk
 from .proposal import Key, Row
 from .replicated_state import RevisionChange
@@ -20,7 +20,7 @@ from .replicated_state import RevisionChange
 Placed = tuple[str, Key, Row]
 """A table name, a key and its row."""
 
-REPEATED = PIECES + 1
+REPEATED = MAX_INFLIGHT_CHUNKS + 1
 """The number of recent chunks cached for retransmission."""
 
 _encoder = msgspec.msgpack.Encoder()

@@ -118,17 +118,17 @@ class SnapshotTransfers:
         self._sent.clear()
         self.wanted.clear()
 
-    def awaited(self, kept: int, now: int) -> int:
+    def awaited(self, retained: int, now: int) -> int:
         """Return the index up to which the log may be compacted while members load snapshots.
 
-        A member that is behind by less than half of `kept` entries counts as caught up.
+        A member that is behind by less than half of `retained` entries counts as caught up.
         """
         raft = self.raft
         found = raft.applied
         for node, sending in list(self._sent.items()):
             progress = raft.progress.get(node)
-            gone = progress is None or progress.heard < now - SILENT_MS
-            if progress is None or gone or _is_caught_up(progress, raft.applied - kept // 2):
+            gone = progress is None or progress.last_contact < now - SILENT_MS
+            if progress is None or gone or _is_caught_up(progress, raft.applied - retained // 2):
                 del self._sent[node]
             else:
                 found = min(found, max(progress.match, sending.index))

@@ -1,7 +1,7 @@
 """Cluster-wide unique ids for `next_id` (decision 012).
 
 A counter's *frontier* is its lowest unallocated id. One member, initially the founder, is the
-*allocator* (`keeper` in the code). It hands out *blocks* of ids and stores each allocation before
+*allocator*. It hands out *blocks* of ids and stores each allocation before
 the ids are used, so a crash may skip ids but never repeats one. Each node also has a private
 *region* of high ids, granted by a member when it joined, which it uses only while the allocator is
 unreachable. Blocks are prefetched, so a handler never waits for another node.
@@ -311,7 +311,7 @@ class IdAllocator:
                 self._retry_other_peer(request)
         self._poll_members()
         if self._region is None and not self._has_pending_request(""):
-            self._ask("")
+            self._send_request("")
         for name, counter in self._counters.items():
             self._prefetch(name, counter)
 
@@ -319,7 +319,7 @@ class IdAllocator:
         request.due = 0
         retained = request.counter and self._counters[request.counter].frontier
         if request.is_block_request and not retained:
-            self._ask(request.counter, after=request.peer)
+            self._send_request(request.counter, after=request.peer)
 
     def _prefetch(self, name: str, counter: IdCounter) -> None:
         if counter.left() * 2 >= counter.want:
@@ -327,14 +327,14 @@ class IdAllocator:
         if self._is_allocator(counter):
             self._raise_ceiling(name, counter)
         elif counter.frontier == 0 and not self._has_pending_request(name):
-            self._ask(name)
+            self._send_request(name)
 
     def _has_pending_request(self, name: str) -> bool:
         return any(
             q.counter == name and q.due and q.is_block_request for q in self._requests.values()
         )
 
-    def _ask(self, name: str, after: str = "") -> None:
+    def _send_request(self, name: str, after: str = "") -> None:
         """Send a request to the allocator if it is known, or else to each member in turn."""
         if not self._peers:
             return
@@ -383,8 +383,10 @@ class IdAllocator:
             if requested.get((name, peer), -1) < enough:
                 self._number += 1
                 self._track_request(PendingIdRequest(name, peer, self._request_deadline(), ceiling))
-                self._counters[name].told = max(self._counters[name].told, ceiling)
-                message = IdRequest(self._number, name, above=ceiling, only_told=True)
+                self._counters[name].reported_ceiling = max(
+                    self._counters[name].reported_ceiling, ceiling
+                )
+                message = IdRequest(self._number, name, above=ceiling, announce_only=True)
                 self._send(peer, message)
 
     def _on_ceiling_ack(self, peer: str, request: PendingIdRequest, passed: int) -> None:
@@ -394,14 +396,18 @@ class IdAllocator:
         run.
         """
         counter = self._counters[request.counter]
-        own = counter.told if (request.counter, peer) in self._informed else counter.known()
+        own = (
+            counter.reported_ceiling
+            if (request.counter, peer) in self._informed
+            else counter.known()
+        )
         self._informed.add((request.counter, peer))
         if self._id_recovery is None and passed <= own:
             counter.ceiling = max(counter.ceiling, request.ceiling)
             return
         if self._id_recovery is None:  # this node has lost part of its state
             self._id_recovery = IdRecoveryPoll(self._counters, lost=False)
-        self._id_recovery.heard(request.counter, peer, passed)
+        self._id_recovery.on_report(request.counter, peer, passed)
         self._poll_members()
 
     def _poll_members(self) -> None:
@@ -421,8 +427,8 @@ class IdAllocator:
             passed = id_recovery.highest_known_id(name, others, recently_started)
             if passed is not None and not (id_recovery.lost and passed == UNKNOWING):
                 counter = self._counters[name]
-                counter.told = max(counter.known(), passed)
-                counter.frontier = counter.told + 1
+                counter.reported_ceiling = max(counter.known(), passed)
+                counter.frontier = counter.reported_ceiling + 1
                 rows[TABLE, f"frontier/{name}"] = str(counter.frontier)
         if rows:
             self._founder = True
@@ -510,7 +516,7 @@ class IdAllocator:
 
     def _grant_block(self, peer: str, message: IdRequest) -> None:
         counter = self._counters.get(message.counter)
-        if message.only_told:
+        if message.announce_only:
             known = 0 if counter is None else counter.known()
             notify = partial(self._reply, peer, message, (0, 0), known)
             self._store_ceiling(message.counter, message.above, notify)
@@ -567,9 +573,9 @@ class IdAllocator:
         request = self._requests.pop(message.request, None)
         if request is None or request.counter != message.counter or request.peer != peer:
             return  # a duplicate: its ids were already added
-        if message.keeper_here and (self._id_recovery or (self._founder and peer < self._node.me)):
+        if message.is_allocator and (self._id_recovery or (self._founder and peer < self._node.me)):
             self._step_down()  # this node handed off its frontiers, then lost that record
-        self._record_allocator(peer if message.keeper_here else message.keeper)
+        self._record_allocator(peer if message.is_allocator else message.allocator)
         span = (message.first, message.last)
         if message.last == 0 and not request.is_block_request:
             self._on_ceiling_ack(peer, request, message.passed)
@@ -631,7 +637,7 @@ class IdAllocator:
 
     def fetch_block(self, name: str) -> None:
         """Request another block, regardless of how many ids are left."""
-        self._ask(name)
+        self._send_request(name)
         self._node.wake()
 
     @property

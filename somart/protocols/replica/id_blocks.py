@@ -67,7 +67,7 @@ class IdStateStore(Protocol):
 
     def record(self, rows: SystemRows) -> int: ...
 
-    def on_durable(self, ticket: int, told: Callable[[bool], None]) -> None: ...
+    def on_durable(self, ticket: int, callback: Callable[[bool], None]) -> None: ...
 
 
 @dataclass(slots=True)
@@ -83,7 +83,7 @@ class IdCounter:
     """The next id to allocate, or 0 if this node is not the allocator."""
     ceiling: int = 0
     """On the allocator: the allocation bound that other members have acknowledged."""
-    told: int = 0
+    reported_ceiling: int = 0
     """On the allocator: the highest ceiling known since this start. A member with a higher one
     knows of allocations that this node has lost.
     """

@@ -70,7 +70,7 @@ class IdRecoveryPoll:
         """The counters that need more responses."""
         return tuple(self._reported)
 
-    def heard(self, name: str, member: str, passed: int) -> None:
+    def on_report(self, name: str, member: str, passed: int) -> None:
         """Record the highest id that `member` knows may have been allocated."""
         if name in self._reported:
             self._reported[name][member] = passed

@@ -11,7 +11,7 @@ from __future__ import annotations
 import hmac
 from struct import Struct
 
-from .messages import Message, Piece, decode, encode
+from .messages import Fragment, Message, decode, encode
 
 HEADER = Struct(">I")
 SEAL_BYTES = 16
@@ -91,7 +91,7 @@ class FrameReader:
                     break
                 with view[at + HEADER.size : end] as body:
                     message = self._verify_and_decode(body)
-                if message.__class__ is not Piece:
+                if message.__class__ is not Fragment:
                     found.append((message, end - at))
                 elif whole := self._reassemble(message):
                     found.append(whole)
@@ -101,7 +101,7 @@ class FrameReader:
 
     def _reassemble(self, chunk: Message) -> Received | None:
         """Add a fragment, and return the whole message if it was the last one."""
-        assert isinstance(chunk, Piece)
+        assert isinstance(chunk, Fragment)
         self._chunks.append(chunk.data)
         self._gathered += len(chunk.data)
         if self._gathered > MESSAGE_BYTES:
@@ -111,7 +111,7 @@ class FrameReader:
         size, body = self._gathered, b"".join(self._chunks)
         self._chunks, self._gathered = [], 0
         message = _decode_body(body)[1]
-        if isinstance(message, Piece):
+        if isinstance(message, Fragment):
             raise FrameError("nested message chunk")
         return message, size
 

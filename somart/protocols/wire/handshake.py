@@ -29,7 +29,7 @@ from .messages import Name, Text
 VERSIONS = (1, 1)
 """The oldest and newest supported protocol versions."""
 
-PIECES = True
+FRAGMENTATION = True
 """Whether this release reassembles fragmented messages. Earlier releases with the same protocol
 version do not, and omit the flag from their hello.
 """
@@ -56,7 +56,8 @@ class Hello(Struct, frozen=True, array_like=True):
       (`cluster/membership/program_fingerprint.py`).
     * `cluster`, `seeks`: the name of its cluster, and the id of the member that it expects at the
       dialled address (`cluster/membership/cluster_id.py`). Both may be empty.
-    * `pieces`: whether it accepts fragmented messages (`PIECES`), set by the handshake.
+    * `fragmentation`: whether it accepts fragmented messages (`FRAGMENTATION`), set by the
+      handshake.
     """
 
     role: Role
@@ -67,7 +68,7 @@ class Hello(Struct, frozen=True, array_like=True):
     cluster: Name = ""
     digests: Annotated[dict[Name, Name], Meta(max_length=DIGESTS_MAX)] = {}
     seeks: Name = ""
-    pieces: bool = False
+    fragmentation: bool = False
 
 
 class Opening(Struct, frozen=True, array_like=True, tag="SOMA"):
@@ -153,19 +154,19 @@ class Handshake:
     ) -> None:
         self.peer: Hello | None = None
         self.keys: SessionKeys | None = None
-        self._me = _encoder.encode(replace(me, pieces=PIECES))
+        self._me = _encoder.encode(replace(me, fragmentation=FRAGMENTATION))
         self._dials = dials
         self._secret = secret
         self._others = () if dials else tuple(others)
         self._nonce = nonce
         self._judge = judge
-        self._said: list[bytes] = []
+        self._exchanged: list[bytes] = []
         self._salt = b""
 
     @property
-    def pieces(self) -> bool:
+    def fragmentation(self) -> bool:
         """Whether the peer accepts fragmented messages."""
-        return self.peer is not None and self.peer.pieces
+        return self.peer is not None and self.peer.fragmentation
 
     @property
     def done(self) -> bool:
@@ -183,7 +184,7 @@ class Handshake:
             message = decoder.decode(body)
         except (MsgspecError, UnicodeError, RecursionError) as error:
             raise HandshakeError(f"invalid handshake: {error}") from error
-        match message, len(self._said):
+        match message, len(self._exchanged):
             case Opening(), 0:
                 return self._challenge(message, body)
             case Challenge(), 1:
@@ -207,18 +208,18 @@ class Handshake:
                 f"unsupported protocol version {theirs}: expected {VERSIONS[0]} to {VERSIONS[1]}"
             )
             raise HandshakeError(reason, _encoder.encode(Refused(reason)))
-        self._said.append(body)
+        self._exchanged.append(body)
         self._salt = opening.nonce + self._nonce
         return self._encode_and_record(Challenge(version, self._nonce))
 
     def _welcome(self, introduction: Introduction) -> bytes:
-        self._said.append(introduction.hello)
+        self._exchanged.append(introduction.hello)
         if (wrong := self._proof_error(introduction.proof, "dialler")) is not None:
             raise HandshakeError(wrong, _encoder.encode(Refused(NOT_AUTHENTICATED)))
         peer = _decode_hello(introduction.hello)
         if (unwelcome := self._judge(peer)) is not None:
             raise HandshakeError(unwelcome, _encoder.encode(Refused(unwelcome[:4096])))
-        self._said.append(self._me)
+        self._exchanged.append(self._me)
         self._finish(peer)
         return _encoder.encode(Welcome(self._me, self._proof("acceptor", self._secret)))
 
@@ -227,12 +228,12 @@ class Handshake:
     def _introduce(self, challenge: Challenge, body: bytes) -> bytes:
         if not VERSIONS[0] <= challenge.version <= VERSIONS[1]:
             raise HandshakeError(f"invalid handshake: version {challenge.version} was not offered")
-        self._said += [body, self._me]
+        self._exchanged += [body, self._me]
         self._salt = self._nonce + challenge.nonce
         return _encoder.encode(Introduction(self._me, self._proof("dialler", self._secret)))
 
     def _check_welcome(self, welcome: Welcome) -> None:
-        self._said.append(welcome.hello)
+        self._exchanged.append(welcome.hello)
         if (wrong := self._proof_error(welcome.proof, "acceptor")) is not None:
             raise HandshakeError(wrong)
         peer = _decode_hello(welcome.hello)
@@ -244,12 +245,12 @@ class Handshake:
 
     def _encode_and_record(self, message: Opening | Challenge) -> bytes:
         body = _encoder.encode(message)
-        self._said.append(body)
+        self._exchanged.append(body)
         return body
 
     def _transcript(self) -> bytes:
         whole = hashlib.sha256()
-        for part in self._said:
+        for part in self._exchanged:
             whole.update(len(part).to_bytes(4, "big"))
             whole.update(part)
         return whole.digest()

@@ -22,7 +22,7 @@ from ..raft.messages import (
 )
 from ..raft.messages import Heartbeat as LeaderHeartbeat
 from .frames import MESSAGE_BYTES, FrameWriter
-from .messages import Alive, Heartbeat, Message, Piece, ProbeRequest
+from .messages import Alive, Fragment, Heartbeat, Message, ProbeRequest
 
 CHUNK_BYTES = 64 * 1024
 WHOLE_BYTES = 512 * 1024
@@ -50,12 +50,12 @@ _OVERTAKE = frozenset(
 class LargeMessageQueue:
     """The queued message bodies, of which the first may be partly sent.
 
-    A body larger than `most` must go through this queue. If the peer does not accept `pieces`, none
-    does.
+    A body larger than `most` must go through this queue. If the peer does not accept
+    `fragmentation`, none does.
     """
 
-    def __init__(self, writer: FrameWriter, pieces: bool) -> None:
-        self.most = WHOLE_BYTES if pieces else sys.maxsize
+    def __init__(self, writer: FrameWriter, fragmentation: bool) -> None:
+        self.most = WHOLE_BYTES if fragmentation else sys.maxsize
         self.waiting = 0
         """The total size of the bodies after the first, which itself may be of any size."""
         self._writer = writer
@@ -81,7 +81,7 @@ class LargeMessageQueue:
         body, begin = self.bodies[0], self._sent
         end = begin + CHUNK_BYTES
         last = end >= len(body)
-        frame = self._writer.frame(Piece(body[begin:end], last))
+        frame = self._writer.frame(Fragment(body[begin:end], last))
         if last:
             self._sent = 0
             self.bodies.popleft()

@@ -68,13 +68,13 @@ class Join(_Message, frozen=True, tag="CLUSTER JOIN"):
 class Members(_Message, frozen=True, tag="CLUSTER MEMBERS"):
     """The sender's member table, or one page of it.
 
-    `digest` is the table's digest on the last page, and otherwise 0. `answer` marks a response to
+    `digest` is the table's digest on the last page, and otherwise 0. `is_reply` marks a response to
     the receiver's own table, which needs no further response.
     """
 
     members: list[MemberState]
     digest: Count = 0
-    answer: bool = False
+    is_reply: bool = False
 
 
 class Gossip(_Message, frozen=True, tag="CLUSTER GOSSIP"):
@@ -377,7 +377,7 @@ class SyncDone(_Message, frozen=True, tag="EVENT _cluster_sync_done"):
 class IdRequest(_Message, frozen=True, tag="EVENT _cluster_ids"):
     """A request for `count` ids greater than `above`, which the sender has already used.
 
-    With `region`, it requests a share of the receiver's region instead. With `only_told`, it
+    With `region`, it requests a share of the receiver's region instead. With `announce_only`, it
     requests no ids: the receiver stores `above` as the allocator's ceiling and reports its previous
     one.
     """
@@ -387,23 +387,23 @@ class IdRequest(_Message, frozen=True, tag="EVENT _cluster_ids"):
     region: bool = False
     count: Count = 0
     above: Count = 0
-    only_told: bool = False
+    announce_only: bool = False
 
 
 class IdBlock(_Message, frozen=True, tag="EVENT _cluster_ids_reply"):
     """An exclusive grant of the ids `first` to `last`. If `last` is 0, the sender has none.
 
-    `keeper` is the id allocator as far as the sender knows, and `keeper_here` means that it is the
-    sender. Ids up to `passed` may have been allocated; -1 means that the sender's version of Soma
-    does not report this.
+    `allocator` is the id allocator as far as the sender knows, and `is_allocator` means that it is
+    the sender. Ids up to `passed` may have been allocated; -1 means that the sender's version of
+    Soma does not report this.
     """
 
     request: Count
     counter: Name
     first: Count
     last: Count
-    keeper: Name = ""
-    keeper_here: bool = False
+    allocator: Name = ""
+    is_allocator: bool = False
     passed: int = -1
 
 
@@ -469,7 +469,7 @@ class Status(_Message, frozen=True, tag="CLUSTER STATUS"):
     json: str
 
 
-class Piece(_Message, frozen=True, tag="PIECE"):
+class Fragment(_Message, frozen=True, tag="PIECE"):
     """A fragment of a message that is too large for one frame, or is queued behind such a message.
 
     Sent only to peers that support it. Links reassemble fragments, so no other code sees them.
@@ -548,7 +548,7 @@ Message = (
     | Command
     | Chunk
     | Done
-    | Piece
+    | Fragment
     | Here
     | ServiceMessage
 )

@@ -51,7 +51,7 @@ class TimerOwnership:
         self._mark_done(timer)
         return TimerRan(timer)
 
-    def heard(self, message: TimerRan) -> None:
+    def on_timer_ran(self, message: TimerRan) -> None:
         """Record that an `after` block ran on another node."""
         self._mark_done(message.timer)
 
