@@ -27,4 +27,4 @@ UNION_MEMBERS = 6  # a value with more possible types is dynamic
 LOOP_PASSES = 4  # over a loop's body, until the types of its variables are stable
 RETYPED_LOOPS = 3  # nested loops that get several passes, whose cost multiplies
 SHARD_KEY_SIZE = 40  # parts of a key expression that the shard analysis compares
-SHARD_PLACES = 64  # distinct keys in one handler; with more, it may span shards
+SHARD_KEYS_TRACKED = 64  # distinct keys in one handler; with more, it may span shards

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect
-from ...frontend.limits import SHARD_PLACES
+from ...frontend.limits import SHARD_KEYS_TRACKED
 from ...frontend.program import Program, sections
 from ...frontend.slot_operations import OPERATIONS
 from ...frontend.source import Span
@@ -139,7 +139,7 @@ class _Summary:
         before = dict(self.accesses)
         for access in accesses:
             location = placed(access.shard)
-            is_full = len(self.accesses) >= SHARD_PLACES and location.kind != "database"
+            is_full = len(self.accesses) >= SHARD_KEYS_TRACKED and location.kind != "database"
             if location.varies or (is_full and location not in self.accesses):
                 location = VARYING
             known = self.accesses.get(location, access)

@@ -367,10 +367,10 @@ def _lagging_nodes(
 
 
 def _changes(
-    news: list[HistoryRecord], actions: list[OperatorAction], reports: Mapping[str, NodeReport]
+    steps: list[HistoryRecord], actions: list[OperatorAction], reports: Mapping[str, NodeReport]
 ) -> list[Json]:
     """Return node events, operator actions and each error's first occurrence, newest first."""
-    found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
+    found: list[Json] = [{"at": step.at, "what": step.state} for step in steps]
     for action in actions:
         step, what = action.step, f"{action.kind} {action.cell}: {action.what}"
         found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
