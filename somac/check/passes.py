@@ -41,6 +41,7 @@ from .storage.migrations import check_migrations
 from .storage.scale import check_agent, check_scale, check_single_shard
 from .storage.slot_properties import check_slots
 from .storage.unique_constraints import check_unique
+from .types.constraints import check_constraints
 from .types.declared_types import check_decimals, check_types
 from .types.literal_types import check_values
 from .types.sum_types import check_sum_types
@@ -87,6 +88,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_definitions,
     check_checkers,
     check_types,
+    check_constraints,
     check_former_names,
     check_decimals,
     check_values,

@@ -913,7 +913,7 @@ class RoutineLowering:
             message = f"variant '{node.name}' takes payload — write a constructor expression"
             return self.type_error(message)
         self.use("Variant")
-        text = f"Variant({string(info.type_name)}, {string(node.name)})"
+        text = f"Variant({string(info.type_name)}, {string(info.decl.name)})"
         return PyExpr(text, k.VARIANT, constant=True, pure=True)
 
     # --- strings ---
@@ -1303,7 +1303,7 @@ class RoutineLowering:
             noun = "argument" if expected == 1 else "arguments"
             message = f"variant '{name}' takes {expected} {noun}, got {len(values)}"
             return self.after(values, self.type_error(message))
-        head = f"{self.use('Variant')}({string(target.info.type_name)}, {string(name)}"
+        head = f"{self.use('Variant')}({string(target.info.type_name)}, {string(decl.name)}"
         listed = ", ".join(v.text for v in values) + ("," if len(values) == 1 else "")
         return PyExpr(f"{head}, ({listed}))", k.VARIANT)
 
@@ -1320,7 +1320,7 @@ class RoutineLowering:
                 message = f"variant '{node.name}' missing field '{name}'"
                 return self.after(values, self.type_error(message))
         fields = "{" + ", ".join(items) + "}"
-        head = f"{self.use('Variant')}({string(info.type_name)}, {string(node.name)}"
+        head = f"{self.use('Variant')}({string(info.type_name)}, {string(info.decl.name)}"
         return PyExpr(f"{head}, fields={fields})", k.VARIANT)
 
     # --- builtins ---
@@ -1870,7 +1870,7 @@ class RoutineLowering:
         tests = []
         if pattern.type_name is not None:
             tests.append(f"{context}.type_name == {string(pattern.type_name)}")
-        tests.append(f"{context}.name == {string(pattern.name)}")
+        tests.append(f"{context}.name == {string(pattern.name.rpartition('.')[2])}")
         if pattern.shape == "tuple":
             tests.append(f"{context}.items is not None")
             tests.append(f"len({context}.items) == {len(pattern.items)}")

@@ -87,7 +87,7 @@ class Spacing:
                 and index not in self.marks.bodies
                 and (index in self.marks.lists or self.words[index - 1] == "}")
             )
-        if index in self.marks.indexes:
+        if index in self.marks.indexes or index in self.marks.constraints:
             return False
         return word != "(" or not self.opens_arguments(index)
 

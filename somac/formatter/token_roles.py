@@ -22,6 +22,7 @@ class TokenRoles:
     statements: set[int] = field(default_factory=set)  # starts an expression statement
     lists: set[int] = field(default_factory=set)  # a `{` with comma-separated items
     indexes: set[int] = field(default_factory=set)  # the `[` of `xs[i]`
+    constraints: set[int] = field(default_factory=set)  # the `[` of `Int [ge(0)]`
     parameters: set[int] = field(default_factory=set)  # the `(` of `(a, b) => …`
     rows: set[int] = field(default_factory=set)  # a `{` that has commas only on one line
     bodies: set[int] = field(default_factory=set)  # a `{` after a construct's header
@@ -205,6 +206,8 @@ class _RoleAssigner:
             self.marks.words.add(self.word_before(node.until))
 
     def type(self, node: n.TypeRef) -> None:
+        parent = self.tokens.parent
+        self.marks.constraints.update(parent[self.at[one.span.start]] for one in node.constraints)
         if node.args:
             for index in range(self.at[node.span.start], self.after[node.span.end]):
                 if self.words[index] in "<>":

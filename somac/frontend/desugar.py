@@ -16,11 +16,13 @@ from . import nodes as n
 from .ast_walk import bound_names, rewrite, walk
 from .builtins import BUILTINS, TEST_REQUEST
 from .constants import Constants, ConstantScope
+from .derived_records import with_derived_records
 from .diagnostics import Diagnostic
 from .editions import bind_tightly
 from .migrations import with_conversion_handlers
 from .program import Program, handlers_of, slots_of
 from .source import Span
+from .variant_names import VariantNames
 
 _SUGAR = re.compile(r"\bconst\b|\btest\s*\"|\S\[|\bfrom_csv\b|\bregex_")
 
@@ -35,11 +37,22 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     cells = "|".join(re.escape(cell.name) for cell in program.all_cells)
     qualified = re.compile(rf"\b(?:{cells})\s*[./]")
     sugared = any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources)
-    if not sugared and program.edition is None:
-        return with_defaults(program), []
-    constants = Constants(program, tuple(c for module in modules for c in module.consts))
+    errors: list[Diagnostic] = []
+    if sugared or program.edition is not None:
+        program, errors = _with_names_resolved(program, modules)
+    program, invalid = with_derived_records(program)
+    return with_defaults(program), errors + invalid
+
+
+def _with_names_resolved(
+    program: Program, modules: Sequence[n.Module]
+) -> tuple[Program, list[Diagnostic]]:
+    variants = VariantNames(program)
+    top = tuple(rewrite(const, variants.qualified) for module in modules for const in module.consts)
+    program = variants.resolved() if program.sums else program
+    constants = Constants(program, top)
     rewritten = tuple(_cell(program, constants, cell) for cell in program.cells)
-    return with_defaults(program.with_cells(rewritten)), constants.errors
+    return program.with_cells(rewritten), variants.errors or constants.errors
 
 
 def _test_cell(program: Program, tests: tuple[n.Test, ...]) -> n.Cell:

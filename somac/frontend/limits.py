@@ -28,3 +28,6 @@ LOOP_PASSES = 4  # over a loop's body, until the types of its variables are stab
 RETYPED_LOOPS = 3  # nested loops that get several passes, whose cost multiplies
 SHARD_KEY_SIZE = 40  # parts of a key expression that the shard analysis compares
 SHARD_KEYS_TRACKED = 64  # distinct keys in one handler; with more, it may span shards
+RECORD_DEPTH = 32  # records built from others; `Tree<List<T>>` inside `Tree<T>` would never end
+RECORD_EXPANSIONS = 10_000  # of `...Base`, `Page<T>` and `Patch<T>`, which can multiply
+DERIVED_NAME = 100  # characters in a name such as `PageOfTicket`; each nesting can double it

@@ -528,11 +528,13 @@ class TypeRef(Node):
     """A type such as `Int`, `Map<String, Int>`, `a.b` or `Int?`.
 
     `name` may contain a dot. A value of an `optional` type may be omitted and is then `()`.
+    `constraints` restrict the other values, as in `String [max_length(80)]`.
     """
 
     name: str
     args: tuple[TypeRef, ...] = ()
     optional: bool = False
+    constraints: tuple[Property, ...] = ()
 
 
 class Was(Node):
@@ -748,16 +750,25 @@ class VariantDecl(Node):
     types: tuple[TypeRef, ...] = ()
     fields: tuple[tuple[str, TypeRef], ...] = ()
     was: Was | None = None
+    wire: str | None = None  # its name outside the program: `InProgress = "in_progress"`
 
 
 class Variants(Node):
     variants: tuple[VariantDecl, ...]
 
 
+SHARED = "..."
+"""The name of the field `...Base`, which loading replaces with the fields of that record."""
+
+
 class RecordFields(Node):
-    """The fields of a record type, which is a `cell type` that contains nothing else."""
+    """The fields of a record type, which is a `cell type` that contains nothing else.
+
+    Any field of a `partial` record, which is a `Patch<T>`, may be absent.
+    """
 
     fields: tuple[Param, ...]
+    partial: bool = False
 
 
 class NameRule(Node):

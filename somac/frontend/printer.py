@@ -392,7 +392,7 @@ def pattern_text(pattern: n.Pattern) -> str:
             more = [] if tail is None else [f"...{pattern_text(tail)}"]
             return f"[{', '.join([*map(pattern_text, items), *more])}]"
         case n.VariantPattern(name, type_name, shape, items, fields, rest):
-            full = name if type_name is None else f"{type_name}::{name}"
+            full = name if type_name is None or "." in name else f"{type_name}::{name}"
             if shape == "tuple":
                 return f"{full}({', '.join(pattern_text(p) for p in items)})"
             if shape == "struct":
@@ -414,18 +414,23 @@ def expr_text(expr: n.Expr) -> str:
     return ExpressionPrinter(None).expr(expr)
 
 
-def type_text(ref: n.TypeRef) -> str:
-    """Return a type in source form, such as `Map<String, Int?>`."""
+def type_text(ref: n.TypeRef, constraints: bool = False) -> str:
+    """Return a type in source form, such as `Map<String, Int?>`, by default without constraints."""
+    inside = ", ".join(type_text(arg, constraints) for arg in ref.args)
     if ref.name == n.TUPLE:
-        return f"({', '.join(map(type_text, ref.args))})"
-    args = f"<{', '.join(map(type_text, ref.args))}>" if ref.args else ""
-    return f"{ref.name}{args}{'?' if ref.optional else ''}"
+        return f"({inside})"
+    text = (f"{ref.name}<{inside}>" if inside else ref.name) + "?" * ref.optional
+    listed = ", ".join(
+        one.name + "".join(f"({expr_text(arg)})" for arg in one.args) for one in ref.constraints
+    )
+    return f"{text} [{listed}]" if constraints and listed else text
 
 
 def param_text(param: n.Param) -> str:
     """Return a parameter or field in source form, such as `limit: Int = 20`."""
+    declared = type_text(param.type, constraints=True)
     default = "" if param.default is None else f" = {expr_text(param.default)}"
-    return f"{param.name}: {type_text(param.type)}{default}"
+    return f"...{declared}" if param.name == n.SHARED else f"{param.name}: {declared}{default}"
 
 
 def params_text(params: Iterable[n.Param]) -> str:

@@ -44,6 +44,7 @@ def _value(node: n.Node, program: Program) -> Value:
             if number is not None:
                 return number
         case n.Name(name) if name in program.variants:
-            if program.variants[name].decl.shape == "unit":
-                return Variant(program.variants[name].type_name, name, None, None)
+            info = program.variants[name]
+            if info.decl.shape == "unit":
+                return Variant(info.type_name, info.decl.name, None, None)
     raise NotConstant

@@ -64,7 +64,7 @@ class ArgumentGenerator:
         self._variants: dict[str, list[str]] = {}
         for name, type_name in variants.items():
             if isinstance(type_name, str):
-                self._variants.setdefault(type_name, []).append(name)
+                self._variants.setdefault(type_name, []).append(name.rpartition(".")[2])
 
     def draw(self, rng: Random, type_text: str, window: int = 0, depth: int = 0) -> Value:
         """Return a random value of a type.

@@ -56,8 +56,8 @@ class ProgramSpec:
         """The record and sum types, with their stored names and defaults."""
         former = self.storage.former_names
         variants: dict[str, list[StoredRecord]] = {}
-        for name, owner in self.variants.items():
-            fields = self.storage.payloads.get(name, ())
+        for key, owner in self.variants.items():
+            name, fields = key.rpartition(".")[2], self.storage.payloads.get(key, ())
             stored = former.get(f"{owner}.{name}", name)
             variant = StoredRecord(name, stored, self._fields("", fields))
             variants.setdefault(owner, []).append(variant)

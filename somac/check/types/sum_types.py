@@ -14,13 +14,7 @@ from ..context import CheckContext, error
 
 def variants_by_type(context: CheckContext) -> dict[str, list[str]]:
     """Return the variant names of each sum type, in declaration order."""
-    table: dict[str, list[str]] = {}
-    for cell in context.program.all_cells:
-        if cell.kind == "type":
-            names = [v.name for s in sections(cell, n.Variants) for v in s.variants]
-            if names:
-                table.setdefault(cell.name, []).extend(names)
-    return table
+    return {name: list(variants) for name, variants in context.program.sums.items()}
 
 
 def check_sum_types(context: CheckContext) -> Iterator[Diagnostic]:
@@ -45,7 +39,7 @@ def _clashes(context: CheckContext, types: dict[str, list[str]]) -> Iterator[Dia
         for name in dict.fromkeys(names):
             owners.setdefault(name, []).append(type_name)
     for name, declared in owners.items():
-        if len(declared) > 1:
+        if len(declared) > 1 and context.program.edition is None:
             yield error(
                 "E180",
                 "other",
@@ -68,7 +62,7 @@ def _exhaustive(
                 return
             info = context.program.variants.get(pattern.name)
             owners.add(pattern.type_name or (info.type_name if info else None))
-            covered.add(pattern.name)
+            covered.add(info.decl.name if info else pattern.name)
     owner = owners.pop() if len(owners) == 1 else None
     if owner is None or owner not in types:
         return

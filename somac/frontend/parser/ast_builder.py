@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any, NoReturn
 
@@ -107,16 +108,15 @@ class AstBuilder:
 
     def visit_record_type(self, tree: ParseTree) -> n.Cell:
         name, *fields = _without_was(tree)
+        params = tuple(map(word, fields.pop(0).kids)) if fields[0].name == "type_params" else ()
         inside = self.span_between(fields[0].start, fields[-1].end)
         section = n.RecordFields(self.all(fields), span=inside)
         span, name_span = self.span(tree), self.span(name)
         was = self._was(tree)
-        return n.Cell("type", word(name), (section,), name_span=name_span, was=was, span=span)
+        return n.Cell("type", word(name), (section,), params, (), name_span, was, span=span)
 
-    def visit_record_member(self, tree: ParseTree) -> n.Param:
-        name, type_, *default = _without_was(tree)
-        value = self.only(default[0]) if default else None
-        return n.Param(word(name), self.build(type_), value, self._was(tree), span=self.span(tree))
+    def visit_shared_fields(self, tree: ParseTree) -> n.Param:
+        return n.Param(n.SHARED, self.only(tree), span=self.span(tree))
 
     def _was(self, tree: ParseTree) -> n.Was | None:
         """Return the `was` of a declaration, which is in brackets of its own or in a list."""
@@ -127,10 +127,6 @@ class AstBuilder:
             message = "only one `was` is allowed: use the name under which it was first stored"
             raise self.reject("E028", message, found[1])
         return n.Was(word(found[0].kids[0]), span=self.span(found[0])) if found else None
-
-    def visit_field(self, tree: ParseTree) -> n.Param:
-        name, type_ = tree.kids
-        return n.Param(word(name), self.build(type_), span=self.span(tree))
 
     def visit_plain_cell(self, tree: ParseTree) -> n.Cell:
         parts = _without_was(tree)
@@ -231,9 +227,33 @@ class AstBuilder:
         return self.all(tree.kids)
 
     def visit_param(self, tree: ParseTree) -> n.Param:
-        name, type_, *default = tree.kids
-        value = self.only(default[0]) if default else None
-        return n.Param(word(name), self.build(type_), value, span=self.span(tree))
+        name, type_, *rest = tree.kids
+        value = next((self.only(part) for part in rest if part.name.endswith("default")), None)
+        declared = self._constrained(type_, rest)
+        return n.Param(word(name), declared, value, self._was(tree), span=self.span(tree))
+
+    visit_record_member = visit_field = visit_param
+
+    def visit_named_default(self, tree: ParseTree) -> n.Expr:
+        first, *member = tree.kids
+        name = n.Name(word(first), span=self.span(first))
+        return n.Field(name, word(member[0]), span=self.span(tree)) if member else name
+
+    def visit_type_argument(self, tree: ParseTree) -> n.TypeRef:
+        return self._constrained(tree.kids[0], tree.kids[1:])
+
+    def _constrained(self, type_: ParseTree, following: Sequence[ParseTree]) -> n.TypeRef:
+        found = [one for part in following for one in part.kids if one.name == "type_constraint"]
+        declared = self.visit_type(type_)
+        return replace(declared, constraints=self.all(found)) if found else declared
+
+    def visit_type_constraint(self, tree: ParseTree) -> n.Property:
+        name, *args = tree.kids
+        values = (
+            n.Str(word(arg), span=self.span(arg)) if arg.name == "upper" else self.build(arg)
+            for arg in args
+        )
+        return n.Property(word(name), tuple(values), span=self.span(tree))
 
     def visit_type(self, tree: ParseTree) -> n.TypeRef:
         names = [t for t in tree.kids if t.name == "name"]
@@ -444,13 +464,15 @@ class AstBuilder:
     def visit_variant_decl(self, tree: ParseTree) -> n.VariantDecl:
         name, *payload = _without_was(tree)
         span, was = self.span(tree), self._was(tree)
+        has_wire = payload and payload[-1].name == "wire_name"
+        wire = self.plain_string(payload.pop().kids[0]) if has_wire else None
         if not payload:
-            return n.VariantDecl(word(name), "unit", was=was, span=span)
+            return n.VariantDecl(word(name), "unit", was=was, wire=wire, span=span)
         items = self.all(payload[0].kids)
         if payload[0].name == "variant_types":
-            return n.VariantDecl(word(name), "tuple", items, was=was, span=span)
+            return n.VariantDecl(word(name), "tuple", items, was=was, wire=wire, span=span)
         fields = tuple((p.name, p.type) for p in items)
-        return n.VariantDecl(word(name), "struct", fields=fields, was=was, span=span)
+        return n.VariantDecl(word(name), "struct", fields=fields, was=was, wire=wire, span=span)
 
     # --- interior and runtime ---
 
@@ -854,6 +876,10 @@ class AstBuilder:
         pairs = tuple((word(field.kids[0]), self._field_value(field)) for field in fields)
         return n.Record(word(name), pairs, span=self.span(tree))
 
+    def visit_qualified_record(self, tree: ParseTree) -> n.Record:
+        record = self.visit_record(tree.kids[-1])
+        return replace(record, name=f"{word(tree.kids[0])}.{record.name}", span=self.span(tree))
+
     def _field_value(self, tree: ParseTree) -> n.Expr:
         last = tree.kids[-1]
         value: n.Expr = (
@@ -1173,7 +1199,7 @@ def _path(source: Source, text: str, offsets: Sequence[int]) -> n.Expr | None:
     return expr
 
 
-_WAS_LISTS = ("was_note", "properties", "annotations", "python")
+_WAS_LISTS = ("was_note", "field_notes", "properties", "annotations", "python")
 
 
 def _without_was(tree: ParseTree) -> list[ParseTree]:

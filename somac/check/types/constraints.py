@@ -1,0 +1,86 @@
+"""Checks of the constraints on types, such as `[max_length(80)]`, and of wire names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.spelling import nearest
+from ..context import CheckContext, error
+
+_SIZED = ("String", "Bytes", "List", "Map")
+_NUMBERS = ("Int", "BigInt", "Float", "Decimal")
+_CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...], str]] = {
+    **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,), "(80)")),
+    **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration), "(0)")),
+    "pattern": (("String",), (n.Str,), '("^[a-z]+$")'),
+    "email": (("String",), (), ""),
+}
+"""For each constraint: the types that it applies to, the kinds of its argument, and an example."""
+
+
+def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report constraints that are unknown, misplaced or contradictory, and duplicate wire names."""
+    reported = set()  # a shared field occurs in several records
+    for cell in context.program.cells:
+        for ref in context.nodes(cell):
+            for constraint in ref.constraints if isinstance(ref, n.TypeRef) else ():
+                assert isinstance(ref, n.TypeRef)
+                problem = _problem(constraint, ref)
+                if problem is not None and constraint.span not in reported:
+                    reported.add(constraint.span)
+                    yield error("E460", "invalid_type", problem[0], constraint, problem[1])
+    for owner, variants in context.program.sums.items():
+        names = {name: name for name in variants}
+        for one in variants.values():
+            if one.wire is not None and (other := names.setdefault(one.wire, one.name)) != one.name:
+                message = f"\"{one.wire}\" names both '{other}' and '{one.name}' of '{owner}'"
+                yield error("E461", "other", message, one, "give each variant its own wire name")
+
+
+def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
+    """Return the message and the fix for an invalid constraint."""
+    name = constraint.name
+    if name not in _CONSTRAINTS:
+        near = nearest(name, _CONSTRAINTS) if len(name) > 3 else None
+        fix = f"write `{near}`" if near else f"use one of {', '.join(_CONSTRAINTS)}"
+        return f"unknown constraint '{name}'", fix
+    types, kinds, example = _CONSTRAINTS[name]
+    if ref.name not in types:
+        return f"`{name}` does not apply to {ref.name}", f"use it on {', '.join(types)}"
+    value = constraint.args[0] if constraint.args else None
+    is_negative_length = types is _SIZED and isinstance(value, n.Int) and value.value < 0
+    is_unknown_constant = isinstance(value, n.Str) and value.value and not value.parts
+    fits = isinstance(value, kinds) if kinds else value is None
+    if not fits or is_negative_length or is_unknown_constant:
+        return f"invalid argument of `{name}`", f"write it like `{name}{example}`"
+    if isinstance(value, n.Str):
+        return _pattern_problem(value.value)
+    for other in ref.constraints:
+        if _excludes(other, constraint):
+            return f"no value satisfies both `{other.name}` and `{name}`", "correct one of the bounds"
+    return None
+
+
+def _excludes(low: n.Property, high: n.Property) -> bool:
+    match low, high:
+        case (
+            n.Property("min_length" | "ge" | "gt", (n.Int(a) | n.Float(a) | n.Duration(a),)),
+            n.Property("max_length" | "le" | "lt", (n.Int(b) | n.Float(b) | n.Duration(b),)),
+        ):
+            return a >= b if low.name == "gt" or high.name == "lt" else a > b
+    return False
+
+
+def _pattern_problem(pattern: str) -> tuple[str, str] | None:
+    import re2
+
+    options = re2.Options()
+    options.log_errors = False
+    try:
+        re2.compile(pattern.encode(errors="replace"), options)
+    except re2.error as problem:
+        reason = problem.args[0].decode(errors="replace")
+        return f"invalid pattern: {reason}", "use RE2 syntax, without lookarounds or backreferences"
+    return None

@@ -1,0 +1,152 @@
+"""Expands `...Base`, `Page<Ticket>` and `Patch<Draft>` into plain record types (decision 072)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from . import limits
+from . import nodes as n
+from .ast_walk import rewrite
+from .diagnostics import Diagnostic, Severity
+from .program import Program, sections
+
+PATCH = "Patch"
+
+
+class _InvalidRecord(Exception):
+    def __init__(self, message: str, node: n.Node, fix: str) -> None:
+        self.diagnostic = Diagnostic("E051", Severity.ERROR, message, node.span, fix=fix)
+
+
+def with_derived_records(program: Program) -> tuple[Program, list[Diagnostic]]:
+    """Return the program with a record for each use of a generic one, and the errors."""
+    expander = _Expander(program)
+    try:
+        return (expander.expanded() if expander.is_needed else program), []
+    except _InvalidRecord as error:
+        return program, [error.diagnostic]
+
+
+class _Expander:
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self._records = {c.name: c for c in program.all_cells if sections(c, n.RecordFields)}
+        self._generic = {name for name, cell in self._records.items() if cell.type_params}
+        self._taken = {cell.name for cell in program.all_cells}
+        self._has_patch = PATCH not in self._taken
+        self._names: dict[n.TypeRef, str] = {}
+        self._uses: dict[str, n.TypeRef] = {}
+        self._derived: list[n.Cell] = []
+        self._depth = self._expansions = 0
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether the program may have anything to expand."""
+        program = self._program
+        shares = any(f.name == n.SHARED for one in program.records.values() for f in one.fields)
+        patches = any(PATCH in one.text or "PATCH" in one.text for one in program.sources)
+        return bool(self._generic or shares or (patches and self._records))
+
+    def expanded(self) -> Program:
+        plain = [cell for cell in self._program.cells if cell.name not in self._generic]
+        cells = [rewrite(cell, self._node) for cell in plain]
+        return self._program.with_cells((*cells, *self._derived))
+
+    def _node(self, node: n.Node) -> n.Node:
+        match node:
+            case n.TypeRef():
+                return self._plain(node)
+            case n.RecordFields(fields) if any(field.name == n.SHARED for field in fields):
+                return replace(node, fields=self._flattened(fields))
+            case n.Record(name) if name in self._generic:
+                message = f"a literal cannot name the generic record '{name}'"
+                raise _InvalidRecord(message, node, f"remove `{name}` before the `{{`")
+            case n.Handler(routes=routes) if self._program.since("2028") and self._has_patch:
+                if {route.method for route in routes} == {"PATCH"}:
+                    return replace(node, params=tuple(map(self._as_patch, node.params)))
+        return node
+
+    def _as_patch(self, param: n.Param) -> n.Param:
+        """Make a record of optional fields a patch, so that omitted fields stay absent."""
+        declared = param.type
+        if declared.name not in self._records:
+            return param
+        if not all(f.type.optional and f.default is None for f in self._fields(declared)):
+            return param
+        patch = replace(declared, name=PATCH, args=(replace(declared, optional=False),))
+        return replace(param, type=self._plain(patch))
+
+    def _plain(self, ref: n.TypeRef) -> n.TypeRef:
+        """Return a type whose arguments are already plain, declaring its record on first use."""
+        is_patch = self._has_patch and ref.name == PATCH and bool(ref.args)
+        if not (is_patch or ref.name in self._generic):
+            return ref
+        wanted = 1 if is_patch else len(self._records[ref.name].type_params)
+        if len(ref.args) != wanted:
+            message = f"wrong number of type arguments for '{ref.name}': expected {wanted}"
+            raise _InvalidRecord(message, ref, f"write `{ref.name}<{', '.join('…' * wanted)}>`")
+        use = n.TypeRef(ref.name, ref.args, span=ref.span)
+        if use not in self._names:
+            name = self._names[use] = self._unused(_name_of(use))
+            self._uses[name] = use
+            fields = n.RecordFields(self._fields(use), is_patch, span=ref.span)
+            self._derived.append(n.Cell("type", name, (fields,), name_span=ref.span, span=ref.span))
+        return replace(ref, name=self._names[use], args=())
+
+    def _unused(self, name: str) -> str:
+        name = name[: limits.DERIVED_NAME]
+        while name in self._taken:
+            name += "_"
+        self._taken.add(name)
+        return name
+
+    def _fields(self, ref: n.TypeRef) -> tuple[n.Param, ...]:
+        """Return copies of the fields of a record, with plain types."""
+        self._depth += 1
+        self._expansions += 1
+        if self._depth > limits.RECORD_DEPTH or self._expansions > limits.RECORD_EXPANSIONS:
+            message = "this record type is recursive or too large to expand"
+            raise _InvalidRecord(message, ref, "refer to the record in a field, with fixed arguments")
+        use = self._uses.get(ref.name, ref)
+        if use.name in self._records:
+            found = self._flattened(self._instantiated(self._records[use.name], use.args))
+        elif use.name == PATCH and use.args:
+            found = tuple(replace(field, default=None) for field in self._fields(use.args[0]))
+        else:
+            fix = "name a `cell type` that has fields"
+            raise _InvalidRecord(f"'{ref.name}' is not a record type", ref, fix)
+        self._depth -= 1
+        return found
+
+    def _instantiated(self, record: n.Cell, args: tuple[n.TypeRef, ...]) -> tuple[n.Param, ...]:
+        bound = dict(zip(record.type_params, args, strict=False))
+
+        def substitute(node: n.Node) -> n.Node:
+            if not isinstance(node, n.TypeRef):
+                return replace(node)  # later phases tell nodes apart by identity
+            if (given := bound.get(node.name)) is None:
+                return self._plain(node)
+            constraints = (*given.constraints, *node.constraints)
+            return replace(given, optional=given.optional or node.optional, constraints=constraints)
+
+        return rewrite(sections(record, n.RecordFields)[0], substitute).fields
+
+    def _flattened(self, fields: tuple[n.Param, ...]) -> tuple[n.Param, ...]:
+        """Replace each `...Base` with those of its fields that the record does not declare itself."""
+        own = {field.name for field in fields}
+        found: list[n.Param] = []
+        for field in fields:
+            if field.name != n.SHARED:
+                found.append(field)
+                continue
+            if self._has_patch and self._uses.get(field.type.name, field.type).name == PATCH:
+                fix = "share the fields of the record, and use `Patch<…>` of the result"
+                raise _InvalidRecord("the fields of a patch cannot be shared", field, fix)
+            found += [f for f in self._fields(field.type) if f.name not in own and f not in found]
+        return tuple(found)
+
+
+def _name_of(ref: n.TypeRef) -> str:
+    """Return an identifier for a type, such as `PageOfTicket`. OpenAPI and Python show it."""
+    name = ("Optional" if ref.optional else "") + ref.name.replace(".", "")
+    return f"{name}Of{'And'.join(map(_name_of, ref.args))}" if ref.args else name

@@ -1,0 +1,91 @@
+"""Gives each use of a variant, such as `Open` or `Status.Open`, its name in `Program.variants`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from . import nodes as n
+from .ast_walk import rewrite, walk
+from .diagnostics import Diagnostic, Severity
+from .program import Program
+from .spelling import nearest
+
+
+class VariantNames:
+    """Rewrites the variants of one program, and collects the `errors`."""
+
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self._keys = {(one.type_name, one.decl.name): key for key, one in program.variants.items()}
+        self._shared = {name for (_, name), key in self._keys.items() if key != name}
+        self.errors: list[Diagnostic] = []
+
+    def resolved(self) -> Program:
+        """Return the program with all variants resolved."""
+        cells = tuple(rewrite(cell, self._in_context) for cell in self._program.cells)
+        for node in (node for cell in cells if self._shared for node in walk(cell)):
+            if isinstance(node, n.Name | n.Call | n.Record | n.VariantPattern):
+                self._reject_if_ambiguous(node)
+        return self._program.with_cells(cells)
+
+    def qualified(self, node: n.Node) -> n.Node:
+        """Return the variant that a qualified name stands for, or else `node`."""
+        match node:
+            case n.Field(n.Name(owner), name) if key := self._key(owner, name, node):
+                return n.Name(key, span=node.span)
+            case n.Method(n.Name(owner), name, args) if key := self._key(owner, name, node):
+                return n.Call(key, args, span=node.span)
+            case n.Record(name) if "." in name:
+                owner, _, plain = name.partition(".")
+                if owner not in self._program.sums:
+                    self._report(f"'{owner}' is not a type with variants", node, f"write `{plain}`")
+                return replace(node, name=self._key(owner, plain, node) or plain)
+            case n.VariantPattern(name, str(owner)) if name in self._shared:
+                return replace(node, name=self._key(owner, name, node) or name)
+        return node
+
+    def _in_context(self, node: n.Node) -> n.Node:
+        """Also resolve a shared name whose type follows from a declaration or the other arms."""
+        match node:
+            case n.Param(type=declared, default=n.Name(name) as value) if name in self._shared:
+                key = self._keys.get((declared.name, name), name)
+                return replace(node, default=replace(value, name=key))
+            case n.Match(arms=arms) if self._shared:
+                named = [p for arm in arms for p in arm.patterns if isinstance(p, n.VariantPattern)]
+                owners = [set(self._owners(pattern.name)) for pattern in named]
+                if owners and len(common := set.intersection(*owners)) == 1:
+                    return replace(node, arms=tuple(self._arm(arm, *common) for arm in arms))
+        return self.qualified(node)
+
+    def _arm(self, arm: n.Arm, owner: str) -> n.Arm:
+        patterns = (
+            replace(one, name=self._keys[owner, one.name], type_name=owner)
+            if isinstance(one, n.VariantPattern) and one.name in self._shared
+            else one
+            for one in arm.patterns
+        )
+        return replace(arm, patterns=tuple(patterns))
+
+    def _owners(self, name: str) -> list[str]:
+        return [owner for (owner, plain), key in self._keys.items() if name in (plain, key)]
+
+    def _key(self, owner: str, name: str, node: n.Node) -> str | None:
+        program = self._program
+        variants = program.sums.get(owner)
+        is_only_a_type = owner not in program.cells_by_name and owner not in program.variants
+        if variants and name not in variants and is_only_a_type and name[0].isupper():
+            near = nearest(name, variants)
+            fix = f"write `{owner}.{near}`" if near else f"use one of {', '.join(variants)}"
+            if program.edition is not None:
+                self._report(f"'{owner}' has no variant '{name}'", node, fix)
+        return self._keys.get((owner, name))
+
+    def _reject_if_ambiguous(self, node: n.Name | n.Call | n.Record | n.VariantPattern) -> None:
+        if node.name in self._shared:
+            owners = self._owners(node.name)
+            message = f"variant '{node.name}' is ambiguous: it is declared in {', '.join(owners)}"
+            choices = " or ".join(f"`{owner}.{node.name}`" for owner in owners)
+            self._report(message, node, f"write {choices}")
+
+    def _report(self, message: str, node: n.Node, fix: str) -> None:
+        self.errors.append(Diagnostic("E050", Severity.ERROR, message, node.span, fix=fix))

@@ -1,0 +1,46 @@
+"""The canonical Strings that represent `UUID`, `Date` and `DateTime` (decision 072).
+
+A DateTime is in UTC and always has milliseconds, so that the Strings sort in time order.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, date, datetime
+
+_UUID = re.compile(r"[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+_DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
+_DATETIME = re.compile(
+    rf"{_DATE.pattern}[Tt]\d\d:\d\d:\d\d(?:\.\d{{1,12}})?(?:[Zz]|[+-]\d\d:[0-5]\d)", re.ASCII
+)
+
+
+def parse_uuid(text: str) -> str | None:
+    """Return a hyphenated UUID in lowercase, or None if `text` is not one."""
+    return text.lower() if _UUID.fullmatch(text) else None
+
+
+def parse_date(text: str) -> str | None:
+    """Return `text` if it is a date such as `2028-02-29`, or else None."""
+    try:
+        return date.fromisoformat(text).isoformat() if _DATE.fullmatch(text) else None
+    except ValueError:
+        return None
+
+
+def parse_datetime(text: str) -> str | None:
+    """Return the DateTime for an RFC 3339 time, or None. A time without an offset is ambiguous."""
+    if not _DATETIME.fullmatch(text):
+        return None
+    try:
+        return datetime_text(datetime.fromisoformat(text.upper()))
+    except (ValueError, OverflowError):
+        return None
+
+
+def datetime_text(moment: datetime) -> str:
+    """Return the DateTime for a time with a zone. Raises OverflowError outside the years 1-9999."""
+    return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+PARSERS = {"UUID": parse_uuid, "Date": parse_date, "DateTime": parse_datetime}
