@@ -33,6 +33,7 @@ REQUIREMENTS = {
     "msgspec": "msgspec>=0.18",
     "httptools": "httptools>=0.6.3",
     "wsproto": "wsproto>=1.2",
+    "sortedcontainers": "sortedcontainers>=2.4",
     "cryptography": "cryptography>=42",
     "starlette": "starlette>=1.7",
     "python_multipart": "python-multipart>=0.0.37",
@@ -179,7 +180,7 @@ FEATURES = (
             ),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
-                *("Job", "cancel", "decode_job"),
+                *("BY_DUE", "OUTBOX_INDEXES", "Job", "cancel", "decode_job"),
                 *("enqueue_job", "failed_jobs", "job_entry", "job_id_of", "overdue_jobs"),
             ),
         },
@@ -269,10 +270,13 @@ FEATURES = (
         error="this package cannot verify webhooks because its soma.toml configures none",
     ),
     Feature(
-        markers=("indexes", "soma_stores", "after"),
+        markers=("indexes", "unique", "containing", "soma_stores", "after"),
         boundary={
-            "backends.tables.indexes": ("TableIndexes",),
-            "backends.tables.index_scan": ("scan_index",),
+            "backends.tables.indexes": ("IndexStorage", "TableIndexes"),
+            "backends.sqlite.index_tables": ("IndexTables",),
+            "storage.index_entries": ("ChangedEntries",),
+            "txn.slot_index": ("SlotIndex",),
+            "backends.tables.index_read": ("IndexRead", "read_page"),
         },
         error="this package has no indexes because no query of its program uses one",
     ),
@@ -299,13 +303,8 @@ FEATURES = (
         error="this package cannot run batches because its program has no `each`",
     ),
     Feature(
-        markers=("containing",),
-        boundary={"backends.tables.item_index": ("ItemIndex",)},
-        error="this package has no indexes of List fields because no query of its program uses one",
-    ),
-    Feature(
         markers=("unique",),
-        boundary={"txn.unique_fields": ("UniqueFields",)},
+        boundary={"txn.unique_fields": ("UniqueFields", "field_path", "unique_values")},
         error="this package cannot enforce `unique` because no slot of its program declares it",
     ),
     Feature(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from somart.base.limits import INDEXED_ROWS
 from somart.model.query import STATE_OF, Columns, field_columns, is_state
 
 from ..check.storage.shard_routing import Routing, routings
@@ -34,7 +33,7 @@ from ..resolve.scale_settings import consistency_of, is_replicated, shards_of
 
 _ALL = frozenset({"values", "keys", "list", "all", "entries"})
 _INDEXES = f"""\
-A slot has indexes from {INDEXED_ROWS} rows on. A query scans if a field has values that it cannot
+A query scans if a field has values that it cannot
 compare, such as strings among numbers, or if a large part of the rows matches.
 Indexes on disk survive a restart, also in a cluster. Queries scan while an index is rebuilt:
 after a restart if the slot is in memory, and after a power failure or a Raft snapshot."""

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from ..base import limits
-from ..model.query import Columns
 from ..model.slot_properties import SlotRules
 from ..protocols.wire.clocks import Clock, SystemClock
 from ..protocols.wire.cluster_config import ClusterConfig
 from ..storage.entities import MachineLayout
+from ..storage.indexes import Index
 from ..storage.interface import DURABLE, Commit, RunPlan, StoreOf
 from ..storage.rows import Key
 from ..txn.program import ProgramSpec
@@ -111,14 +111,8 @@ class ClusterEngine(StoreOf[Table, NodeReader]):
             self.shared.add(table)
         return table
 
-    def index(
-        self,
-        table: Table,
-        indexes: Sequence[Columns],
-        machine: Table | None = None,
-        initial: str = "",
-    ) -> None:
-        self.local.index(table, indexes, machine, initial)
+    def index(self, table: Table, indexes: Sequence[Index]) -> None:
+        self.local.index(table, indexes)
 
     def entities(self, table: Table, layout: MachineLayout) -> EntityRecords:
         """See `Store.entities`."""

@@ -273,9 +273,8 @@ EVAL_RESULT_CHARS = 1024 * 1024
 PURGE_SECONDS = 600.0
 """How long a purge waits for the other members, beyond the minimum age of a tombstone."""
 
-PURGE_INDEX_STEPS = 100
 PURGE_STEP_SECONDS = 0.05
-"""How often, and at what interval, a purge tries to rewrite an index file before rebuilding it."""
+"""The interval at which a purge checks whether a step has finished."""
 
 STOP_PURGE_BYTES = 64 * 1024 * 1024
 STOP_PURGE_SECONDS = 1.5
@@ -359,9 +358,6 @@ ENDED_AT_ONCE = 200
 """Expired entries that one write deletes from a table on disk, in up to 20 ms. The rest remain
 invisible until they are deleted.
 """
-
-INDEXED_ITEMS = 1_000_000
-"""The items in the index of one List field, which is held in memory. Beyond that, queries scan."""
 
 DECIMAL_DIGITS = 1_000
 """The most digits of a Decimal before its point, and after it."""
@@ -578,23 +574,15 @@ LEASE_MARGIN_MS = 1_000
 it then holds. The node stops the margin early, which is more than `JOB_DUTY_SECONDS`.
 """
 
-INDEXED_ROWS = 256
-"""Row count from which a slot maintains indexes for its queries; fewer rows scan just as fast."""
-
 PREPARED_STATEMENTS = 100
-"""Prepared SQL statements cached by the database, and by the indexes of each table."""
-
-INDEX_CACHE_KIB = 16 * 1024
-"""Memory for the indexes of one table on disk."""
+"""Prepared SQL statements cached by the database."""
 
 INDEX_PAUSE_SECONDS = 1.0
 """Interval at which a node checks whether a table needs indexes."""
 
-INDEX_CHANGES = 200
-"""Row changes written to an index file per batch."""
-
-INDEX_LOG_BYTES = 1024 * 1024
-"""An index's redo log is abandoned if it exceeds this size while no write succeeds."""
+INDEX_KEY_BYTES = 1_280
+INDEX_VALUE_BYTES = 256
+"""The longest index key, and the indexed prefix of one value. Both are part of the stored format."""
 
 INDEX_SHARE = 8
 """A query that may match more than one row in this many uses a full scan instead of an index."""
@@ -721,6 +709,15 @@ POSTGRES_CONTENDED_SECONDS = 5.0
 
 POSTGRES_UNINDEXED_ROWS = 100_000
 """The largest table that queries scan while its index is being built."""
+
+POSTGRES_PENDING_ROWS = 1_000
+"""The rows that nodes of other versions may leave unindexed before queries stop using an index."""
+
+POSTGRES_UNUSED_INDEX_SECONDS = 3_600
+"""How long an index is kept after the last node that needs it, so that a rollback finds it."""
+
+POSTGRES_BUFFERED_ROWS = 4_000
+"""The rows of earlier pages that a transaction keeps for repeated reads."""
 
 POSTGRES_READ_AHEAD_ROWS = 256
 """The most rows that are fetched together for a handler that gets the keys which it has listed."""

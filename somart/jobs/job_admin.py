@@ -13,9 +13,18 @@ from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
-from ..model.query import EQUAL, QueryCondition
 from ..storage.hints import first_rows, hinted, pages, yield_to_requests
-from ..txn.job_outbox import CALL, CANCELLED, Job, decode_job, failed_jobs, job_entry, job_id_of
+from ..storage.index_ranges import select
+from ..txn.job_outbox import (
+    BY_DUE,
+    CALL,
+    CANCELLED,
+    Job,
+    decode_job,
+    failed_jobs,
+    job_entry,
+    job_id_of,
+)
 from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT
 from ..values import text
@@ -55,8 +64,8 @@ async def list_jobs(app: App) -> dict[str, Any]:
 
 
 async def _listed(app: App, table: TableHandle, stopped: bool) -> list[Item]:
-    wanted = [QueryCondition("stopped", EQUAL, stopped)]
-    return await first_rows(app.engine, table, wanted, "due", limits.CALLS_SHOWN)
+    wanted = select(BY_DUE, [stopped])
+    return await first_rows(app.engine, table, wanted, limits.CALLS_SHOWN)
 
 
 def _count(table: TableHandle, reader: Reader) -> int:

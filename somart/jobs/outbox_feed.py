@@ -10,18 +10,19 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 from ..base import limits
-from ..model.query import EQUAL, QueryCondition
 from ..storage.hints import (
     checkpoint,
     first_rows,
     hinted,
+    indexed_rows,
     read_changed,
     scan_page,
     yield_to_requests,
 )
-from ..storage.interface import HintSource, Query, TableHandle
+from ..storage.index_ranges import IndexUnusable, select
+from ..storage.interface import HintSource, TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.job_outbox import Job
+from ..txn.job_outbox import BY_RANK, Job
 from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of
 from .due_queue import JobQueue, JobSchedule
 from .job_window import JobWindow, Lane, Overflow
@@ -162,9 +163,11 @@ class OutboxFeed:
 
     async def _are_all_indexed(self) -> bool:
         """Return whether the index is complete and all jobs have ranks."""
-        unranked = Query([QueryCondition(RANK, EQUAL, None)], limit=1)
-        found = await hinted(self._store, lambda reader: reader.query(self._table, unranked))
-        return found is not None and not found.rows
+        unranked = select(BY_RANK, [None])
+        try:
+            return not await hinted(self._store, lambda r: indexed_rows(r, self._table, unranked, 1))
+        except IndexUnusable:
+            return False
 
     async def _refill(self, lane: Lane) -> None:
         assert lane.frontier is not None
@@ -179,10 +182,8 @@ class OutboxFeed:
             raise
 
     async def _ranked(self, after: str, before: str | None, limit: int) -> list[Item]:
-        conditions = [QueryCondition(RANK, ">", after or "a")]
-        if before is not None:
-            conditions.append(QueryCondition(RANK, "<", before))
-        return await first_rows(self._store, self._table, conditions, RANK, limit)
+        bounds = [(">", after or "a"), *([] if before is None else [("<", before)])]
+        return await first_rows(self._store, self._table, select(BY_RANK, (), bounds), limit)
 
     async def _offer_all(self, rows: Iterable[Item], is_turn: bool = False) -> bool:
         """Offer rows. Return False if the last one is in a lane that does not run here."""

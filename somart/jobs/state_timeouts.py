@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ..base import limits
 from ..context.call_context import timer_scope
 from ..errors import SomaError
-from ..model.query import QueryCondition
 from ..storage.hints import checkpoint, first_rows, hinted, pages, read_changed
+from ..storage.index_ranges import select
+from ..storage.indexes import index_of
 from ..storage.interface import KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.arrivals import arrival_key, entity_of
+from ..txn.arrivals import BY_ARRIVAL, arrival_key, entity_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from ..values.slot_keys import unescaped
@@ -122,8 +123,8 @@ class StateTimeout:
             self._cursor, self._restart_at = 0, None
         while True:
             start = self._cursor
-            later = [QueryCondition("since", ">=", start)]
-            rows = await first_rows(store, self.arrivals, later, "since", limit)
+            later = select(index_of(BY_ARRIVAL), bounds=[(">=", start)])
+            rows = await first_rows(store, self.arrivals, later, limit)
             for key, entry in rows:
                 arrived = entry.value["since"]
                 if arrived + self._info.milliseconds > store.clock():

@@ -14,6 +14,7 @@ from ..storage.fetching import fetch_all
 from ..storage.interface import NotFetched
 from ..storage.rows import Key
 from ..txn.transaction import CURRENT, drive
+from ..txn.unique_fields import field_path, unique_values
 from ..values import Value, equal
 from ..values.json_codec import to_json
 from ..values.string_format import excerpt
@@ -94,7 +95,7 @@ class Constraints:
     def _changed_uniques(self, number: int, slot: str) -> list[Columns]:
         steps = [one for one in self._cell.migrations[number].conversions if one.target == slot]
         declared = self._cell.cell.soma_slots[slot].unique
-        return [fields for fields in declared if not set(fields) <= set(steps[0].keeps)]
+        return [one for one in declared if any(field_path(f)[0] not in steps[0].keeps for f in one)]
 
     def _duplicate(self, name: str, fields: Columns, key: Key) -> Problem | None:
         values = self._values(name, fields, key)
@@ -111,5 +112,4 @@ class Constraints:
     def _values(self, name: str, fields: Columns, key: Key) -> list[Value]:
         slot = self._cell.slots[name]
         entry = slot.view().get(slot.table, key)
-        row = None if entry is None else entry.value
-        return [row.get(field) if type(row) is dict else None for field in fields]
+        return unique_values(fields, None if entry is None else entry.value)

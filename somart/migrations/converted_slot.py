@@ -7,8 +7,9 @@ from itertools import islice
 from typing import Any
 
 from ..base import limits
-from ..model.query import STATE, STATE_OF
-from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader
+from ..storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ..storage.indexes import key_of
+from ..storage.interface import ALL, KeyRange, Reader
 from ..storage.rows import Item, Key, TableEntry
 from .cell_migrations import CellMigrations, Entries, Fence, values_of
 from .converter import Pending, RowFailure
@@ -68,7 +69,7 @@ class ConvertedSlot:
             rows = self._reader.scan(self._table, wanted)
             return [(key, self._own(key, entry)) for key, entry in rows]
         if wanted.last and wanted.limit is not None:
-            found = list(self._merged(ALL))
+            found = list(self._merged(wanted._replace(limit=None)))
             return found[max(0, len(found) - wanted.limit) :]
         return list(islice(self._merged(wanted), wanted.limit))
 
@@ -97,21 +98,12 @@ class ConvertedSlot:
             if after is None:
                 return
 
-    def is_indexed(self, column: str) -> bool:
-        """Return whether the stored rows have the same values in a column as the converted ones."""
-        field = column.removeprefix(STATE_OF)
-        return not self.derived and (
-            self._indexed is None or column == STATE or field in self._indexed
-        )
-
-    def query(self, query: Query) -> QueryResult | None:
-        """See `Reader.query`."""
-        columns = [*(condition.column for condition in query.conditions), query.order]
-        if self.derived or not all(self.is_indexed(column) for column in columns if column):
-            return None
-        if (accept := query.accept) is not None:
-            query = query._replace(accept=lambda key, entry: accept(key, self._own(key, entry)))
-        found = self._reader.query(self._table, query)
-        if found is None:
-            return None
-        return found._replace(rows=[(key, self._own(key, entry)) for key, entry in found.rows])
+    def read_index(self, wanted: IndexRange) -> IndexPage:
+        """See `Reader.read_index`. The conversions must keep all fields of the index."""
+        fields, kept = wanted.index.fields, self._indexed
+        if self.derived or (kept is not None and (fields is None or not {*fields} <= {*kept})):
+            raise IndexUnusable
+        matches, flags = self._reader.read_index(self._table, wanted)
+        if wanted.form == "rows":
+            matches = [(entry, self._own(key_of(entry), row)) for entry, row in matches]
+        return IndexPage(matches, flags)

@@ -6,7 +6,8 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
 from ..model.migration_spec import WrongVersion
-from ..storage.interface import ALL, KeyRange, Query, QueryResult, TableHandle, TransactionReader
+from ..storage.index_ranges import IndexPage, IndexRange
+from ..storage.interface import ALL, KeyRange, TableHandle, TransactionReader
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.table_writes import TableWrites
 from .cell_migrations import CellMigrations, Fence
@@ -82,13 +83,9 @@ class MigratingReader:
         slot = self._converted(table)
         return self.raw.stream(table) if slot is None else slot.stream()
 
-    def query(self, table: TableHandle, query: Query) -> QueryResult | None:
+    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
         slot = self._converted(table)
-        return self.raw.query(table, query) if slot is None else slot.query(query)
-
-    def tally(self, table: TableHandle, column: str) -> list[tuple[str, int]] | None:
-        slot = self._converted(table)
-        return self.raw.tally(table, column) if slot is None or slot.is_indexed(column) else None
+        return self.raw.read_index(table, wanted) if slot is None else slot.read_index(wanted)
 
     def count(self, table: TableHandle, local: bool = False) -> int:
         slot = self._converted(table)

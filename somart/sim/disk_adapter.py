@@ -20,7 +20,6 @@ from .machine import Machine
 class SimulatedDrive:
     """The storage engine's `Disk` interface in virtual time."""
 
-    has_files = False
     eager = True
     busy = False
 

@@ -2,16 +2,63 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
+from typing import Any, TypeVar
 
 from ..errors import SomaError
 from .interface import NotFetched
+
+T = TypeVar("T")
+Source = Callable[[list[Any]], Awaitable[None]]
+
+
+class Missing(NotFetched):
+    """A read lacks `items`, which `source` can fetch together with those of other reads."""
+
+    def __init__(self, source: Source, items: list[Any]) -> None:
+        self.fetch = partial(source, items)
+        self.source = source
+        self.items = items
+
+
+def combined(missing: Iterable[NotFetched]) -> NotFetched:
+    """Return one exception for several, whose fetch takes one round trip to each database."""
+    return Missing(fetch_all, [one.with_traceback(None) for one in missing])
+
+
+def gather(reads: Iterable[Callable[[], T]]) -> list[T]:
+    """Return the results of independent reads, or raise one NotFetched for all that they lack."""
+    results, missing = [], []
+    for read in reads:
+        try:
+            results.append(read())
+        except NotFetched as absent:
+            missing.append(absent)
+    if missing:
+        raise combined(missing)
+    return results
+
+
+def _by_source(missing: Sequence[NotFetched]) -> list[NotFetched]:
+    """Merge the exceptions that have the same source."""
+    items: dict[Source, list[Any]] = {}
+    todo, others = list(missing), []
+    for one in todo:
+        if not isinstance(one, Missing):
+            others.append(one)
+        elif one.source is fetch_all:
+            todo += one.items
+        else:
+            items.setdefault(one.source, []).extend(one.items)
+    return [*others, *(Missing(*one) for one in items.items())]
 
 
 async def fetch_all(missing: Sequence[NotFetched]) -> None:
     """Run the fetches concurrently, and then raise the first failure, if any."""
     import trio
 
+    missing = _by_source(missing)
     if len(missing) == 1:
         await missing[0].fetch()
         return

@@ -6,20 +6,19 @@ import operator
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from heapq import nsmallest
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from ..base import limits
 from ..errors import SomaError
-from ..model.query import QueryCondition
-from .interface import HintSource, KeyRange, NotFetched, Query, Reader, TableHandle
+from .index_ranges import IndexRange, IndexUnusable
+from .indexes import key_of
+from .interface import HintSource, KeyRange, NotFetched, Reader, TableHandle
 from .rows import Item, Key, TableEntry
 
 if TYPE_CHECKING:
     import trio
 
 T = TypeVar("T")
-
-_COMPARISONS = {"==": operator.eq, "<": operator.lt, ">": operator.gt, ">=": operator.ge}
 
 
 async def hinted(store: HintSource, read: Callable[[Reader], T]) -> T:
@@ -97,29 +96,25 @@ async def pages(store: HintSource, table: TableHandle) -> AsyncIterator[list[Ite
 
 
 async def first_rows(
-    store: HintSource,
-    table: TableHandle,
-    conditions: list[QueryCondition],
-    order: str,
-    limit: int,
+    store: HintSource, table: TableHandle, wanted: IndexRange, limit: int
 ) -> list[Item]:
-    """Return the first rows by the field `order` whose fields meet `conditions`.
-
-    A table is scanned if it is too small to have indexes, or while they are being built.
-    """
-
-    def accept(_key: Key, entry: TableEntry) -> bool:
-        return all(_meets(entry.value.get(column), op, value) for column, op, value in conditions)
-
-    query = Query(conditions, order, limit=limit, accept=accept)
-    indexed = await hinted(store, lambda reader: reader.query(table, query))
-    if indexed is not None:
-        return indexed.rows
-    found: list[Item] = []
+    """Return the first rows of an index range. The table is scanned while the index is built."""
+    with suppress(IndexUnusable):
+        return await hinted(store, lambda reader: indexed_rows(reader, table, wanted, limit))
+    found: list[tuple[bytes, Item]] = []
     async for page in pages(store, table):
-        found += [row for row in page if accept(*row)]
-        found = nsmallest(limit, found, key=lambda row: (row[1].value[order], row[0]))
-    return found
+        entries = ((entry, row) for row in page for entry in wanted.index.entries(*row))
+        found += [one for one in entries if wanted.low <= one[0] < wanted.high]
+        found = nsmallest(limit, found)
+    return [row for _, row in found]
+
+
+def indexed_rows(
+    reader: Reader, table: TableHandle, wanted: IndexRange, limit: int | None = None
+) -> list[Item]:
+    """Return the first rows of a range of one of the runtime's indexes. Raises IndexUnusable."""
+    matches = reader.read_index(table, wanted.reading("rows", limit)).matches
+    return [(key_of(entry), row) for entry, row in matches]
 
 
 async def checkpoint() -> None:
@@ -148,7 +143,3 @@ class Pacer:
         self._permits = self._permits or trio.Semaphore(limits.JOBS_PER_TURN)
         async with self._permits:
             await yield_to_requests()
-
-
-def _meets(field: Any, op: str, value: Any) -> bool:
-    return field is not None and bool(_COMPARISONS[op](field, value))

@@ -1,164 +1,108 @@
-"""Index keys: the SQL values that represent Soma values in an index.
+"""The encoding of values as bytes that sort as the values do. It is a stored format.
 
-Equal values have equal index keys (*places* in the code), and a greater value never has a lower
-key. An index may therefore return extra rows but never omits one, and the program's own condition
-is rechecked. An index cannot tell which rows would have raised an error, for example by comparing
-different types, so it also records the type flags (*sorts*) of each column.
+An encoding is a tag, a body without zero bytes, and a zero byte. `()` comes first. Numbers of all
+types share one exact decimal form, with NaN last. Strings are ordered by code point.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable
 from decimal import Decimal
+from math import inf, isfinite
 
-from ..model.query import CONTAINS, STATE, STATE_OF, QueryCondition, is_state
-from ..values import Value, text
+from ..values import Value, Variant
 from ..values.number_coercion import is_formatted_number
-from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
-from ..values.slot_keys import ESCAPE
+from ..values.numbers import parse_float
 
-UNIT, NUMBER, TEXT, BOOL = 1, 2, 4, 8
-NUMERAL = 16
-"""A string that parses as a number, and may be sorted as one."""
-ROUGH = 32
-"""A value whose index key does not preserve order exactly: long strings, large Ints, NaN."""
-OTHER = 64
-"""A value with no index key: Lists, Maps, rows without fields."""
+UNIT, BOOL, INT, FLOAT, DECIMAL, TEXT, BYTES, VARIANT = (1 << n for n in range(8))
+NUMERAL = 1 << 8
+"""The type flag of a String that an untyped `sort_by` reads as a number."""
+OTHER = 1 << 9
+"""The type flag of Lists and Maps, which all have the same encoding."""
+FAILED = 1 << 10
+"""The type flag of a row to which the steps of a column do not apply."""
+ANY_VALUE, NUMBER = FAILED - 1, INT | FLOAT | DECIMAL
 
-SORTS = (UNIT, NUMBER, TEXT, BOOL, NUMERAL, ROUGH, OTHER)
+_UNIT, _FALSE, _TRUE, _OTHER = b"\x10\0", b"\x18\0", b"\x19\0", b"\x40\0"
+MINUS_INFINITY, _ZERO, INFINITY, _NAN = b"\x20\0", b"\x22\0", b"\x24\0", b"\x25\0"
+_NEGATIVE, _POSITIVE, _TEXT, _BYTES = b"\x21", b"\x23", b"\x30", b"\x38"
+_CONSTANTS = {_UNIT: None, _FALSE: False, _TRUE: True}
 
-IndexKey = int | float | str
+INVERTED = bytes(range(255, -1, -1))
+"""The translation table that reverses the order of encodings."""
 
-ABSENT = float("-inf")
-"""The index key of unit and of unindexable values. It sorts before all numbers and strings."""
-
-_EXACT_FLOATS = 2.0**53
-_LONGEST = 100
-"""The length of the indexed prefix of a string. Names, states and times are shorter."""
+_SMALL = 10**30
 _FIRST_OF_NUMERALS = frozenset("+-.0123456789iInN")
-_HALF = re.compile("[\ud800-\udfff]")
 
 
-def index_key(value: Value) -> tuple[IndexKey, int]:
-    """Return a value's index key and type flags."""
-    kind = type(value)
-    if kind is str:
-        return _string_index_key(value)
-    if value is None:
-        return ABSENT, UNIT
-    if kind is bool:
-        return int(value), BOOL
+def encode_value(value: Value) -> tuple[bytes, int]:
+    """Return a value's encoding and its type flag. A variant is encoded as its name."""
+    kind = value.__class__
     if kind is int:
-        if I64_MIN <= value <= I64_MAX:
-            return value, NUMBER
-        return int_to_float(value), NUMBER | ROUGH
+        if 0 < value < _SMALL:
+            digits = b"%d" % value
+            return b"\x23%c%b\0" % (0x80 + len(digits), digits.rstrip(b"0")), INT
+        return _number(Decimal(value)), INT
+    if kind is str:
+        return _escaped(_TEXT, value.encode("utf-8", "surrogatepass")), TEXT
+    if value is None:
+        return _UNIT, UNIT
+    if kind is bool:
+        return _TRUE if value else _FALSE, BOOL
     if kind is float:
-        return (value, NUMBER) if value > ABSENT else (ABSENT, NUMBER | ROUGH)  # -inf or NaN
+        return _float(value), FLOAT
     if kind is Decimal:
-        return _decimal_index_key(value)
-    return ABSENT, OTHER
+        return _number(value), DECIMAL
+    if kind is Variant:
+        return encode_value(value.name)[0], VARIANT
+    return (_escaped(_BYTES, value), BYTES) if kind is bytes else (_OTHER, OTHER)
 
 
-def _decimal_index_key(value: Decimal) -> tuple[IndexKey, int]:
-    """Return the nearest Float, which is exact if it prints as the same number."""
-    nearest = float(value)
-    if abs(nearest) >= _EXACT_FLOATS:  # it must have the key of an equal Int
-        return index_key(int(value))[0], NUMBER | ROUGH
-    return nearest, NUMBER if Decimal(repr(nearest)) == value else NUMBER | ROUGH
+def _escaped(tag: bytes, data: bytes) -> bytes:
+    return tag + data.replace(b"\1", b"\1\2").replace(b"\0", b"\1\1") + b"\0"
 
 
-def _string_index_key(value: str) -> tuple[IndexKey, int]:
-    if len(value) > _LONGEST:
-        return _encodable(value[:_LONGEST])[0], TEXT | ROUGH
-    sort = TEXT
-    if value[:1] in _FIRST_OF_NUMERALS and (
-        parse_float(value) is not None or is_formatted_number(value)
-    ):
-        sort = TEXT | NUMERAL
-    if value.isascii():
-        return value, sort
-    known, exact = _encodable(value)
-    return known, sort if exact else sort | ROUGH
+def _float(value: float) -> bytes:
+    if not isfinite(value):
+        return {inf: INFINITY, -inf: MINUS_INFINITY}.get(value, _NAN)
+    # No Int and no other Float lies between a fraction and its shortest decimal form.
+    return _number(Decimal(int(value) if value.is_integer() else repr(value)))
 
 
-def _encodable(value: str) -> tuple[str, bool]:
-    """Return a string that SQLite can store, and whether it equals `value`.
-
-    JSON input may contain lone surrogates. The string is cut at the first one and ended with
-    U+E000, which sorts directly above all surrogates.
-    """
-    half = _HALF.search(value)
-    return (value, True) if half is None else (value[: half.start()] + "\ue000", False)
-
-
-_COMPARABLE = {UNIT: 127 - OTHER, NUMBER: UNIT | NUMBER | ROUGH, BOOL: UNIT | BOOL}
-
-
-def comparable(sorts: int, op: str, value: Value) -> bool:
-    """Return whether an index can evaluate `op` with `value` on a column with flags `sorts`.
-
-    The comparison must raise an error for no row, and the value's index key must determine which
-    rows to omit.
-    """
-    sort = index_key(value)[1]
-    if sort & OTHER or value != value or op == CONTAINS:
-        return False
-    if op != "==" and not sort & (NUMBER | TEXT):
-        return False
-    if sort & TEXT:
-        allowed = UNIT | TEXT | NUMERAL | ROUGH
+def _number(value: Decimal) -> bytes:
+    if not value:
+        return _ZERO
+    exponent = value.adjusted() + 1
+    if abs(exponent) < 100:
+        body = b"%c" % (0x80 + exponent)
     else:
-        allowed = _COMPARABLE[sort & (UNIT | NUMBER | BOOL)]
-    return not sorts & ~allowed
+        body = b"%c%d" % (0xF0 if exponent > 0 else 0x10, 5 * 10**19 + exponent)
+    body += bytes(48 + digit for digit in value.as_tuple().digits).rstrip(b"0")
+    if value > 0:
+        return _POSITIVE + body + b"\0"
+    return _NEGATIVE + body.translate(INVERTED) + b"\xff\0"
 
 
-def sortable(sorts: int) -> bool:
-    """Return whether index order matches `sort_by` order for a column with these type flags."""
-    return not sorts & ~NUMBER or not sorts & ~(TEXT | UNIT)
+def decode_value(encoded: bytes, types: int) -> Value:
+    """Return the value of an encoding in a column with these type flags.
 
-
-def column_index_key(column: str, key: str | int, row: Value, state: str) -> tuple[IndexKey, int]:
-    """Return a row's index key and type flags for a column."""
-    if column == STATE:
-        return state, TEXT
-    if type(row) is not dict:
-        return ABSENT, OTHER
-    field = column.removeprefix(STATE_OF)
-    if field == column:
-        return index_key(row.get(column))
-    if type(key) is str and key.startswith(ESCAPE):  # its state may be stored in the other form
-        return ABSENT, OTHER
-    entity = row.get(field)
-    return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)
-
-
-def may_satisfy(one: IndexKey, op: str, other: IndexKey) -> bool:
-    """Compare index keys. Equal keys may represent unequal values, so they satisfy any `op`."""
-    if one == other or op == "==":
-        return one == other
-    below = (isinstance(one, str), one) < (isinstance(other, str), other)
-    return below == op.startswith("<")
-
-
-def may_match(
-    conditions: Iterable[QueryCondition], key: str | int, row: Value, state: Callable[[], str]
-) -> bool:
-    """Return whether a row may satisfy all conditions, or one of them may raise an error for it.
-
-    `state` returns the state of the row's entity, and is called only if that decides.
+    Raises KeyError unless it is `()`, a Bool, a String, a variant's name or a small natural number.
     """
-    matches = True
-    for column, op, value in sorted(conditions, key=lambda one: is_state(one.column)):
-        needs_state = matches and is_state(column)
-        indexed, sort = column_index_key(column, key, row, state() if needs_state else "")
-        if not comparable(sort, op, value):
-            return True
-        matches = matches and may_satisfy(indexed, op, index_key(value)[0])
-    return matches
+    if encoded[:1] == _TEXT:
+        data = encoded[1:-1].replace(b"\1\1", b"\0").replace(b"\1\2", b"\1")
+        return data.decode("utf-8", "surrogatepass")
+    if types & NUMBER == INT and _ZERO <= encoded < _POSITIVE + b"\xf0":
+        return int(encoded[2:-1].ljust(encoded[1] - 0x80, b"0") or 0)
+    return _CONSTANTS[encoded]
 
 
-def sort_key(field: str, row: Value) -> tuple[bool, IndexKey]:
-    """Return a key that sorts rows as an index on `field` does."""
-    indexed = column_index_key(field, "", row, "")[0]
-    return isinstance(indexed, str), indexed
+def is_numeral(value: str) -> bool:
+    """Return whether a String has the type flag `NUMERAL`."""
+    return value[:1] in _FIRST_OF_NUMERALS and (
+        parse_float(value) is not None or is_formatted_number(value)
+    )
+
+
+def successor(prefix: bytes) -> bytes:
+    """Return the lowest bound above all index entries that start with `prefix`."""
+    stem = prefix.rstrip(b"\xff")
+    return b"%b%c" % (stem[:-1], stem[-1] + 1) if stem else b"\xff"

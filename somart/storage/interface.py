@@ -18,13 +18,14 @@ from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, M
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, runtime_checkable
 
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
-from ..model.query import CONTAINS, Columns, QueryCondition
 from ..model.slot_properties import SlotRules
 from .rows import Event, Item, Key, TableEntry
 from .table_writes import TableWrites
 
 if TYPE_CHECKING:
     from .entities import Entities, MachineLayout
+    from .index_ranges import IndexPage, IndexRange
+    from .indexes import Index
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
 T = TypeVar("T")
@@ -105,7 +106,7 @@ class Placing(Protocol):
 class KeyRange(NamedTuple):
     """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
 
-    `last` selects the last `limit` keys of the table instead, and takes no bounds.
+    `last` selects the last `limit` keys instead.
     """
 
     after: Key | None = None
@@ -115,37 +116,6 @@ class KeyRange(NamedTuple):
 
 
 ALL = KeyRange()
-
-
-class Query(NamedTuple):
-    """The first `limit` rows that may satisfy `conditions` and that `accept` does not reject.
-
-    Rows are sorted by the field `order`, if there is one, and then by key. Conditions are judged by
-    index keys (`index_keys.py`), so the caller must test the rows again. State columns refer to the
-    table `machine`, where an entity without a row is in state `initial`.
-
-    A `CONTAINS` query has no order, limit or `accept`, and is never made of a `remote` table.
-    """
-
-    conditions: Sequence[QueryCondition]
-    order: str = ""
-    descending: bool = False
-    limit: int | None = None
-    accept: Callable[[Key, TableEntry], bool] | None = None
-    machine: TableHandle | None = None
-    initial: str = ""
-
-    @property
-    def is_by_item(self) -> bool:
-        """Whether its condition is `CONTAINS`."""
-        return bool(self.conditions) and self.conditions[0].op == CONTAINS
-
-
-class QueryResult(NamedTuple):
-    """The rows that a query found, and the type flags of all values in its `order` column."""
-
-    rows: list[Item]
-    sorts: int = 0
 
 
 class ReaderOf(Protocol[T_contra]):
@@ -167,14 +137,8 @@ class ReaderOf(Protocol[T_contra]):
     def stream(self, table: T_contra) -> Iterable[Item]:
         """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
 
-    def query(self, table: T_contra, query: Query) -> QueryResult | None:
-        """Answer a query by an index, or return None if the caller has to scan the table."""
-
-    def tally(self, table: T_contra, column: str) -> list[tuple[str, int]] | None:
-        """Count the rows per string value of an indexed field, ordered by each value's first key.
-
-        Returns None if the caller has to scan the table.
-        """
+    def read_index(self, table: T_contra, wanted: IndexRange) -> IndexPage:
+        """Read a page of an index, for `cursor.py`. Raises IndexUnusable."""
 
     def count(self, table: T_contra, local: bool = False) -> int:
         """Return the number of keys. With `local`, a sharded table counts this node's share."""
@@ -300,10 +264,8 @@ class Catalog(Protocol[T]):
     def table(self, name: str, rules: SlotRules, log: bool = False) -> T:
         """Declare a table; the same name gives the same handle."""
 
-    def index(
-        self, table: T, indexes: Sequence[Columns], machine: T | None = None, initial: str = ""
-    ) -> None:
-        """Declare the indexes of a table. See `Query` for `machine` and `initial`."""
+    def index(self, table: T, indexes: Sequence[Index]) -> None:
+        """Declare indexes of a table, after the table of any states that they have."""
 
     def entities(self, table: T, layout: MachineLayout) -> Entities:
         """Declare that a table holds the states of a state machine's entities."""

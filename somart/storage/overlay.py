@@ -7,19 +7,25 @@ still committing, and for the earlier values that a snapshot keeps.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from functools import partial
 from heapq import merge
 from operator import itemgetter
-from typing import Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from ..model.query import EQUAL, QueryCondition, is_state
-from .index_keys import comparable, index_key, may_satisfy, sort_key, sortable
-from .interface import ALL, KeyRange, Query, QueryResult, TransactionReaderOf
+from .fetching import gather
+from .interface import ALL, KeyRange, TransactionReaderOf
 from .rows import Item, Key, TableEntry, is_reserved_key
 from .table_writes import Changed, TableWrites
+
+if TYPE_CHECKING:
+    from .index_entries import ChangedEntries
+    from .index_ranges import IndexPage, IndexRange
 
 T = TypeVar("T")
 
 _MISSING: Any = object()
+_RECOUNTED = 64
+"""The changed rows for which a count is corrected. With more, the keys of the range are read."""
 
 
 class Overlay(Generic[T]):
@@ -75,66 +81,37 @@ class Overlay(Generic[T]):
 
     # --- indexes ----------------------------------------------------------------------------------
 
-    def query(self, table: T, query: Query) -> QueryResult | None:
-        pending = self._unindexed(table, query)
-        if pending is None or not (own := pending.data):
-            return self.base.query(table, query)
-        if query.is_by_item:
-            return _with_all_changes(self.base.query(table, query), own)
-        accept, order = query.accept, query.order
-        if not all(comparable(pending.column(c).sorts, op, v) for c, op, v in query.conditions):
-            return None  # a full scan raises the error, or does not, in the right order
+    def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
+        read = partial(self.base.read_index, table)
+        if not (self._changed(table) or self._changed(wanted.machine)):
+            return read(wanted)
+        own = self._changed_entries(table, wanted)
+        if wanted.lists_entries:
+            return own.over(read, wanted, partial(self._row, table))
+        if wanted.form == "count" and len(own.by_key) <= _RECOUNTED:
+            reads = [partial(_entries, self.base.get, table, wanted, key) for key in own.by_key]
+            found: list[Any] = gather([partial(read, wanted), *reads])
+            page, *replaced = found
+            hidden = sum(wanted.low <= one < wanted.high for old in replaced for one in old)
+            matches = [*page.matches, (b"", own.count(wanted) - hidden)]
+        else:
+            page = own.over(read, wanted.reading("keys"), partial(self._row, table))
+            matches = [(entry, 1) for entry, _ in page.matches]
+        return wanted.page(matches, page.flags | own.flags())
 
-        def unchanged(key: Key, entry: TableEntry) -> bool:
-            return key not in own and (accept is None or accept(key, entry))
+    def _changed_entries(self, table: T, wanted: IndexRange) -> ChangedEntries:
+        """Return the entries of the rows whose value or state differs from that in `base`."""
+        if wanted.machine is None:
+            return self.writes[table].entries(wanted.index)
+        from .index_entries import ChangedEntries
 
-        found = self.base.query(table, query._replace(accept=unchanged))
-        if found is None:
-            return None
-        sorts = found.sorts | (pending.column(order).sorts if order else 0)
-        if not sortable(sorts):
-            return None
-        if not (matching := self._matching(pending, query)):
-            return QueryResult(found.rows, sorts)
-        return QueryResult(first_of_query(found.rows + matching, query), sorts)
+        own = ChangedEntries([*self._changed(table), *self._changed(wanted.machine)])
+        own.update(partial(_entries, self._row, table, wanted))
+        return own
 
-    def _unindexed(self, table: T, query: Query) -> TableWrites | None:
-        """Return the rows whose value or state differs from what the indexes of `base` hold."""
-        if query.machine is None or not (moved := self._changed(cast("T", query.machine))):
-            return self.writes.get(table)
-        found = TableWrites()
-        for key in (*self._changed(table), *moved):
-            found.put(key, self.get(table, key))
-        return found
-
-    def _matching(self, pending: TableWrites, query: Query) -> list[Item]:
-        """Return the rows of `pending` that may satisfy the conditions and are accepted."""
-        keys: Iterable[Key] = pending.data
-        # Equality narrows the keys fastest, and a state takes a read.
-        for column, op, value in sorted(query.conditions, key=_cost):
-            index, wanted = pending.column(column), index_key(value)[0]
-            if is_state(column):
-                keys = [key for key in keys if key in index.sort_keys]
-                keys = [key for key in keys if may_satisfy(self._state(query, key), op, wanted)]
-            elif op == EQUAL:
-                equal = index.by_index_key.get(wanted, {})
-                keys = equal if keys is pending.data else [key for key in keys if key in equal]
-            else:
-                index_keys = index.sort_keys
-                keys = [
-                    key
-                    for key in keys
-                    if key in index_keys and may_satisfy(index_keys[key], op, wanted)
-                ]
-        rows = _present({key: pending.data[key] for key in keys}, ALL)
-        return rows if query.accept is None else [one for one in rows if query.accept(*one)]
-
-    def _state(self, query: Query, key: Key) -> str:
-        found = self.get(cast("T", query.machine), key)
-        return query.initial if found is None else str(found.value)
-
-    def tally(self, table: T, column: str) -> list[tuple[str, int]] | None:
-        return None if self._changed(table) else self.base.tally(table, column)
+    def _row(self, table: T, key: Key) -> TableEntry | None:
+        """Return a row on which the result of `read_index` depends."""
+        return Overlay.get(self, table, key)
 
     # --- counts -----------------------------------------------------------------------------------
 
@@ -189,12 +166,11 @@ def _present(own: Changed, wanted: KeyRange) -> list[Item]:
     ]
 
 
-def _with_all_changes(found: QueryResult | None, own: Changed) -> QueryResult | None:
-    """Return the result of a query with every changed row as a candidate."""
-    if found is None:
-        return None
-    rows = [one for one in found.rows if one[0] not in own] + _present(own, ALL)
-    return QueryResult(sorted(rows, key=itemgetter(0)))
+def _entries(
+    get: Callable[[T, Key], TableEntry | None], table: T, wanted: IndexRange, key: Key
+) -> list[bytes]:
+    state = None if wanted.machine is None else get(wanted.machine, key)
+    return wanted.index.entries(key, get(table, key), state)
 
 
 def _widened(wanted: KeyRange, own: Changed) -> KeyRange:
@@ -202,20 +178,8 @@ def _widened(wanted: KeyRange, own: Changed) -> KeyRange:
     return wanted if wanted.limit is None else wanted._replace(limit=wanted.limit + len(own))
 
 
-def first_of_query(rows: list[Item], query: Query) -> list[Item]:
-    """Return rows in the order of a query, up to its limit."""
-    rows = sorted(rows, key=itemgetter(0))
-    if order := query.order:
-        rows.sort(key=lambda one: sort_key(order, one[1].value), reverse=query.descending)
-    return rows[: query.limit]
-
-
 def first_of_range(found: list[Any], wanted: KeyRange) -> list[Any]:
     """Return sorted keys or rows up to the limit of a range."""
     if wanted.limit is None:
         return found
     return found[max(0, len(found) - wanted.limit) :] if wanted.last else found[: wanted.limit]
-
-
-def _cost(condition: QueryCondition) -> tuple[bool, bool]:
-    return is_state(condition.column), condition.op != EQUAL

@@ -14,7 +14,7 @@ from __future__ import annotations
 from decimal import Decimal
 from typing import NamedTuple
 
-from .index_keys import IndexKey, column_index_key, may_satisfy
+from .legacy_index_keys import IndexKey, column_index_key, may_satisfy
 from .rows import TableEntry, is_reserved_key
 
 Key = str | int

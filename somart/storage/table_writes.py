@@ -7,38 +7,16 @@ written since its last use, so a loop that writes and asks takes linear time.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
+from typing import TYPE_CHECKING
 
-from .index_keys import IndexKey, column_index_key
 from .rows import Key, TableEntry, is_reserved_key
+
+if TYPE_CHECKING:
+    from .index_entries import ChangedEntries
+    from .indexes import Index
 
 Changed = dict[Key, TableEntry | None]
 """Entries by key. None stands for a deletion."""
-
-
-class ColumnIndex:
-    """The index keys of the written rows in one column, and the type flags that they have had."""
-
-    __slots__ = ("by_index_key", "sort_keys", "sorts", "stale")
-
-    def __init__(self, data: Changed) -> None:
-        self.sort_keys: dict[Key, IndexKey] = {}
-        self.by_index_key: dict[IndexKey, dict[Key, None]] = {}
-        self.sorts = 0
-        self.stale = dict.fromkeys(data)
-
-    def update(self, column: str, data: Changed) -> None:
-        """Index the keys that were written since the last update."""
-        for key in self.stale:
-            if (old := self.sort_keys.pop(key, None)) is not None:
-                del self.by_index_key[old][key]
-                if not self.by_index_key[old]:
-                    del self.by_index_key[old]
-            if (entry := data.get(key)) is not None and not is_reserved_key(key):
-                sort_key, sort = column_index_key(column, key, entry.value, "")
-                self.sort_keys[key] = sort_key
-                self.by_index_key.setdefault(sort_key, {})[key] = None
-                self.sorts |= sort
-        self.stale.clear()
 
 
 class _Growth:
@@ -60,7 +38,7 @@ class TableWrites:
 
     def __init__(self) -> None:
         self.data: Changed = {}
-        self._summaries: dict[str | None, ColumnIndex | _Growth] | None = None
+        self._summaries: dict[Index | None, ChangedEntries | _Growth] | None = None
 
     def put(self, key: Key, entry: TableEntry | None) -> None:
         """Add or replace the write of a key."""
@@ -87,15 +65,16 @@ class TableWrites:
             self.data[next_key()] = entry
         self._summaries = None
 
-    def column(self, column: str) -> ColumnIndex:
-        """Return an index of the written rows. A state column has no states, only type flags."""
-        summaries = self._summaries = self._summaries or {}
-        index = summaries.get(column)
-        if not isinstance(index, ColumnIndex):
-            index = summaries[column] = ColumnIndex(self.data)
-        if index.stale:
-            index.update(column, self.data)
-        return index
+    def entries(self, index: Index) -> ChangedEntries:
+        """Return the entries of the written rows in an index without states."""
+        summaries, data = self._summaries or {}, self.data
+        self._summaries, found = summaries, summaries.get(index)
+        if found is None or isinstance(found, _Growth):
+            from .index_entries import ChangedEntries
+
+            found = summaries[index] = ChangedEntries(data)
+        found.update(lambda key: index.entries(key, data[key]) if key in data else None)
+        return found
 
     def growth(self, version: Hashable, exists: Callable[[Key], bool]) -> int:
         """Return by how much the writes change the number of keys, given the committed ones.

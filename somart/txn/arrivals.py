@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..storage.rows import is_reserved_key
 
-ARRIVAL_INDEXES = (("since",),)
+BY_ARRIVAL = ".since:Int"
 
 _ESCAPE = "\x1f"
 

@@ -12,11 +12,12 @@ from ..errors import illegal_transition, invalid_value, type_error
 from ..model.program_spec import Arrow, Prop
 from ..model.slot_properties import SlotRules
 from ..storage.entities import Entities, MachineLayout
+from ..storage.indexes import index_of
 from ..storage.interface import Reader, TableHandle
 from ..storage.rows import TableEntry, is_reserved_key
 from ..values import Value, operand_type_name, text
 from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
-from .arrivals import ARRIVAL_INDEXES, arrival_key
+from .arrivals import BY_ARRIVAL, arrival_key
 from .owner import Owner, StorageHost
 from .transaction import CURRENT, Transaction, fetched
 
@@ -40,7 +41,7 @@ class Machine:
         self.since = engine.table(name + SINCE, rules) if self._timed else None
         """When entities entered states that have a state timeout (`jobs/state_timeouts.py`)."""
         if self.since is not None:
-            engine.index(self.since, ARRIVAL_INDEXES)
+            engine.index(self.since, [index_of(BY_ARRIVAL)])
         self.home = home = _entity_table(cell)
         """The table of the slot that holds the entities, if there is one."""
         history = cell.app.spec.manifest.history

@@ -7,7 +7,7 @@ the result, or updates it for the next attempt.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -15,9 +15,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ..base import limits
 from ..base.url_credentials import redacted, without_url_paths
 from ..errors import CONCEALED, SomaError, without_database
-from ..model.query import EQUAL, QueryCondition
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.interface import KeyRange, Placing, Query, Reader, TableHandle
+from ..storage.hints import indexed_rows
+from ..storage.index_ranges import IndexRange, IndexUnusable, select
+from ..storage.indexes import index_of
+from ..storage.interface import KeyRange, Placing, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, Variant, text
@@ -53,8 +55,9 @@ _CRASHED = "the node stopped while the job was running"
 _MATCH = "match"
 """The field by which `cancel` finds a job whose arguments can be written in several key orders."""
 
-OUTBOX_INDEXES = (("rank",), ("stopped", "due"), ("stopped", "tried"), ("match",))
-"""A literal, so that packages without jobs can leave this module out."""
+BY_RANK, BY_DUE = index_of(".rank:String"), index_of(".stopped:Bool, .due:Float")
+_BY_ATTEMPTS, _BY_MATCH = index_of(".stopped:Bool, .tried:Int"), index_of(".match:Value")
+OUTBOX_INDEXES = (BY_RANK, BY_DUE, _BY_ATTEMPTS, _BY_MATCH)
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,26 +258,27 @@ class FailedRows(NamedTuple):
 def failed_jobs(reader: Reader, table: TableHandle, stopped: bool) -> FailedRows:
     """Return the dead-lettered jobs of an outbox, or else those that are being retried."""
     limit = limits.FAILED_JOBS_COUNTED
-    conditions = [QueryCondition("stopped", EQUAL, stopped)]
-    conditions.append(QueryCondition("tried", ">=", 0 if stopped else 1))
+    wanted = select(_BY_ATTEMPTS, [stopped], [(">=", 0 if stopped else 1)])
+    rows = list(_candidate_rows(reader, table, wanted, limit))
+    alike = (row for row in rows if row[1].value.get("stopped") is stopped)
+    failed = [row for row in alike if stopped or row[1].value.get("tried")]
+    return FailedRows(failed, len(rows) < limit)
 
-    def accept(_key: Key, entry: TableEntry) -> bool:
-        row = entry.value
-        return bool(row.get("stopped") is stopped and (stopped or row.get("tried")))
 
-    found = reader.query(table, Query(conditions, "tried", limit=limit, accept=accept))
-    if found is not None:
-        return FailedRows(found.rows, len(found.rows) < limit)
-    rows = reader.scan(table, KeyRange(limit=limit))  # it is small, or not indexed yet
-    return FailedRows([row for row in rows if accept(*row)], len(rows) < limit)
+def _candidate_rows(
+    reader: Reader, table: TableHandle, wanted: IndexRange, limit: int | None
+) -> Iterable[Item]:
+    """Return the first rows of a range or, while its index is being built, of the table."""
+    try:
+        return indexed_rows(reader, table, wanted, limit)
+    except IndexUnusable:
+        return reader.stream(table) if limit is None else reader.scan(table, KeyRange(limit=limit))
 
 
 def overdue_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
     """Return the first few jobs that have waited since `before` without an attempt."""
-    limit = limits.HINTS_PER_TURN
-    conditions = [QueryCondition("stopped", EQUAL, False), QueryCondition("due", "<", before)]
-    found = reader.query(table, Query(conditions, "due", limit=limit))
-    rows = reader.scan(table, KeyRange(limit=limit)) if found is None else found.rows
+    wanted = select(BY_DUE, [False], [("<", before)])
+    rows = _candidate_rows(reader, table, wanted, limits.HINTS_PER_TURN)
     waiting = (row for row in rows if not (row[1].value["stopped"] or row[1].value["tried"]))
     return [row for row in waiting if max(row[1].value["due"], row[1].value["made"]) < before]
 
@@ -401,6 +405,5 @@ def _candidates(
     prefix = _key_prefix(*call)
     yield from transaction.scan(table, KeyRange(f"{prefix}.", f"{prefix}/"))
     if (match := _match_of(*call)) is not None:
-        found = transaction.query(table, Query([QueryCondition(_MATCH, EQUAL, match)]))
-        rows = transaction.stream(table) if found is None else found.rows
+        rows = _candidate_rows(transaction, table, select(_BY_MATCH, [match]), None)
         yield from (row for row in rows if row[1].value.get(_MATCH) == match)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -20,11 +20,11 @@ from ..errors import (
     invalid_value,
     require_failed,
 )
-from ..model.query import FieldFilter, QueryCondition, is_state
+from ..model.query import FieldFilter, QueryCondition
 from ..model.slot_properties import rules_of
 from ..model.stored_types import parse_type
-from ..storage.interface import ALL, KeyRange, NotFetched, Query, TableHandle
-from ..storage.rows import IncrementEntry, TableEntry, is_reserved_key
+from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle
+from ..storage.rows import IncrementEntry, Item, TableEntry, is_reserved_key
 from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
@@ -33,11 +33,13 @@ from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, key_for_write, lo
 from .eviction_cursor import EvictionCursor
 from .key_ranges import KeyBounds, first_keys, string_bounds
 from .owner import Owner, SlotSpec
+from .slot_index import SlotIndex
 from .slot_queries import SlotQueries, evaluated, first_by_scan
 from .transaction import CURRENT, Transaction, drive
 from .unique_fields import UniqueFields
 
 if TYPE_CHECKING:
+    from ..model.index_spec import IndexSpec
     from .entity_state_machine import Machine
     from .translation import RowTranslation
 
@@ -84,9 +86,11 @@ class Slot:
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._hides_keys = not decl.any_key
         self._evicts = self.rules.evict is not None
-        self._unique = [UniqueFields(decl.name, fields) for fields in decl.unique]
+        self._unique_fields = decl.unique
+        self._unique: list[UniqueFields] = []
+        self.indexes: dict[IndexSpec, SlotIndex] = {}
         self._free = not self._invariants and not (
-            self._unique
+            decl.unique
             or self.rules.timed
             or self.rules.has_size_limits
             or self.rules.immutable
@@ -96,24 +100,33 @@ class Slot:
 
     def index(self, machine: Machine | None) -> None:
         """Set up the slot's indexes and its translation. `machine` supplies state columns."""
-        if machine is None or not any(map(is_state, chain.from_iterable(self._indexes))):
-            states, initial, renamed = None, "", {}
-        else:
-            decl = machine.decl
-            states, initial, renamed = machine.table, decl.stored(decl.initial), decl.stored_states
-        types, indexes = self._spec.is_translated and self._spec.types, self._indexes
-        if renamed or (types and types.is_translated(parse_type(self._type))):
+        types = self._spec.is_translated and self._spec.types
+        if types and types.is_translated(parse_type(self._type)):
             from .translation import RowTranslation
 
-            found = RowTranslation(self._spec.types, parse_type(self._type).row, renamed)
+            found = RowTranslation(self._spec.types, parse_type(self._type).row)
             self._translation, self.view = found, found.view
-            indexes = tuple(map(found.columns, indexes))
-            self._unique = [unique.translated(found) for unique in self._unique]
-        if indexes:
-            self._engine.index(self._table, indexes, states, initial)
-            self._queries = SlotQueries(self._table, states, initial)
+        self._machine = machine
+        if self._indexes:
+            self._queries = SlotQueries(self, self._indexes)
+        self._unique = [
+            UniqueFields(self.name, fields, [*self.indexes.values()], self.declare, self.read)
+            for fields in self._unique_fields
+        ]
         if self.rules.encrypted:
             self.view = partial(_secret_view, self.view)
+
+    def declare(self, spec: IndexSpec) -> SlotIndex:
+        """Return one of the slot's indexes. A new one must be declared before the store opens."""
+        if spec not in self.indexes:
+            stores = self._engine, self._table, self._machine, self._translation
+            self.indexes[spec] = SlotIndex(spec, *stores)
+        return self.indexes[spec]
+
+    def translated(self, rows: Sequence[Item]) -> Sequence[Item]:
+        """Return the rows that a cursor has read from the transaction as the program sees them."""
+        view: Any = self.view()
+        return rows if self._translation is None else view.rows(self._table, rows)
 
     def read(self, stored: Value) -> Value:
         """Return a stored value as the program sees it."""
@@ -239,13 +252,11 @@ class Slot:
         """
         if self._queries is None:
             return self.values()
-        return self._queries.among(self.view(), conditions, few)
+        return self._queries.among(conditions, few)
 
     def containing(self, condition: FieldFilter) -> Iterable[Any]:
         """Return the values whose List field may contain an item, in the order of their keys."""
-        conditions = None if self._table.remote else evaluated([condition])
-        found = None if conditions is None else self.view().query(self._table, Query(conditions))
-        return self.values() if found is None else [entry.value for _, entry in found.rows]
+        return SlotQueries(self, ()).containing(condition)
 
     def first(
         self,
@@ -262,11 +273,11 @@ class Slot:
         number, passes = as_int(most), None if test is None else test.fn
         if self._queries is None:
             return first_by_scan(self.view(), self._table, number, (by, descending), passes)
-        return self._queries.first(self.view(), number, (by, descending), passes, conditions)
+        return self._queries.first(number, (by, descending), passes, conditions)
 
     def counted(self, column: str) -> Values | None:
         """Return the result of a count-only `agg` by `column`, or None without a usable index."""
-        found = self.view().tally(self._table, column)
+        found = None if self._queries is None else self._queries.tally(column)
         if found is None:
             return None
         return [{column: value, "count": n, f"{column}_count": n} for value, n in found]

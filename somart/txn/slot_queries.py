@@ -6,18 +6,37 @@ An index only skips rows. The program's own condition still tests each row that 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import cache
+from itertools import islice
+from sys import maxsize
 from types import FunctionType
+from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import FAILURES
-from ..model.query import EQUAL, FieldFilter, QueryCondition
+from ..model.index_spec import FIELD, ITEMS, STATE, Column, IndexSpec
+from ..model.query import (
+    EQUAL,
+    STATE_OF,
+    Columns,
+    FieldFilter,
+    QueryCondition,
+    best_declared_index,
+    index_columns_for,
+)
 from ..model.row_fields import sort_rows, top_rows
 from ..ops import truthy
-from ..storage.interface import KeyRange, Query, TableHandle
-from ..storage.rows import Key
+from ..storage.cursor import Cursor, groups
+from ..storage.index_ranges import Comparison, IndexRange, IndexUnusable
+from ..storage.interface import KeyRange, TableHandle
+from ..storage.rows import Item, Key
 from ..values import Value
 from . import replay_recording
-from .transaction import Transaction
+from .transaction import CURRENT, Transaction
+
+if TYPE_CHECKING:
+    from .slot import Slot
 
 Test = Callable[[Value], Value]
 """A lambda's function, whose result is used as a condition."""
@@ -26,69 +45,112 @@ _NEXT_PAGES = 8
 """The factor by which the page size of a lazy query grows."""
 
 
+def _column(name: str) -> Column:
+    if name.startswith(STATE_OF):
+        return Column(((FIELD, name.removeprefix(STATE_OF)), (STATE,)), "String")
+    return Column(((FIELD, name),))
+
+
+def _state_first(columns: Columns) -> list[str]:
+    states = [name for name in columns if name.startswith(STATE_OF)]
+    return [*states[:1], *(name for name in columns if name not in states)]
+
+
+@cache
+def _spec(columns: Columns, checked: Columns = ()) -> IndexSpec:
+    return IndexSpec(tuple(map(_column, _state_first(columns))), tuple(map(_column, checked)))
+
+
 class SlotQueries:
-    """Queries one indexed table. `machine` and `initial` are as in `Query`."""
+    """Queries a slot by untyped indexes on the `declared` columns."""
 
-    def __init__(self, table: TableHandle, machine: TableHandle | None, initial: str) -> None:
-        self._table = table
-        self._machine = machine
-        self._initial = initial
+    def __init__(self, slot: Slot, declared: Sequence[Columns]) -> None:
+        self._slot, self._table, self._declared = slot, slot.table, declared
+        for columns in declared:
+            slot.declare(_spec(columns))
 
-    def among(
-        self, transaction: Transaction, filters: Sequence[FieldFilter], few: bool
-    ) -> Iterable[Value]:
+    def among(self, filters: Sequence[FieldFilter], few: bool) -> Iterable[Value]:
         """Return the rows that may satisfy the conditions, in key order.
 
         With `few`, rows may be fetched lazily, so the caller must not write while iterating.
         """
-        query, table = self._query(filters), self._table
-        lazy = few and not table.remote  # an iterator cannot wait
-        if lazy and query is not None and all(op == EQUAL for _, op, _ in query.conditions):
-            return self._pages(transaction, query)
-        found = None if query is None else transaction.query(table, query)
-        if found is not None:
-            return [entry.value for _, entry in found.rows]
-        if lazy:
-            return self._scan_after(transaction, None)
-        rows = transaction.stream(table)
+        table = self._table
+        if few and not table.remote:  # an iterator cannot wait
+            return self._lazily(filters)
+        with suppress(IndexUnusable):
+            cursor = Cursor(CURRENT.get(), table, [self._range(filters)])
+            return [entry.value for _, entry in self._slot.translated(cursor.read())]
+        rows = self._slot.view().stream(table)
         if isinstance(rows, list):
             return [entry.value for _, entry in rows]
         return (entry.value for _, entry in rows)
 
+    def containing(self, condition: FieldFilter) -> Iterable[Value]:
+        """Return the rows whose List field may contain an item, in key order."""
+        slot = self._slot
+        with suppress(IndexUnusable):
+            for column, _, item in () if self._table.remote else evaluated([condition]) or ():
+                index = slot.declare(IndexSpec((Column(((FIELD, column), (ITEMS,))),)))
+                rows = Cursor(CURRENT.get(), self._table, [index.select([item])]).read()
+                return [entry.value for _, entry in slot.translated(rows)]
+        return slot.values()
+
     def first(
-        self,
-        transaction: Transaction,
-        most: int,
-        order: tuple[str, bool],
-        test: Test | None,
-        filters: Sequence[FieldFilter],
+        self, most: int, order: tuple[str, bool], test: Test | None, filters: Sequence[FieldFilter]
     ) -> list[Value]:
         """Return the first `most` rows that pass `test`, which must be equivalent to `filters`.
 
         `order` is (field, descending); an empty field means key order.
         """
-        if most >= 0 and (query := self._query(filters)) is not None:
-            accept = None if test is None else lambda _, entry: truthy(test(entry.value))
-            query = query._replace(order=order[0], descending=order[1], limit=most, accept=accept)
-            if (found := transaction.query(self._table, query)) is not None:
-                return [entry.value for _, entry in found.rows]
-        return first_by_scan(transaction, self._table, most, order, test)
+        with suppress(IndexUnusable):
+            wanted = self._range(filters, order[0])
+            if most > 0 and (not order[0] or wanted.fixed < len(wanted.index.columns)):
+                cursor = Cursor(CURRENT.get(), self._table, [wanted], bool(order[0]), order[1])
+                rows = (entry.value for _, entry in self._pages(cursor, most))
+                passing = (row for row in rows if test is None or truthy(test(row)))
+                return list(islice(passing, min(most, maxsize)))
+        return first_by_scan(self._slot.view(), self._table, most, order, test)
 
-    def _query(self, filters: Sequence[FieldFilter]) -> Query | None:
-        """Return the query with its values evaluated, or None if no index may be used."""
+    def tally(self, column: str) -> list[tuple[str, int]] | None:
+        """Count the rows per String in a field, in order of appearance. None: scan the table."""
+        with suppress(IndexUnusable):
+            wanted = self._slot.declare(_spec((column,))).select()
+            found = sorted(groups(CURRENT.get(), self._table, wanted), key=lambda one: one.first)
+            if all(type(one.values[0]) is str for one in found):
+                return [(one.values[0], one.size) for one in found]
+        return None
+
+    def _range(self, filters: Sequence[FieldFilter], order: str = "") -> IndexRange:
         if (conditions := evaluated(filters)) is None:
-            return None
-        return Query(conditions, machine=self._machine, initial=self._initial)
+            raise IndexUnusable
+        shape = [one[:2] for one in conditions]
+        columns = index_columns_for(shape, order) if order else best_declared_index(shape, self._declared)
+        equal: list[Value] = []
+        bounds: list[Comparison] = []
+        for name in _state_first(columns):
+            own = [one for one in conditions if one.column == name]
+            own = [one for one in own if one.op == EQUAL][:1] or own
+            conditions = [one for one in conditions if all(one is not used for used in own)]
+            equal += [one.value for one in own if one.op == EQUAL]
+            bounds += [one[1:] for one in own if one.op != EQUAL]
+        rest = [c for c in conditions if not (self._table.remote or c.column.startswith(STATE_OF))]
+        index = self._slot.declare(_spec(columns, tuple(one.column for one in rest)))
+        return index.select(equal, bounds, [one[1:] for one in rest])
 
-    def _pages(self, transaction: Transaction, query: Query) -> Iterator[Value]:
-        """Yield the rows of a query in pages of growing size."""
-        limit, last = 1, None
-        while (found := transaction.query(self._table, query._replace(limit=limit))) is not None:
-            yield from (entry.value for key, entry in found.rows if last is None or key > last)
-            if len(found.rows) < limit:
-                return
-            limit, last = limit * _NEXT_PAGES, found.rows[-1][0]
-        yield from self._scan_after(transaction, last)
+    def _pages(self, cursor: Cursor, size: int) -> Iterator[Item]:
+        while not cursor.done:
+            yield from self._slot.translated(cursor.read(size))
+            size *= _NEXT_PAGES
+
+    def _lazily(self, filters: Sequence[FieldFilter]) -> Iterator[Value]:
+        last = None
+        try:
+            cursor = Cursor(CURRENT.get(), self._table, [self._range(filters)])
+            for key, entry in self._pages(cursor, 1):
+                last = key
+                yield entry.value
+        except IndexUnusable:
+            yield from self._scan_after(self._slot.view(), last)
 
     def _scan_after(self, transaction: Transaction, last: Key | None) -> Iterator[Value]:
         """Yield all rows after the key `last`, a page at a time to bound the memory used."""

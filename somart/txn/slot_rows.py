@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, cast
 
+from ..storage.index_ranges import IndexPage, IndexRange
+from ..storage.indexes import key_of
 from ..storage.interface import (
     ALL,
     KeyRange,
-    Query,
-    QueryResult,
     Reader,
     TableHandle,
     TransactionReader,
@@ -99,11 +99,11 @@ class _RowRecorder:
         rows = self._base.stream(table)
         return self.record_rows(table, list(rows)) if table is self._table else rows
 
-    def query(self, table: TableHandle, query: Query) -> QueryResult | None:
-        found = self._base.query(table, query)
-        if found is not None:
-            self.record_rows(table, found.rows)
-        return found
+    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+        page = self._base.read_index(table, wanted)
+        if wanted.form == "rows":
+            self.record_rows(table, [(key_of(entry), row) for entry, row in page.matches])
+        return page
 
     def record_rows(self, table: TableHandle, rows: list[Item]) -> list[Item]:
         if table is self._table:

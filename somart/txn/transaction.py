@@ -15,13 +15,14 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
-from ..storage.fetching import fetch_all
-from ..storage.interface import NotFetched, TableHandle, TransactionReader
+from ..storage.fetching import gather
+from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle, TransactionReader
 from ..storage.overlay import Overlay
-from ..storage.rows import Key, TableEntry
+from ..storage.rows import Item, Key, TableEntry
 from ..storage.table_writes import TableWrites
 
 if TYPE_CHECKING:
+    from ..storage.index_ranges import IndexPage, IndexRange
     from .event_hub import Event
     from .eviction_cursor import EvictionCursor
 
@@ -86,6 +87,7 @@ async def fetch(missing: NotFetched) -> None:
         if transaction.no_wait:
             raise missing
         transaction.has_fetched = True
+        transaction.round_trips += 1
     if transaction is None or transaction.final:  # a rerun would repeat its external effect
         await missing.fetch()
     else:
@@ -140,7 +142,8 @@ class Transaction(Overlay[TableHandle]):
     * `caller`: the call under whose lock it runs (see `executor/reentrant_calls.py`).
     * `inline`: it runs outside any task, and must restart in one if it needs remote data.
     * `no_wait`: a read of remote data raises `NotFetched`, for an enclosing operation to handle.
-    * `has_fetched`: it has waited for remote data.
+    * `has_fetched`: it has waited for remote data. `round_trips` counts the waits.
+    * `rows_read`: the lookups, and the rows, keys and counts that ranges have returned.
     * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
     * `trial`: it is a dry run, and will be rolled back. `unchecked`: enforced rules do not apply.
     * `final`: it has done something irrevocable.
@@ -170,6 +173,8 @@ class Transaction(Overlay[TableHandle]):
         "preemptible",
         "printed",
         "retryable",
+        "round_trips",
+        "rows_read",
         "session",
         "token",
         "trial",
@@ -191,7 +196,7 @@ class Transaction(Overlay[TableHandle]):
         self.token: str | None = None
         self.journal: list[tuple[TableWrites, Key, Any]] = []
         self.journaling = self.marked = False
-        self.epoch = self.printed = 0
+        self.epoch = self.printed = self.round_trips = self.rows_read = 0
         self.events: list[Event] = []
         self.events_replicated = False
         self.cursors: dict[TableHandle, EvictionCursor] | None = None
@@ -213,6 +218,35 @@ class Transaction(Overlay[TableHandle]):
     def may_retry(self) -> bool:
         """Return whether others may run meanwhile: it can be retried, or has recorded no reads."""
         return (self.retryable and not self.final) or not self.base.has_reads
+
+    def get(self, table: TableHandle, key: Key) -> TableEntry | None:
+        pending = self.writes.get(table)  # as in `Overlay`, since this is the hottest read
+        entry: TableEntry | None = _MISSING if pending is None else pending.data.get(key, _MISSING)
+        if entry is _MISSING:
+            entry = self.base.get(table, key)
+        self.rows_read += 1
+        return entry
+
+    def keys(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Key]:
+        return self._counted(super().keys(table, wanted))
+
+    def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
+        return self._counted(super().scan(table, wanted))
+
+    def stream(self, table: TableHandle) -> Iterable[Item]:
+        rows = super().stream(table)
+        if isinstance(rows, list):
+            return self._counted(rows)
+        return (self._counted([row])[0] for row in rows)
+
+    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+        page = super().read_index(table, wanted)
+        self._counted(page.matches)
+        return page
+
+    def _counted(self, found: list[T]) -> list[T]:
+        self.rows_read += len(found)
+        return found
 
     def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         """Buffer a write, or a deletion if `entry` is None."""
@@ -308,11 +342,4 @@ class ReadOnlyTransaction(Transaction):
 
 def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:
     """Read rows in the current transaction, so that remote ones take one round trip together."""
-    transaction, missing = CURRENT.get(), []
-    for table, key in rows:
-        try:
-            transaction.get(table, key)
-        except NotFetched as absent:
-            missing.append(absent.with_traceback(None))
-    if missing:
-        raise NotFetched(partial(fetch_all, missing))
+    gather(partial(CURRENT.get().get, *row) for row in rows)

@@ -5,16 +5,15 @@ Rows keep their stored names, so indexes, backups and older nodes are unaffected
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Any, cast
 
-from ..model.query import EQUAL, Columns, QueryCondition, is_state
-from ..model.query import STATE_OF as _STATE_OF
-from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
-from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
+from ..model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, Column, Step
+from ..model.stored_types import ANY, StoredRecord, StoredTypes, TypeName, parse_type
+from ..storage.interface import ALL, KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..storage.value_codec import decode
-from ..values import Value, Variant, equal
+from ..storage.value_codec import decode, encode
+from ..values import Value, Variant
 from .transaction import CURRENT, Transaction
 
 Convert = Callable[[Value], Value]
@@ -116,19 +115,12 @@ class Translator:
 
 
 class RowTranslation:
-    """The translation of one slot's rows and queries. `states` has the stored state names."""
+    """The translation of one slot's rows and indexes."""
 
-    def __init__(self, types: StoredTypes, row: TypeName, states: Mapping[str, str]) -> None:
+    def __init__(self, types: StoredTypes, row: TypeName) -> None:
         self.read = Translator(types, reads=True).of(row)
         self.store = Translator(types, reads=False).of(row)
-        self._states = states
-        self._hidden_states = set(states.values()) - set(states)
-        record = types.records.get(row.name)
-        self._fields = {} if record is None else {one.name: one for one in record.fields}
-        self._opaque = {
-            name for name, one in self._fields.items() if types.is_translated(parse_type(one.type))
-        }
-        self._is_sum = row.name in types.sums
+        self._types, self._row = types, row
 
     def view(self) -> Transaction:
         """Return the current transaction, with the slot's rows as the program sees them."""
@@ -138,49 +130,39 @@ class RowTranslation:
         """Return a reader of the slot's rows as the program sees them."""
         return cast("Reader", TranslatedRows(reader, self))
 
-    def columns(self, columns: Columns) -> Columns:
-        """Return the stored columns of an index."""
-        return tuple(map(self.column, columns))
+    def column(self, column: Column) -> Column:
+        """Return the column that has the same values for the stored rows."""
+        declared = self._row
+        steps = [] if column.steps else self._renaming(declared)
+        for step in column.steps:
+            record = self._types.records.get(declared.name)
+            if record is not None and step[0] in (FIELD, OPTIONAL_FIELD):
+                stored, declared = self._field(record, *step)
+            elif step[0] in (ITEMS, FIELD, OPTIONAL_FIELD):
+                stored, declared = [step], declared.item
+            else:
+                stored, declared = [step], ANY
+            steps += [*stored, *self._renaming(declared)]
+        return column._replace(steps=tuple(steps))
 
-    def column(self, name: str) -> str:
-        """Return the stored name of a column."""
-        prefix = _STATE_OF if name.startswith(_STATE_OF) else ""
-        found = self._fields.get(name.removeprefix(prefix))
-        return name if found is None or is_state(name) != bool(prefix) else prefix + found.stored
+    def _field(self, record: StoredRecord, access: str, name: str) -> tuple[list[Step], TypeName]:
+        """Return the steps that read a field of a stored record, and the field's type."""
+        field = next((one for one in record.fields if one.name == name), None)
+        if field is None:
+            marks = [("rename", record.stored, record.name)] if name == _RECORD_MARK else []
+            return [(access, name), *marks], ANY
+        declared = parse_type(field.type)
+        if field.default is None:
+            return [(access, field.stored)], declared
+        default = Translator(self._types, reads=False).of(declared)(decode(*field.default))
+        return [(access, field.stored, *encode(default), int(not declared.optional))], declared
 
-    def is_indexed(self, column: str) -> bool:
-        """Return whether an index holds a column's values as the program sees them, in all rows."""
-        found = self._fields.get(column.removeprefix(_STATE_OF))
-        if found is None:
-            return column != _RECORD_MARK and not self._is_sum
-        return found.default is None and found.name not in self._opaque
-
-    def query(self, query: Query) -> Query | None:
-        """Return a query of the stored rows, or None if an index could miss some of them."""
-        conditions = [self._condition(*condition) for condition in query.conditions]
-        known = [one for one in conditions if one is not None]
-        if len(known) < len(conditions) or (query.order and not self.is_indexed(query.order)):
-            return None
-        accept = query.accept
-        return query._replace(
-            conditions=known,
-            order=self.column(query.order),
-            accept=accept and (lambda key, entry: accept(key, self.entry(entry))),
-        )
-
-    def _condition(self, column: str, op: str, value: Value) -> QueryCondition | None:
-        if is_state(column) and self._states:
-            if op != EQUAL or type(value) is not str or value in self._hidden_states:
-                return None
-            value = self._states.get(value, value)
-        if not self.is_indexed(column):
-            # Only rows that store the field can have another value than its default.
-            found = None if column in self._opaque else self._fields.get(column)
-            if not (found and found.default and op == EQUAL) or value is None:
-                return None
-            if equal(value, decode(*found.default)):
-                return None
-        return QueryCondition(self.column(column), op, value)
+    def _renaming(self, declared: TypeName) -> list[Step]:
+        """Return the step that gives stored variants their current names, if one is needed."""
+        found = self._types.sums.get(declared.name)
+        names = {} if found is None else {one.stored: one.name for one in found.variants}
+        pairs = [name for pair in sorted(names.items()) if pair[0] != pair[1] for name in pair]
+        return [("rename", *pairs)] if pairs else []
 
     def entry(self, entry: TableEntry) -> TableEntry:
         """Return a stored entry as the program sees it."""
@@ -205,30 +187,21 @@ class TranslatedRows:
         return None if entry is None else self._translation.entry(entry)
 
     def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
-        return self._rows(table, self._source.scan(table, wanted))
+        return self.rows(table, self._source.scan(table, wanted))
 
     def stream(self, table: TableHandle) -> Iterable[Item]:
         rows = self._source.stream(table)
         if isinstance(rows, list):
-            return self._rows(table, rows)
-        return (self._rows(table, [row])[0] for row in rows)
-
-    def query(self, table: TableHandle, query: Query) -> QueryResult | None:
-        stored = self._translation.query(query)
-        found = None if stored is None else self._source.query(table, stored)
-        return None if found is None else QueryResult(self._rows(table, found.rows), found.sorts)
-
-    def tally(self, table: TableHandle, column: str) -> Any:
-        if not self._translation.is_indexed(column):
-            return None
-        return self._source.tally(table, self._translation.column(column))
+            return self.rows(table, rows)
+        return (self.rows(table, [row])[0] for row in rows)
 
     def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         if entry is not None and (value := self._translation.store(entry.value)) is not entry.value:
             entry = TableEntry(value, entry.written, entry.expires)
         self._source.write(table, key, entry)
 
-    def _rows(self, table: TableHandle, rows: list[Item]) -> list[Item]:
+    def rows(self, table: TableHandle, rows: list[Item]) -> list[Item]:
+        """Return stored rows as the program sees them."""
         found = [(key, self._translation.entry(entry)) for key, entry in rows]
         # An `each` finds the keys of its rows by the identity of their values (`slot_rows.py`).
         record = getattr(getattr(self._source, "base", None), "record_rows", None)

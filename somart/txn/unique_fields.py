@@ -1,4 +1,4 @@
-"""The slot property `unique(email)` (decision 064).
+"""The slot property `unique` (decision 064), on `email`, `address.zip` or `lowercase(email)`.
 
 A write that gives a row new values in these fields first looks for another row with them. That
 read is validated at commit like any other, so of two concurrent writers one runs again and fails.
@@ -6,35 +6,68 @@ read is validated at commit like any other, so of two concurrent writers one run
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from itertools import chain
 
 from ..errors import require_failed
-from ..model.query import EQUAL, Columns, QueryCondition, field_columns
-from ..storage.index_keys import OTHER, index_key
-from ..storage.interface import Query, TableHandle
-from ..storage.rows import Item, Key, TableEntry
+from ..model.index_spec import FIELD, OPTIONAL_FIELD, UNCHECKED, Column, IndexSpec
+from ..storage.index_keys import FAILED
+from ..storage.index_ranges import IndexUnusable
+from ..storage.indexes import key_of
+from ..storage.interface import TableHandle
+from ..storage.rows import Item, Key
 from ..values import Value, Variant, equal
 from ..values.json_codec import looks_like_json
+from .slot_index import SlotIndex
 from .transaction import Transaction
 
-if TYPE_CHECKING:
-    from .translation import RowTranslation
+_LOWERCASE = "lowercase("
+
+
+def field_path(field: str) -> list[str]:
+    """Return the names that lead from a row to one of the fields of a `unique`."""
+    return field.removeprefix(_LOWERCASE).removesuffix(")").split(".")
+
+
+def unique_values(fields: Sequence[str], row: Value) -> list[Value]:
+    """Return a row's values in the fields of a `unique`, with `()` for those that it lacks."""
+    found = []
+    for field in fields:
+        value = row
+        for name in field_path(field):
+            value = looks_like_json(value) if type(value) is str else value
+            value = value.fields if type(value) is Variant else value
+            value = value.get(name) if type(value) is dict else None
+        found.append(value.lower() if type(value) is str and field.startswith(_LOWERCASE) else value)
+    return found
+
+
+def _column(field: str) -> Column:
+    first, *rest = field_path(field)
+    folded = [("lowercase",)] if field.startswith(_LOWERCASE) else []
+    return Column(((FIELD, first), *((OPTIONAL_FIELD, name) for name in rest), *folded), UNCHECKED)
 
 
 class UniqueFields:
-    """Fields whose combination of values may occur in only one row of a slot."""
+    """Fields whose combination of values may occur in only one row of a slot.
+
+    It shares one of the slot's `indexes`, or gets one from `declare`. `read` translates rows.
+    """
 
     def __init__(
-        self, slot: str, fields: Columns, translation: RowTranslation | None = None
+        self,
+        slot: str,
+        fields: Sequence[str],
+        indexes: Iterable[SlotIndex],
+        declare: Callable[[IndexSpec], SlotIndex],
+        read: Callable[[Value], Value],
     ) -> None:
-        self._slot = slot
-        self._fields = fields
-        self._translation = translation
-
-    def translated(self, translation: RowTranslation) -> UniqueFields:
-        """Return this constraint for rows that are stored otherwise than the program sees them."""
-        return UniqueFields(self._slot, self._fields, translation)
+        self._slot, self._named, self._read = slot, fields, read
+        by_steps = {_column(field).steps: field for field in sorted(fields)}
+        alike = (one for one in indexes if {c.steps for c in one.spec.columns} == {*by_steps})
+        self._index = next(alike, None) or declare(IndexSpec((*map(_column, sorted(fields)),)))
+        self._fields = [by_steps[column.steps] for column in self._index.spec.columns]
 
     def check(self, transaction: Transaction, table: TableHandle, key: Key, row: Value) -> None:
         """Raise SomaError if writing `row` under `key` would add a duplicate."""
@@ -47,42 +80,31 @@ class UniqueFields:
         for other, entry in self._candidates(transaction, table, values):
             if other != key and equal(self._values(entry.value), values):
                 error = require_failed(
-                    f"unique({', '.join(self._fields)}) of slot '{self._slot}' violated:"
-                    f" another row has the same {' and '.join(self._fields)}"
+                    f"unique({', '.join(self._named)}) of slot '{self._slot}' violated:"
+                    f" another row has the same {' and '.join(self._named)}"
                 )
                 error.status = 409
                 raise error
 
     def _values(self, row: Value) -> list[Value]:
-        if self._translation is not None:
-            row = self._translation.read(row)
-        if type(row) is str:
-            row = looks_like_json(row)
-        elif type(row) is Variant:
-            row = row.fields
-        return [row.get(field) if type(row) is dict else None for field in self._fields]
+        return unique_values(self._fields, self._read(row))
 
     def _candidates(
         self, transaction: Transaction, table: TableHandle, values: list[Value]
-    ) -> Iterator[Item]:
-        """Yield the rows that may have these values.
-
-        Committed and pending rows are searched separately. A query of the transaction scans both
-        while the table is too small for an index, which would make a bulk load quadratic.
-        """
-        by_field = dict(zip(self._fields, values, strict=True))
-        conditions = [QueryCondition(c, EQUAL, by_field[c]) for c in field_columns(self._fields)]
-        if self._translation is not None:
-            stored = self._translation.query(Query(conditions))
-            conditions = [] if stored is None else list(stored.conditions)
+    ) -> Iterable[Item]:
+        """Return the rows that may have these values."""
+        try:
+            wanted = self._index.select(values)
+        except IndexUnusable:
+            return transaction.stream(table)
+        with suppress(IndexUnusable):
+            page = None if table.log else transaction.read_index(table, wanted)
+            if page is not None and not page.flags & FAILED:
+                return [(key_of(entry), row) for entry, row in page.matches]
+        # Without a stored index, that of the pending rows still keeps a bulk load linear.
         pending = transaction.writes.get(table)
-        own: dict[Key, TableEntry | None] = {} if pending is None else pending.data
-        indexed = bool(conditions) and not table.log
-        found = transaction.base.query(table, Query(conditions)) if indexed else None
-        committed = transaction.base.stream(table) if found is None else found.rows
-        yield from (item for item in committed if item[0] not in own)
-        keys: Collection[Key] = own
-        for column, _, value in conditions:
-            if pending is not None and not (index := pending.column(column)).sorts & OTHER:
-                keys = min(keys, index.by_index_key.get(index_key(value)[0], {}), key=len)
-        yield from ((key, entry) for key in keys if (entry := own[key]) is not None)
+        if pending is None or (own := pending.entries(wanted.index)).flags() & FAILED:
+            return transaction.stream(table)
+        keys = [int(key) if key not in pending.data else key for key in map(key_of, own.entries(wanted))]
+        committed = (one for one in transaction.base.stream(table) if one[0] not in pending.data)
+        return chain(committed, ((key, row) for key in keys if (row := pending.data[key])))

@@ -5,6 +5,7 @@ The tests use nothing but the interface. A new backend joins by adding itself to
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import cache
 from random import Random
 
@@ -18,9 +19,12 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.base import limits
 from somart.errors import NO_QUORUM, SomaError
-from somart.model.query import QueryCondition
-from somart.storage.interface import ALL, Conflict, KeyRange, Query, RunPlan
+from somart.storage.cursor import Cursor, count, exists, groups
+from somart.storage.index_ranges import select
+from somart.storage.indexes import index_of
+from somart.storage.interface import ALL, Conflict, KeyRange, RunPlan
 from somart.storage.rows import TableEntry
+from somart.txn.slot import Slot
 from somart.txn.transaction import CURRENT, Transaction, fetched
 
 pytestmark = pytest.mark.slow
@@ -32,11 +36,11 @@ SOURCE = """cell Shop {
         kept: Map<String, Int> [persistent, versioned]
     }
     scale { replicas: 3, SCALE, tolerance: 1 }
-    on of(g: Int) { rows.values |> filter(r => r.g == g) }
-    on top(g: Int) { rows.values |> filter(r => r.g == g) |> sort_by("n", "desc") |> take(2) }
     on keep(n: Int) { kept.set("k", n) }
     on draw() { next_id() }
 }"""
+INDEXES = [index_of(text) for text in (".g:Any", ".g:Int, .n:Int desc", ".tags|items:Int")]
+BY_GROUP, HIGHEST, BY_TAG = INDEXES
 STRONG = "consistency: strong"
 BACKENDS = {
     "memory": (lambda _: standalone, STRONG),
@@ -95,8 +99,42 @@ def plain(items):
     return [(key, entry.value) for key, entry in items]
 
 
-def of_group(group, **options):
-    return Query([QueryCondition("g", "==", group)], **options)
+def of_group(transaction, table, group=1):
+    return Cursor(transaction, table, [select(BY_GROUP, [group])]).read()
+
+
+def top(transaction, table, most=1):
+    return Cursor(transaction, table, [select(HIGHEST, [1])], order=1).read(most)
+
+
+def size_of_group(transaction, table):
+    return count(transaction, table, select(BY_GROUP, [1]))
+
+
+def in_pages(cursor):
+    rows = []
+    while not cursor.done:
+        rows += cursor.read(2)
+    return plain(rows)
+
+
+def check_indexes(transaction, table, rows, group):
+    """Compare each form of read with what it should find among `rows`."""
+    matching, wanted = [one for one in rows if one[1]["g"] == group], select(BY_GROUP, [group])
+    assert plain(of_group(transaction, table, group)) == matching
+    assert count(transaction, table, wanted) == len(matching)
+    assert exists(transaction, table, wanted) == bool(matching)
+    sizes, firsts = Counter(r["g"] for _, r in rows), {r["g"]: key for key, r in reversed(rows)}
+    expected = [((g,), firsts[g], sizes[g]) for g in sorted(sizes)]
+    assert groups(transaction, table, select(BY_GROUP)) == expected
+    distinct = groups(transaction, table, select(BY_GROUP), counted=False, most=2)
+    assert [one[:2] for one in distinct] == [one[:2] for one in expected[:2]]
+    ranges = [select(HIGHEST, [g], [(">", 1)]) for g in (group, 2)]
+    either = [one for one in rows if one[1]["g"] in (group, 2) and one[1]["n"] > 1]
+    either.sort(key=lambda one: one[1]["n"], reverse=group != 1)
+    assert in_pages(Cursor(transaction, table, ranges, 1, backwards=group == 1)) == either
+    tagged = [one for one in rows if group in one[1]["tags"]]
+    assert in_pages(Cursor(transaction, table, [select(BY_TAG, [group])])) == tagged
 
 
 class Backend:
@@ -138,44 +176,37 @@ async def ranges_counts_and_queries_see_own_writes(backend):
 
     def some_rows(number):
         keys = (f"k{rng.randrange(20):02}" for _ in range(number))
-        return {
-            k: rng.choice([None, *[{"g": rng.randrange(3), "n": rng.randrange(9)}] * 3])
-            for k in keys
-        }
+        return {key: rng.choice([None, *[some_row()] * 3]) for key in keys}
 
-    def check(transaction, own, wanted, group):
-        write(transaction, node.rows, own)
-        rows = sorted((key, row) for key, row in (stored | own).items() if row is not None)
+    def some_row():
+        tags = rng.choices(range(3), k=rng.randrange(3))
+        return {"g": rng.randrange(3), "n": rng.randrange(5), "tags": tags}
+
+    def check(transaction, rows, wanted):
+        paged = in_pages(Cursor(transaction, node.rows, [wanted], backwards=wanted.last))
+        assert paged == sorted(within(rows, wanted._replace(limit=None)), reverse=wanted.last)
         assert transaction.count(node.rows) == len(rows)
         assert plain(transaction.stream(node.rows)) == rows
         assert plain(transaction.scan(node.rows, wanted)) == within(rows, wanted)
         assert transaction.keys(node.rows, wanted) == [key for key, _ in within(rows, wanted)]
-        matching = [one for one in rows if one[1]["g"] == group]
-        if (found := transaction.query(node.rows, of_group(group))) is not None:
-            assert plain(found.rows) == matching
-        odd = lambda _, entry: entry.value["n"] % 2 == 1  # noqa: E731
-        top = of_group(group, order="n", descending=True, limit=2, accept=odd)
-        if (found := transaction.query(node.rows, top)) is not None:
-            answered.append(top)
-            matching.sort(key=lambda one: -one[1]["n"])
-            assert plain(found.rows) == [one for one in matching if one[1]["n"] % 2][:2]
-        transaction.restart()
 
-    stored, answered = {key: row for key, row in some_rows(30).items() if row}, []
+    stored = {key: row for key, row in some_rows(30).items() if row}
     await backend.reset(stored)
     bounds = [None, "k05", "k10", "k15"]
     for _ in range(25):
         wanted = KeyRange(rng.choice(bounds), rng.choice(bounds), rng.choice([None, 0, 1, 4]))
-        wanted = rng.choice([wanted, wanted, KeyRange(limit=3, last=True)])
-        case = some_rows(rng.randrange(4)), wanted, rng.randrange(3)
-        await node.run(lambda transaction, case=case: check(transaction, *case))
-    assert answered or backend.name == "sharded", "the backend never uses an index"
+        wanted = rng.choice([wanted, wanted, wanted._replace(limit=3, last=True)])
+        transaction = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+        write(transaction, node.rows, own := some_rows(rng.randrange(4)))
+        rows = sorted((key, row) for key, row in (stored | own).items() if row is not None)
+        await fetched(check_indexes, transaction, node.rows, rows, rng.randrange(3))
+        await fetched(check, transaction, rows, wanted)
 
 
 def within(rows, wanted):
     after, before, limit, last = wanted
     rows = [one for one in rows if (after or "") < one[0] and (before is None or one[0] < before)]
-    return rows[-limit:] if last else rows[:limit]
+    return rows[-limit:] if last and limit else rows[:limit]
 
 
 ROWS = {key: {"g": 1 + n // 2, "n": n} for n, key in enumerate("bdfh")}
@@ -191,8 +222,14 @@ VALIDATION = [
     (lambda t, rows: t.scan(rows, KeyRange(limit=2)), {"c": NEW}, {"e": NEW}, RANGE),
     (lambda t, rows: t.scan(rows, KeyRange("d", "f")), {"e": NEW}, {"g": NEW}, RANGE),
     (lambda t, rows: t.scan(rows, KeyRange(limit=1, last=True)), {"i": NEW}, {"g": NEW}, RANGE),
-    (lambda t, rows: t.query(rows, of_group(1)), {"f": NEW}, {"f": {"g": 3, "n": 0}}, RANGE),
-    (lambda t, rows: t.query(rows, of_group(1)), {"b": None}, {"h": None}, RANGE),
+    (of_group, {"f": NEW}, {"f": {"g": 3, "n": 0}}, RANGE),
+    (of_group, {"b": None}, {"h": None}, RANGE),
+    (of_group, {"x": {"g": "1", "n": 0}}, {"x": {"g": 0, "n": 0}}, RANGE),
+    (top, {"x": NEW}, {"b": None}, RANGE),
+    (top, {"c": ROWS["d"]}, {"e": ROWS["d"]}, RANGE),
+    (size_of_group, {"f": NEW}, {"h": None}, RANGE),
+    (size_of_group, {"b": ROWS["h"]}, {"x": ROWS["h"]}, RANGE),
+    (lambda t, rows: t.scan(rows, KeyRange("a", "g", 1, True)), {"f1": NEW}, {"e": NEW}, RANGE),
 ]
 
 
@@ -323,8 +360,14 @@ LAWS = [
 def test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch):
     """The laws share one start of the backend, which takes longer than all of them."""
     monkeypatch.setattr(limits, "VERSIONS_PER_SLOT", 3)
-    monkeypatch.setattr(limits, "INDEXED_ROWS", 2)
-    monkeypatch.setattr(limits, "INDEX_SHARE", 0.01)
+    set_up = Slot.index
+
+    def with_indexes(slot, machine):
+        set_up(slot, machine)
+        for index in INDEXES if slot.name == "rows" else ():
+            slot.declare(index.spec)
+
+    monkeypatch.setattr(Slot, "index", with_indexes)
     make, scale = BACKENDS[name]
     needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
     host = make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))

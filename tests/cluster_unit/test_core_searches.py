@@ -12,12 +12,12 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
 from somart.backends.eventual.shard_search import ShardQuery
-from somart.backends.tables.indexes import TableIndexes
-from somart.base import limits
-from somart.model.query import QueryCondition as Is
+from somart.cluster.replication import remote_reads
 from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.messages import Values, ValuesReply
+from somart.protocols.wire.messages import Search, Values, ValuesReply
 from somart.protocols.wire.ring_hash import segment_of
+from somart.storage.index_ranges import IndexUnusable, is_sortable, select
+from somart.storage.indexes import index_of
 from somart.storage.value_codec import decode
 
 ORDERS = "Shop.orders"
@@ -29,7 +29,8 @@ cell Shop {
     on drop(id: String) { orders.delete(id) }
 }
 """
-INDEXES = [("customer",), ("customer", "at"), ("at",)]
+INDEXES = [index_of(text) for text in (".customer:Any", ".customer:Any, .at:Any", ".at:Any")]
+BY_CUSTOMER, BY_BOTH, BY_TIME = INDEXES
 
 
 @cache
@@ -38,15 +39,10 @@ def shop(consistency):
     return load_in_memory(generate(program, Manifest(), runtime="somart"))
 
 
-@pytest.fixture(autouse=True)
-def small_tables_have_indexes(monkeypatch):
-    monkeypatch.setattr(limits, "INDEXED_ROWS", 8)
-
-
 def stocked(rows, size=3, seed=1, consistency="eventual", **config):
     net = cluster(size, seed, shop(consistency), ClusterConfig(**config))
     for host in net.living:
-        TableIndexes(host.engine.local.known(ORDERS), INDEXES)
+        host.engine.index(host.engine.local.known(ORDERS), INDEXES)
     for number in range(rows):
         net.living[0].call("put", f"o{number:03}", {"customer": number // 10, "at": number})
     net.until(net.same)
@@ -61,7 +57,7 @@ def response(host, action):
 
 def search(host, query, limit=None, after=None):
     found = response(host, lambda done: host.core.reads.search(ORDERS, query, after, limit, done))
-    return [write.key for write in found] if isinstance(found, list) else found
+    return [write.key for write in found[0]] if isinstance(found, tuple) else found
 
 
 def owners(net, key):
@@ -75,7 +71,7 @@ def only_reads(net):
 
 
 def latest(customer):
-    return ShardQuery((Is("customer", "==", customer),), "at", True)
+    return ShardQuery(select(BY_BOTH, [customer]), True)
 
 
 @pytest.mark.slow
@@ -137,10 +133,11 @@ def test_one_owner_suffices_and_none_is_an_error(how):
 def test_mixed_types_and_older_peers_require_a_scan():
     net = stocked(40)
     host = net.living[0]
-    assert search(host, latest([1])) is None
-    assert search(host, latest(2**70)) is None
-    assert search(host, latest("\ud800")) is None
-    assert search(host, ShardQuery((Is("unindexed", "==", 1),))) is None
+    with pytest.raises(IndexUnusable):
+        latest([1])
+    assert search(host, latest(2**70)) == []
+    assert search(host, latest("\ud800")) == []
+    assert search(host, ShardQuery(select(index_of(".unindexed:Any"), [1]))) is None
     reads = net.living[2].core.reads
     respond = reads.handle_scan_request
     reads.handle_scan_request = lambda peer, sent: respond(peer, structs.replace(sent, search=None))
@@ -148,7 +145,23 @@ def test_mixed_types_and_older_peers_require_a_scan():
     del reads.handle_scan_request
     assert len(search(host, latest(2))) == 10
     host.call("put", "odd", {"customer": 3, "at": "soon"})
-    assert search(host, latest(2)) is None
+    _, flags = response(host, lambda done: host.core.reads.search(ORDERS, latest(2), None, 1, done))
+    assert not is_sortable(BY_BOTH.columns[1], flags)
+
+
+@pytest.mark.slow
+def test_searches_between_this_version_and_0_2_fall_back_to_a_scan(monkeypatch):
+    host, respond = stocked(5).living[0], remote_reads.respond_to_search
+    old = Search([("customer", "==", 0)], "", False, True, None, None, 9, [])
+    assert not respond(host.core.reads, Values(1, ORDERS, [0], "digests", {}), old).found.indexed
+
+    def without_new_fields(reads, message, sent):
+        reply = respond(reads, message, structs.replace(sent, entries=None))
+        return structs.replace(reply, found=structs.replace(reply.found, flags=None))
+
+    monkeypatch.setattr(remote_reads, "respond_to_search", without_new_fields)
+    assert search(host, latest(0)) is None
+    assert search(host, ShardQuery(), 1) == ["o000"]
 
 
 @pytest.mark.slow
@@ -163,21 +176,22 @@ def test_under_causal_a_result_waits_for_its_causes():
     assert not answers
     net.watch = lambda *_: True
     net.until(lambda: answers)
-    assert [write.key for write in answers[0]] == ["new"]
+    assert [write.key for write in answers[0][0]] == ["new"]
     assert reader.core.reads.causality.vector() == writer.core.reads.causality.vector()
 
 
 def expected(rows, query, limit, after):
     tests = {"==": int.__eq__, "<=": int.__le__, ">=": int.__ge__}
+    conditions = query.entries.conditions if query.entries else ()
+    fields = [column.field for column in query.entries.index.columns] if query.entries else ()
     keys = [
         key
         for key, row in sorted(rows.items())
-        if all(tests[op](row[column], value) for column, op, value in query.conditions)
+        if all(tests[op](row[fields[n]], value) for n, op, value in conditions)
         and (after is None or key > after)
         and (query.before is None or key < query.before)
     ]
-    if query.order or query.descending:
-        keys.sort(key=lambda key: rows[key].get(query.order, key), reverse=query.descending)
+    keys.sort(key=lambda key: (*map(rows[key].get, fields), key), reverse=query.descending)
     return keys[:limit]
 
 
@@ -198,12 +212,12 @@ def test_searches_agree_with_a_scan_while_owners_diverge(seed, rows):
             host, lambda done, host=host: host.core.reads.entries(ORDERS, True, done)
         )
         table = {write.key: decode(write.kind, write.value) for write in scanned}
-        customer, at = Is("customer", "==", rng.randrange(3)), rng.randrange(8)
+        customer, at = [rng.randrange(3)], rng.randrange(8)
         for query, after in (
-            (ShardQuery((customer,), "at", rng.random() < 0.5), None),
-            (ShardQuery((customer, Is("at", ">=", at))), None),
-            (ShardQuery((Is("at", "<=", at),), "at"), None),
-            (ShardQuery((customer,), "customer", True), None),
+            (ShardQuery(select(BY_BOTH, customer), rng.random() < 0.5), None),
+            (ShardQuery(select(BY_BOTH, customer, [(">=", at)])), None),
+            (ShardQuery(select(BY_TIME, (), [("<=", at)])), None),
+            (ShardQuery(select(BY_CUSTOMER, customer), True), None),
             (ShardQuery(descending=True), None),
             (ShardQuery(values=False, before="o020"), key),
         ):

@@ -9,10 +9,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import pytest
 import trio
 from etcd_cluster import record_on_etcd
-from index_audit import IndexedMember, drop_index_files, index_mismatches
+from index_audit import IndexedMember, drop_stored_indexes, index_mismatches
 from postgres_cluster import record_on_postgres
 from remote_nodes import record_on_remote_store
 from simulated_cluster import SimulatedCluster
@@ -20,7 +19,6 @@ from simulated_cluster import SimulatedCluster
 from somart import App
 from somart.backends.sqlite.disk_writer import LocalDisk
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.backends.tables import index_journal
 from somart.sim.simulated_app import StandaloneProcess
 
 NODE_FAULTS = ("crash", "upgrade")
@@ -102,7 +100,7 @@ class SqliteProcess(StandaloneProcess):
         """Leave the next process the files as they are, like `kill -9`."""
         shutil.copytree(self._folder, self._next)
         if self.machine.incarnation % 3 == 2:
-            drop_index_files(self._next)
+            drop_stored_indexes(self._next)
         for mismatch in index_mismatches(self.app.engine):
             self.machine.report_violation(mismatch, self.id)
         self.app.close()
@@ -113,11 +111,7 @@ def _simulate(start_process, backend, specs, seed, scenario, program):
 
 
 def _simulate_with_files(*arguments):
-    with (
-        tempfile.TemporaryDirectory(prefix="soma-model-") as root,
-        pytest.MonkeyPatch.context() as patch,
-    ):
-        patch.setattr(index_journal, "_identity", lambda _: "a copy counts as the same file")
+    with tempfile.TemporaryDirectory(prefix="soma-model-") as root:
         return _simulate(partial(SqliteProcess, Path(root)), *arguments)
 
 

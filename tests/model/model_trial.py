@@ -31,8 +31,6 @@ CPU_SECONDS_PER_BURST = 3
 """About thirty times what a run needs."""
 SMALL_LIMITS = {
     "VERSIONS_PER_SLOT": VERSIONS,
-    "INDEXED_ROWS": 2,
-    "INDEX_CHANGES": 20,
     "ROWS_PER_PAGE": 3,
     "SWEEP_SECONDS": 3.0,
 }

@@ -159,7 +159,7 @@ class RestoredCluster(PostgresCluster):
     """Nodes on restored databases, whose indexes they must build before queries use them."""
 
     async def settle(self):
-        building = "select from soma.tables where complete < jsonb_array_length(indexes)"
+        building = "select from soma.indexes where next_key is not null"
         with trio.fail_after(60):
             await until(lambda: not any(_server().execute(building, n) for n in self._databases))
 

@@ -9,11 +9,11 @@ import pytest
 from model_backends import BACKENDS
 from model_trial import Trial
 
+from somart.backends.sqlite.index_tables import IndexTables
 from somart.backends.strong import transactions
 from somart.backends.strong.local_half import LocalHalves
 from somart.backends.strong.pending_writes import PendingWrites
 from somart.backends.tables import log_tables
-from somart.backends.tables.index_file import IndexFile
 from somart.jobs.resumable_runs import ResumableRuns
 from somart.jobs.served_ticks import ServedTicks
 from somart.jobs.state_timeouts import StateTimeout
@@ -166,11 +166,6 @@ def ttl_readers_delete(patch):
 
 @bug("sqlite", "index differs from scan", first=50)
 def partial_index_is_checkpointed(patch):
-    """A commit during an index build marks the file as complete, and a kill leaves it so."""
-    plain = IndexFile.begin
-
-    def begin(self, source=None):
-        plain(self, source)
-        self._complete = True
-
-    patch.setattr(IndexFile, "begin", begin)
+    """An index whose build a kill has interrupted counts as complete."""
+    plain = IndexTables._load
+    patch.setattr(IndexTables, "_load", lambda self, *row: plain(self, *row[:-1], None))

@@ -256,7 +256,7 @@ def mismatches_after_restore(package: Path, folder: Path, urls: Sequence[str]) -
         first, second = start_nodes(cluster, *[" ".join(restored)] * 2)
         with killed(first):
             found = cluster_mismatches([second], rng)
-        building = "select from soma.tables where complete < jsonb_array_length(indexes)"
+        building = "select from soma.indexes where next_key is not null"
         names = [database_name(url) for url in restored]
         wait_until(lambda: not any(server.execute(building, n) for n in names), "indexes are built")
         return found + cluster_mismatches([first, second], rng)

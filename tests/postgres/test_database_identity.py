@@ -34,6 +34,10 @@ REVISION_1 = """
 alter table soma.lease drop constraint lease_pkey;
 alter table soma.feed drop constraint feed_pkey;
 create index on soma.feed (xid);
+drop table soma.entries, soma.indexes cascade;
+drop type soma.range cascade;
+drop function soma.has_trigger, soma.add_index, soma.write_entries, soma.note_writes, soma.on_write,
+    soma.indexed, soma.query cascade;
 drop function soma.instance, soma.require_instance;
 delete from soma.meta where name in ('revision', 'instance', 'sequences')
 """

@@ -16,15 +16,15 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App, SomaError
-from somart.backends.postgres import maintenance
+from somart.backends.postgres import index_maintenance
 from somart.backends.postgres.committer import Committer
 from somart.backends.postgres.connection import Connection, DatabaseError
-from somart.backends.postgres.index_layout import END, encode_index_key
+from somart.backends.postgres.legacy_layout import encode_index_key
 from somart.backends.postgres.reader import PostgresReader
 from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
-from somart.storage.index_keys import index_key
+from somart.storage.legacy_index_keys import index_key
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 
@@ -108,7 +108,7 @@ def test_encoded_index_keys_keep_their_order(values):
     left, right = ([(isinstance(p, str), p) for p in pair] for pair in (places[:2], places[2:]))
     one, other = (b"".join(map(encode_index_key, pair)) for pair in (places[:2], places[2:]))
     assert (one < other, one == other) == (left < right, left == right)
-    assert one < encode_index_key(places[0]) + END
+    assert one < encode_index_key(places[0]) + b"\xff"
 
 
 ROWS = """
@@ -160,9 +160,9 @@ def test_queries_give_the_results_of_the_embedded_engine(database_url, monkeypat
                 for call in (change, (query, operand)):
                     assert await outcome(one, *call) == await outcome(reference, *call), call
 
-    results = counted(monkeypatch, PostgresReader, "query")
+    results = counted(monkeypatch, PostgresReader, "read_index")
     run(test)
-    assert sum(result is not None for result in results) > 40
+    assert len(results) > 40
 
 
 @pytest.mark.slow
@@ -174,18 +174,16 @@ def test_a_query_reads_only_its_rows(database_url, monkeypatch):
             queries = counted(monkeypatch, PostgresReader, "_range")
             for call in [("top", 1), ("low", 100), ("above", 2995), ("having", "paid")]:
                 assert await one(*call)
-            assert [rows_visited(read.sql) < 50 for read in queries] == [True] * len(queries)
+            assert [0 < rows_visited(read.query) < 50 for read in queries] == [True] * len(queries)
             assert len(queries) >= 4
 
     def rows_visited(query):
-        def visited(plan):
-            own = plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)
-            return max([own * plan["Actual Loops"], *map(visited, plan.get("Plans", ()))])
-
         with psycopg.connect(database_url) as connection:
-            connection.execute("set enable_seqscan = off; set enable_bitmapscan = off")
-            (((plan,),),) = connection.execute(f"explain (analyze, format json) {query}")
-        return visited(plan["Plan"])
+            connection.execute("select from soma.read('{}', '{}', array[%s])", (query,))
+            return connection.execute(
+                "select sum(pg_stat_get_xact_tuples_returned(oid)) from pg_class "
+                "where relnamespace = 'soma'::regnamespace"
+            ).fetchone()[0]
 
     run(test)
 
@@ -196,10 +194,10 @@ def test_a_new_index_is_complete_although_an_older_node_keeps_writing(database_u
 
     async def test():
         async with node(database_url, ROWS) as old:
-            await old("fill", 2 * maintenance._PAGE + 10)
+            await old("fill", 4 * index_maintenance._PAGE + 10)
             async with node(database_url, ROWS + QUERIES) as new, trio.open_nursery() as nursery:
                 table, written = new.store.tables["Shop.rows"], []
-                assert table.layout.complete < len(table.layout.indexes)
+                assert not all(map(table.has_complete, table.declared))
                 assert len(await new("above", 2000)) == 9  # by a scan
                 with monkeypatch.context() as patch:
                     patch.setattr(limits, "POSTGRES_UNINDEXED_ROWS", 2000)
@@ -207,13 +205,13 @@ def test_a_new_index_is_complete_although_an_older_node_keeps_writing(database_u
                         await new("above", 2000)
                 for one in (old, new):
                     nursery.start_soon(one.store.maintain)
-                while len(written) < 5 or table.layout.complete < len(table.layout.indexes):
+                while len(written) < 5 or not all(map(table.has_complete, table.declared)):
                     written.append(f"{'ak'[len(written) % 2]}{len(written)}")
                     await old("put", written[-1], {"id": written[-1], "g": 0, "n": 9999})
-                results = counted(monkeypatch, PostgresReader, "query")
+                results = counted(monkeypatch, PostgresReader, "read_index")
                 assert [row["id"] for row in await new("above", 5000)] == sorted(written)
                 assert len(await new("above", -1)) == sql(database_url, COUNT)[0][0]
-                assert None not in results
+                assert len(results) >= 2
                 nursery.cancel_scope.cancel()
 
     run(test)

@@ -15,17 +15,15 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from index_audit import drop_stored_indexes, finish_indexes, index_mismatches, indexes_of
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
-from somart.backends.tables import index_file, index_journal
-from somart.backends.tables.index_file import IndexLog
-from somart.backends.tables.indexes import TableIndexes
 from somart.backends.tables.reader import TableReader
 from somart.base import limits
 from somart.jobs.maintenance import sweep
+from somart.storage.index_ranges import IndexUnusable
 from somart.storage.interface import RunPlan
 from somart.storage.range_reads import RangeRead
 from somart.txn.replay_recording import Recording
@@ -106,7 +104,7 @@ STORED = compiled(
 
 customers = st.sampled_from(["ann", "bob", "bob ", "é", "", "7"])
 plain = st.integers(-3, 3)
-large = [2**63, 2**70, -(2**70), "x" * 150, "x" * 149 + "y"]
+large = [2**63, 2**70, -(2**70), "x" * 300, "x" * 299 + "y"]
 texts = ["10", "9", "nan", "\ud800", "\ud800b", "\ue000"]
 others = [None, True, False, 1.0, 2.5, -0.0, float("nan"), float("inf"), [], ["a"], {"a": 1}]
 odd = st.sampled_from([*large, *texts, *others])
@@ -189,11 +187,8 @@ def outcome(call: Callable[..., Any], args: tuple[Any, ...]) -> str:
         return f"error: {error}"
 
 
-@pytest.fixture
-def few(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Small tables have indexes, too, and these are asked whatever share of the rows it is."""
-    monkeypatch.setattr(limits, "INDEXED_ROWS", 2)
-    monkeypatch.setattr(limits, "INDEX_SHARE", 0.01)
+def unusable(*_: Any) -> None:
+    raise IndexUnusable
 
 
 def play(app: App, todo: list[tuple[str, tuple[Any, ...]]]) -> Iterator[tuple[str, str, str]]:
@@ -215,9 +210,10 @@ def play(app: App, todo: list[tuple[str, tuple[Any, ...]]]) -> Iterator[tuple[st
                     transaction.rollback(mark)
                 elif name in QUESTIONS:
                     by_index = outcome(getattr(shop, name), args)
-                    reader, shop.orders._queries = shop.orders._queries, None
-                    yield name, by_index, outcome(getattr(shop, name), args)
-                    shop.orders._queries = reader
+                    with pytest.MonkeyPatch.context() as patch:
+                        patch.setattr(TableReader, "read_index", unusable)
+                        by_scan = outcome(getattr(shop, name), args)
+                    yield name, by_index, by_scan
                 elif name in PAGES:
                     plainly = outcome(getattr(shop, f"plain_{name}"), args)
                     yield name, outcome(getattr(shop, name), args), plainly
@@ -228,7 +224,6 @@ def play(app: App, todo: list[tuple[str, tuple[Any, ...]]]) -> Iterator[tuple[st
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("few")
 @settings(
     max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
@@ -239,46 +234,35 @@ def test_an_indexed_query_matches_the_plain_pipeline(
     with App(SHOP, StandaloneEngine()) as app:
         for name, by_index, by_all in play(app, todo):
             assert by_index == by_all, name
-        shop: Any = app.cells["Shop"]
-        assert not shop.orders.table.secondary.broken
+        audit(app)
 
 
-def trees(indexes: TableIndexes) -> dict[Any, list[Any]]:
-    """All that is in them."""
-    while indexes.index_some():
-        pass
-    assert not indexes.broken
-    memory = indexes._memory
-    return {
-        columns: [] if memory is None else memory.execute(f"SELECT * FROM {tree.name}").fetchall()
-        for columns, tree in indexes._trees.items()
-    }
+def are_complete(app: App) -> bool:
+    app.cells["Shop"].orders.table.ready()
+    return all(index.complete for index in indexes_of(app.engine))
 
 
-def anew(indexes: TableIndexes) -> dict[Any, list[Any]]:
-    """Return what the indexes would contain if they were rebuilt now."""
-    table = indexes.table
-    made = TableIndexes(table, indexes._trees, indexes.machine, "queued")
-    table.indexes = table.secondary = indexes
-    made._on_disk = lambda: False  # type: ignore[method-assign]
-    return trees(made)
+def audit(app: App) -> None:
+    """Complete the indexes, and compare them with scans."""
+    finish_indexes(app.engine)
+    assert are_complete(app)
+    assert not index_mismatches(app.engine)
+
+
+def rebuild(app: App) -> None:
+    app.engine.index_storage().keep_only(())
+    for index in indexes_of(app.engine):
+        index.reset()
 
 
 def killed(app: App, folder: str) -> str:
     """Return the data as if the process were killed now, with commits not yet on disk."""
-    left = f"{folder}+"
-    engine, indexes = app.engine, app.cells["Shop"].orders.table.secondary  # type: ignore
-    flush = engine.flush
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(engine, "flush", lambda *_: None)
+        patch.setattr(app.engine, "flush", lambda *_: None)
         for number in range(2):
             app.call("Shop", "put", ("k1", {"id": "k1", "customer": "lost", "total": number}))
-            file = indexes._file
-            if indexes._whole and file is not None and file._unlogged <= engine._journal.settled:
-                file.keep()
-        engine._journal.announce()
-    copytree(folder, left)  # with the times of the files
-    flush()
+            assert not index_mismatches(app.engine)
+    left = copytree(folder, f"{folder}+")
     app.close()
     return left
 
@@ -301,7 +285,6 @@ def lose_a_commit(app: App, name: str = "put", args: tuple[Any, ...] = LOST) -> 
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("few")
 @settings(
     max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
@@ -318,8 +301,6 @@ def test_an_index_on_disk_matches_the_plain_pipeline(
     with TemporaryDirectory() as parent, pytest.MonkeyPatch.context() as patch:
         folder = f"{parent}/data"
         patch.setattr(limits, "ROWS_PER_PAGE", at_once)
-        patch.setattr(limits, "INDEX_CHANGES", 5)
-        patch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
         app = App(STORED, StandaloneEngine(folder, cache=cache))
         for todo, then in parts:
             for name, by_index, by_all in play(app, todo):
@@ -332,277 +313,227 @@ def test_an_index_on_disk_matches_the_plain_pipeline(
                 else:
                     app.close()
                 app = App(STORED, StandaloneEngine(folder, cache=cache))
-        kept = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
-        kept.ready()
-        if not kept.table.resident:
-            assert trees(kept) == anew(kept)
-        whole = kept._whole and not kept.table.resident
+        audit(app)
         app.close()
-        assert whole <= len(list(Path(folder).glob("soma.index-*"))) <= 1
 
 
-def fill(app: App, rows: int) -> TableIndexes:
-    """Rows on disk, and what is known of them."""
+def fill(app: App, rows: int) -> Any:
+    """Write rows, complete their indexes, and return their table."""
     for number in range(rows):
         row = {"id": f"k{number:03}", "customer": f"c{number % 7}", "total": number, "due": -number}
         app.call("Shop", "put", (f"k{number:03}", row))
-    shop: Any = app.cells["Shop"]
-    indexes = shop.orders.table.secondary
-    assert isinstance(indexes, TableIndexes)
-    return indexes
+    finish_indexes(app.engine)
+    return app.cells["Shop"].orders.table
 
 
-@pytest.mark.usefixtures("few")
-@pytest.mark.parametrize("ends", ["in order", "killed"])
-@pytest.mark.parametrize("then", ["nothing", "other version", "by hand"])
-def test_index_files_are_reused_unless_the_data_was_modified(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: str, then: str
-) -> None:
-    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
-    folder = str(tmp_path / "data")
-    app = App(STORED, StandaloneEngine(folder, cache=0))
-    fill(app, 20)
-    assert len(app.call("Shop", "of", ("c1",))) == 3
-    app.call("Shop", "claim")
-    if ends == "killed":
-        folder = killed(app, folder)
-    else:
-        app.close()
-    if then == "other version":  # it knows nothing of indexes
-        database = Database(Path(folder))
-        database.close()
-    elif then == "by hand":
-        with closing(sqlite3.connect(f"{folder}/soma.db")) as connection:
-            connection.execute("DELETE FROM Shop_orders WHERE key = 'k001'")
-            connection.commit()
-    with App(STORED, StandaloneEngine(folder, cache=0)) as app:
-        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
-        assert (indexes._left is not None) == (then == "nothing")
-        assert len(app.call("Shop", "of", ("c1",))) == (2 if then == "by hand" else 3)
-        assert len(app.call("Shop", "in_state", ("running",))) == 1
-        assert trees(indexes) == anew(indexes)
-
-
-@pytest.mark.usefixtures("few")
-def test_the_redo_log_preserves_index_keys_that_json_cannot_encode(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
-    with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
-        assert trees(fill(app, 5))
-        for key, total in (("k001", float("inf")), ("k002", None), ("new", None), ("null", 1e30)):
-            app.call("Shop", "put", (key, {"id": key, "customer": "c", "total": total, "due": 0}))
-        copytree(tmp_path / "data", tmp_path / "left")
-    with App(STORED, StandaloneEngine(tmp_path / "left", cache=0)) as app:
-        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
-        assert indexes._left is not None
-        assert trees(indexes) == anew(indexes)
-
-
-def taken_over(folder: Path) -> bool:
+def taken_over(folder: Path | str, cache: int = 0) -> bool:
     """Whether the next process keeps the indexes that it finds. Either way they are right."""
-    with App(STORED, StandaloneEngine(folder, cache=0)) as app:
-        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
-        kept = indexes._left is not None
-        indexes.ready()
-        assert trees(indexes) == anew(indexes)
+    with App(STORED, StandaloneEngine(folder, cache=cache)) as app:
+        kept = are_complete(app)
+        audit(app)
         return kept
 
 
-@pytest.mark.usefixtures("few")
+FOREIGN_WRITES = {
+    "nothing": ("UPDATE soma_meta SET value = value + 1 WHERE key = 'opens'", 3, 1),
+    "deleted": ("DELETE FROM Shop_orders WHERE key = 'k001'", 2, 1),
+    "changed": ("UPDATE Shop_orders SET value = replace(value, 'c2', 'c1')", 6, 1),
+    "state": ("INSERT INTO {states} VALUES ('k005', 'running', 'string', 0, 0)", 3, 2),
+    "recreated": (
+        "CREATE TABLE copy AS SELECT * FROM Shop_orders WHERE key <> 'k001';"
+        "DROP TABLE Shop_orders; ALTER TABLE copy RENAME TO Shop_orders",
+        2,
+        1,
+    ),
+}
+
+
+@pytest.mark.parametrize("ends", ["in order", "killed"])
+@pytest.mark.parametrize("then", FOREIGN_WRITES)
+def test_indexes_are_reused_unless_another_program_has_written(
+    tmp_path: Path, ends: str, then: str
+) -> None:
+    folder, (sql, of_customer, running) = str(tmp_path / "data"), FOREIGN_WRITES[then]
+    app = App(STORED, StandaloneEngine(folder, cache=0))
+    fill(app, 20)
+    app.call("Shop", "claim")
+    folder = killed(app, folder) if ends == "killed" else app.close() or folder
+    with closing(sqlite3.connect(f"{folder}/soma.db")) as connection:
+        ((states,),) = connection.execute("SELECT max(states) FROM soma_indexes")
+        connection.executescript(sql.format(states=states))
+    with App(STORED, StandaloneEngine(folder, cache=0)) as app:
+        assert are_complete(app) == (then == "nothing")
+        assert len(app.call("Shop", "of", ("c1",))) == of_customer
+        assert len(app.call("Shop", "in_state", ("running",))) == running
+        audit(app)
+
+
+def test_values_that_json_cannot_encode_are_indexed_on_disk(tmp_path: Path) -> None:
+    with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
+        fill(app, 5)
+        for key, total in (("k001", float("inf")), ("k002", None), ("new", None), ("null", 1e30)):
+            app.call("Shop", "put", (key, {"id": key, "customer": "c", "total": total, "due": 0}))
+        copytree(tmp_path / "data", tmp_path / "left")
+    assert taken_over(tmp_path / "left")
+
+
 @pytest.mark.parametrize("begins_on_disk", [True, False])
 @pytest.mark.parametrize("finishes", [True, False])
 def test_a_commit_during_a_build_leaves_no_partial_index_after_a_kill(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, begins_on_disk: bool, finishes: bool
 ) -> None:
-    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 3)
     engine = StandaloneEngine(tmp_path / "data", cache=0 if begins_on_disk else 10**6)
     with App(STORED, engine) as app:
-        indexes = fill(app, 10)
-        indexes.forget()
-        assert indexes.index_some()
+        table = fill(app, 10)
+        rebuild(app)
+        assert all(index.build_some() for index in indexes_of(engine))
         if not begins_on_disk:
-            engine._move_to_disk(indexes.table)
+            engine._move_to_disk(table)
         app.call("Shop", "put", LOST)
-        while finishes and indexes.index_some():
-            pass
+        if finishes:
+            audit(app)
         copytree(tmp_path / "data", tmp_path / "killed")
     assert taken_over(tmp_path / "killed") == finishes
 
 
-@pytest.mark.usefixtures("few")
-def test_an_index_file_of_format_3_is_rebuilt(tmp_path: Path) -> None:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(index_file, "_FORMAT", 3)
-        with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
-            indexes = fill(app, 5)
-            assert indexes.ready()
-            indexes._memory.execute("DELETE FROM i0 WHERE key > 'k001'")
+def test_indexes_of_other_formats_are_replaced(tmp_path: Path) -> None:
+    with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
+        fill(app, 5)
+    drop_stored_indexes(tmp_path)
+    (tmp_path / "soma.index-of-0.2").write_text("c1")
     assert not taken_over(tmp_path)
     assert taken_over(tmp_path)
+    assert not list(tmp_path.glob("soma.index-*"))
 
 
-@pytest.mark.usefixtures("few")
 @pytest.mark.parametrize("stored", range(5))
-def test_recovery_tolerates_redo_records_of_unstored_commits(
+def test_indexes_have_exactly_the_stored_commits_after_a_kill(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int
 ) -> None:
-    """A process is killed between the two, or while it writes the last record."""
-    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
     calls = [("put", LOST), ("claim", ()), ("drop", ("k002",)), ("put", ("k1", {"id": "k1"}))]
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
-        assert trees(fill(app, 5))
+        fill(app, 5)
         with monkeypatch.context() as patch:
+            patch.setattr("somart.backends.tables.indexes._FEW", 2)
             for number, (name, args) in enumerate(calls):
                 if number == stored:
                     patch.setattr(app.engine, "flush", lambda *_: None)
                 app.call("Shop", name, args)
-        app.engine._journal.announce()
+                audit(app)
         for copy in ("whole", "cut"):
             copytree(tmp_path / "data", tmp_path / copy)
-    (log,) = (tmp_path / "cut").glob("soma.index-*-log")
-    records = log.read_bytes()
-    log.write_bytes(records + records[:11])
+    log = tmp_path / "cut" / "soma.db-wal"
+    log.write_bytes(log.read_bytes()[:-11])
     assert taken_over(tmp_path / "whole")
-    assert taken_over(tmp_path / "cut")
+    assert taken_over(tmp_path / "cut") or not stored  # then the end of a build is lost
 
 
-@pytest.mark.usefixtures("few")
-@pytest.mark.parametrize("trouble", ["no room for the log", "no write succeeds"])
-def test_an_index_without_a_redo_log_is_not_reused(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str
-) -> None:
-    """Until the file has all changes again."""
-
-    def full(*_: Any) -> None:
-        raise OSError("no room")
-
-    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
-    monkeypatch.setattr(limits, "INDEX_CHANGES", 30)
-    monkeypatch.setattr(limits, "INDEX_LOG_BYTES", 0)
-    with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
-        indexes = fill(app, 5)
-        assert trees(indexes)
-        with monkeypatch.context() as patch:
-            if trouble == "no write succeeds":
-                lose_a_commit(app)
-            else:
-                patch.setattr(IndexLog, "append", full)
-            app.call("Shop", "claim")
-        app.call("Shop", "claim")
-        assert indexes._whole
-        copytree(tmp_path / "data", tmp_path / "soon")
-        fill(app, 40)
-        copytree(tmp_path / "data", tmp_path / "later")
-    assert not taken_over(tmp_path / "soon")
-    assert taken_over(tmp_path / "later")
-
-
-@pytest.mark.usefixtures("few")
-def test_a_query_is_planned_once() -> None:
+def test_a_query_is_planned_once(tmp_path: Path) -> None:
     """SQLite asks its authorizer whenever it plans a statement."""
-    with App(SHOP, StandaloneEngine()) as app:
-        memory, plans = fill(app, 20)._memory, []
-        assert memory is not None
-        memory.authorizer = lambda *what: plans.append(what) or 0
+    with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
+        fill(app, 20)
+        plans: list[Any] = []
+        app.engine.database._connection.authorizer = lambda *what: plans.append(what) or 0
         assert len(app.call("Shop", "newest", ("c1", 1))) == 1
-        assert plans
+        assert "soma_index_" in str(plans)
         plans.clear()
         assert len(app.call("Shop", "newest", ("c2", 2))) == 2
-        assert not plans
+        assert "soma_index_" not in str(plans)
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("few")
-def test_indexes_stay_complete_when_tables_move_to_disk(tmp_path: Path) -> None:
+def test_indexes_stay_complete_when_tables_move_to_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Rebuilding takes minutes for a large slot, during which every query scans all of it."""
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 8)
     with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
-        indexes = fill(app, 5)
-        assert indexes.machine is not None
-        assert indexes.table.resident
+        assert fill(app, 5).resident
         for number in range(5, 120):
             row = {"id": f"k{number:03}", "customer": "ann", "total": number, "due": 1}
             app.call("Shop", "put", (row["id"], row))
-            assert indexes._whole
+            assert are_complete(app)
             assert app.call("Shop", "claim") == f"k{number - 5:03}"
-            assert indexes._whole
-        assert not indexes.table.resident
-        assert not indexes.machine.resident
-    with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
-        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
-        assert indexes._left is not None
-        assert trees(indexes) == anew(indexes)
+            assert are_complete(app)
+        assert not any(one.machine.resident for one in indexes_of(app.engine) if one.machine)
+    assert taken_over(tmp_path, 40_000)
 
 
-@pytest.mark.usefixtures("few")
 @pytest.mark.parametrize("cache", [0, 8_000], ids=["states on disk", "states in memory"])
-def test_indexes_stay_complete_when_a_write_fails(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cache: int
-) -> None:
-    monkeypatch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
+def test_indexes_stay_complete_when_a_write_fails(tmp_path: Path, cache: int) -> None:
     folder = str(tmp_path / "data")
     app = App(STORED, StandaloneEngine(folder, cache=cache))
-    indexes = fill(app, 20)
+    table = fill(app, 20)
     assert app.call("Shop", "claim") == "k000"
-    assert indexes.machine is not None
-    assert (indexes.table.resident, indexes.machine.resident) == (False, bool(cache))
+    machine = next(one.machine for one in indexes_of(app.engine) if one.machine)
+    assert (table.resident, machine.resident) == (False, bool(cache))
     lose_a_commit(app)
     lose_a_commit(app, "claim", ())
-    assert indexes._whole
+    assert are_complete(app)
     assert app.call("Shop", "claim") == "k001"
-    assert trees(indexes) == anew(indexes)
-    with App(STORED, StandaloneEngine(killed(app, folder), cache=cache)) as app:
-        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
-        assert indexes._left is not None
-        assert trees(indexes) == anew(indexes)
+    audit(app)
+    assert taken_over(killed(app, folder), cache)
 
 
-@pytest.mark.slow
-@pytest.mark.usefixtures("few")
-def test_queries_fall_back_to_a_scan_if_the_index_runs_out_of_space(tmp_path: Path) -> None:
+def test_queries_scan_while_there_is_no_space_for_an_index(tmp_path: Path) -> None:
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
-        indexes = fill(app, 20)
+        fill(app, 20)
+        rebuild(app)
+        run = app.engine.database._connection.execute
+        run("VACUUM; PRAGMA max_page_count = 1").fetchall()  # no more than it has
         assert len(app.call("Shop", "of", ("c1",))) == 3
-        assert indexes.ready()
-        assert indexes._memory is not None
-        indexes._memory.execute("PRAGMA max_page_count = 1").fetchall()  # no more than it has
-        fill(app, 400)
-        assert indexes.broken
-        assert len(app.call("Shop", "of", ("c1",))) == 57
         assert app.call("Shop", "claim") == "k000"
+        assert not any(index.complete for index in indexes_of(app.engine))
+        run("PRAGMA max_page_count = 10000").fetchall()
+        audit(app)
 
 
-@pytest.mark.usefixtures("few")
+@pytest.mark.parametrize("call", [("of", ("c1",)), ("put", LOST)], ids=["read", "write"])
+def test_a_corrupt_index_fails_no_call_and_is_rebuilt(tmp_path: Path, call: Any) -> None:
+    with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
+        fill(app, 20)
+    with closing(sqlite3.connect(tmp_path / "soma.db")) as data:
+        roots = "SELECT rootpage FROM sqlite_master WHERE name GLOB 'soma_index_*' AND rootpage"
+        pages = data.execute(roots).fetchall()
+    with (tmp_path / "soma.db").open("r+b") as file:
+        for (page,) in pages:
+            file.seek((page - 1) * 4096)
+            file.write(b"torn")
+    with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
+        app.call("Shop", *call)
+        assert len(app.call("Shop", "of", ("c1",))) == 3
+        app.call("Shop", "drop", ("k001",))
+        audit(app)
+        assert not app.engine.health_problem()
+
+
 def test_indexes_are_built_in_the_background(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    async def main() -> None:
+        with trio.move_on_after(10):
+            await sweep(app)
+
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 4)
-    with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
+    with App(STORED, StandaloneEngine(tmp_path)) as app:
         fill(app, 20)
+    for cache in (0, limits.CACHE_BYTES):
+        with App(STORED, StandaloneEngine(tmp_path, cache=cache)) as app:
+            assert not are_complete(app)
+            trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+            assert are_complete(app)
+            assert bool(app.engine.index_storage().tables) == (cache == 0)
+
+
+def test_encrypted_slots_have_no_stored_index(tmp_path: Path) -> None:
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
-        shop: Any = app.cells["Shop"]
-        shop.orders.table.ready()
-        indexes = shop.orders.table.secondary
-
-        async def main() -> None:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(sweep, app)
-                await trio.sleep(10)
-                nursery.cancel_scope.cancel()
-
-        trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
-        assert indexes._whole
-
-
-@pytest.mark.usefixtures("few")
-def test_encrypted_slots_have_no_index_file(tmp_path: Path) -> None:
+        fill(app, 3)
     program = compiled(TEXT.replace("[ephemeral]", "[persistent, encrypted]"))
     with App(program, StandaloneEngine(tmp_path, cache=0)) as app:
-        indexes = fill(app, 20)
-        assert not indexes.table.resident
+        assert not fill(app, 20).resident
         assert len(app.call("Shop", "of", ("c1",))) == 3
-        assert indexes._memory is None
+        assert not app.engine.index_storage().tables
 
 
 def test_find_on_disk_stops_at_the_first_match(
@@ -617,6 +548,7 @@ def test_find_on_disk_stops_at_the_first_match(
         return page(*args, **more)
 
     monkeypatch.setattr(TableReader, "scan", noted)
+    monkeypatch.setattr(TableReader, "read_index", unusable)
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
         for number in range(40):
             app.call("Shop", "put", (f"k{number:02}", {"id": f"k{number:02}", "customer": "ann"}))
@@ -626,19 +558,17 @@ def test_find_on_disk_stops_at_the_first_match(
         assert not shop.orders.table.resident
 
 
-@pytest.mark.usefixtures("few")
 def test_indexes_are_used(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the law above would hold of nothing."""
     answered: dict[str, bool] = {}
-    for method in ("query", "tally"):
-        ask = getattr(TableReader, method)
+    read = TableReader.read_index
 
-        def noted(*args: Any, ask: Any = ask, **more: Any) -> Any:
-            found = ask(*args, **more)
-            answered[name] = found is not None
-            return found
+    def noted(*args: Any) -> Any:
+        answered[name] = True
+        return read(*args)
 
-        monkeypatch.setattr(TableReader, method, noted)
+    monkeypatch.setattr(TableReader, "read_index", noted)
+    monkeypatch.setattr(TableReader, "scan", None)
     takes = {"c": "ann", "n": 2, "row": {"customer": "ann"}, "most": 2, "state": "queued"}
     with App(SHOP, StandaloneEngine()) as app:
         for number in range(9):
@@ -649,9 +579,8 @@ def test_indexes_are_used(monkeypatch: pytest.MonkeyPatch) -> None:
     assert answered == dict.fromkeys(QUESTIONS, True)
 
 
-@pytest.mark.usefixtures("few")
 @pytest.mark.parametrize(
-    ("less", "more"), [(2**70, 2**70 + 1), ("x" * 150, "x" * 149 + "y"), ("\ud800", "\ud800b")]
+    ("less", "more"), [(2**70, 2**70 + 1), ("x" * 300, "x" * 299 + "y"), ("\ud800", "\ud800b")]
 )
 def test_values_that_share_an_index_key_are_distinguished(less: Any, more: Any) -> None:
     with App(SHOP, StandaloneEngine()) as app:
@@ -660,7 +589,6 @@ def test_values_that_share_an_index_key_are_distinguished(less: Any, more: Any) 
         assert [row["total"] for row in app.call("Shop", "large", ("ann", less))] == [more]
 
 
-@pytest.mark.usefixtures("few")
 def test_indexes_do_not_change_the_clock_reads_of_a_recorded_call() -> None:
     """Recordings of versions without indexes have a time for each row, and are replayed."""
     with App(SHOP, StandaloneEngine()) as app:
@@ -708,7 +636,6 @@ AMONG_OTHERS = [
 ]
 
 
-@pytest.mark.usefixtures("few")
 @pytest.mark.parametrize(("name", "args", "change", "valid"), AMONG_OTHERS)
 def test_only_rows_that_were_read_conflict(
     name: str, args: tuple[Any, ...], change: tuple[Any, ...], valid: bool

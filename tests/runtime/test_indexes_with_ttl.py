@@ -12,19 +12,27 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from index_audit import indexes_of
 from restartable_apps import compiled
-from test_indexes import TEXT, anew, few, fill, killed, lives, lose_a_commit, play, trees
+from test_indexes import (
+    TEXT,
+    are_complete,
+    audit,
+    fill,
+    killed,
+    lives,
+    lose_a_commit,
+    play,
+    rebuild,
+)
 
 from somart import App, StandaloneEngine
 from somart.backends.sqlite.disk_health import storage_error
 from somart.backends.sqlite.table_rows import SqlRows
-from somart.backends.tables import index_journal
 from somart.backends.tables.reader import TableReader
 from somart.base import limits
 from somart.jobs.maintenance import sweep
-
-__all__ = ["few"]
-pytestmark = pytest.mark.usefixtures("few")
+from somart.storage.index_ranges import IndexRange
 
 ENDING = compiled(TEXT.replace("[ephemeral]", "[persistent, ttl(1s)]", 1))
 LASTING = compiled(TEXT.replace("[ephemeral]", "[persistent]", 1))
@@ -49,10 +57,6 @@ def started(folder, clock, program=ENDING, cache=0):
     return App(program, StandaloneEngine(folder, cache=cache, clock=clock))
 
 
-def indexes_of(app):
-    return app.cells["Shop"].orders.table.secondary
-
-
 @pytest.mark.slow
 @settings(
     max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
@@ -73,8 +77,6 @@ def indexes_of(app):
 def test_an_index_matches_a_full_scan_while_rows_expire(parts, cache, at_once) -> None:
     with TemporaryDirectory() as parent, pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", at_once)
-        patch.setattr(limits, "INDEX_CHANGES", 3)
-        patch.setattr(index_journal, "_identity", lambda _: "the copy is the same file")
         folder, clock = f"{parent}/data", Clock()
         app = started(folder, clock, cache=cache)
         for todo, wait, events in parts:
@@ -93,12 +95,11 @@ def test_an_index_matches_a_full_scan_while_rows_expire(parts, cache, at_once) -
                 else:
                     folder = killed(app, folder) if event == "kill" else app.close() or folder
                     app = started(folder, clock, cache=cache)
-        kept = indexes_of(app)
+        audit(app)
         for _ in range(10):  # as many as there are keys
             app.engine.sweep()
             app.engine.flush()
-        if not kept.table.resident and kept.table.visible() >= limits.INDEXED_ROWS:
-            assert trees(kept) == anew(kept)
+        audit(app)
         app.close()
 
 
@@ -107,12 +108,12 @@ def test_no_query_reads_all_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(TableReader, "stream", None)
     clock = Clock()
     with started(tmp_path, clock) as app:
-        assert trees(fill(app, 20))
+        fill(app, 20)
         clock.now += 600
         fill(app, 10)
     clock.now += 600
     with started(tmp_path, clock) as app:
-        assert indexes_of(app)._left is not None
+        assert are_complete(app)
         assert [row["id"] for row in app.call("Shop", "of", ("c1",))] == ["k001", "k008"]
         assert [row["id"] for row in app.call("Shop", "oldest", ("c1", 1))] == ["k008"]
 
@@ -120,7 +121,7 @@ def test_no_query_reads_all_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 def test_expired_rows_are_not_counted(tmp_path: Path) -> None:
     clock = Clock()
     with started(tmp_path, clock) as app:
-        assert trees(fill(app, 20))
+        fill(app, 20)
         clock.now += 1_200
         app.call("Shop", "put", (ROW["id"], ROW))
         assert [group["count"] for group in app.call("Shop", "per_customer")] == [1]
@@ -132,14 +133,13 @@ def test_mass_expiry_does_not_block(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 4)
     clock, read, one = Clock(), [], SqlRows.read
     with started(tmp_path, clock) as app:
-        indexes = fill(app, 20)
-        assert trees(indexes)
+        table = fill(app, 20)
         clock.now += 600
         app.call("Shop", "put", (ROW["id"], ROW))
         clock.now += 600
         for _ in range(5):
             assert app.call("Shop", "of", ("c5",)) == [ROW]
-        assert len(indexes.table.dead) == 2
+        assert len(table.dead) == 2
         monkeypatch.setattr(SqlRows, "read", lambda rows, key: read.append(key) or one(rows, key))
         assert app.call("Shop", "next") == ROW
         assert len(set(read)) <= 4
@@ -164,7 +164,7 @@ def test_expired_rows_are_deleted_in_the_background(
             await sweep(app)
 
     with started(tmp_path, clock) as app:
-        table = fill(app, 20).table
+        table = fill(app, 20)
         clock.now += 1_200
         if trouble == "no write succeeds":
             monkeypatch.setattr(app.engine.database, "write", fail)
@@ -177,7 +177,7 @@ def test_expired_rows_are_deleted_in_the_background(
 
 
 @pytest.mark.parametrize("clock_is", ["steady", "set back"])
-def test_replacing_an_unindexed_expired_row_indexes_the_new_one(
+def test_replacing_an_expired_row_indexes_the_new_one(
     tmp_path: Path, clock_is: str
 ) -> None:
     """The indexes were made when its time was over. The new one has the very same fields."""
@@ -188,8 +188,8 @@ def test_replacing_an_unindexed_expired_row_indexes_the_new_one(
         fill(app, 3)
         clock.now += 600
         app.engine.sweep()
-        indexes_of(app).forget()
-        assert len(trees(indexes_of(app))["customer",]) == 3
+        rebuild(app)
+        audit(app)
         clock.now -= 600 * (clock_is == "set back")
         app.call("Shop", "put", (ROW["id"], ROW))
         assert ROW in app.call("Shop", "of", ("c5",))
@@ -206,35 +206,39 @@ def test_rows_that_reappear_when_the_clock_is_set_back_are_indexed(
         fill(app, 3)
         clock.now += 600
         app.engine.sweep()
-        indexes_of(app).forget()
-        assert len(trees(indexes_of(app))["customer",]) == 3
+        rebuild(app)
+        audit(app)
         if not restarts:
             clock.now -= 600
             assert ROW in app.call("Shop", "of", ("c5",))
     clock.now -= 600 * restarts
     with started(tmp_path, clock) as app:
         assert ROW in app.call("Shop", "of", ("c5",))
-        assert indexes_of(app).table.has(ROW["id"])
+        assert app.cells["Shop"].orders.table.has(ROW["id"])
 
 
 def test_an_expired_row_is_unindexed_by_its_last_state(tmp_path: Path) -> None:
     clock = Clock()
     with started(tmp_path, clock) as app:
-        indexes = fill(app, 20)
-        assert trees(indexes)
+        table = fill(app, 20)
         clock.now += 1_200
         app.engine.sweep()
         app.call("Shop", "move", (ROW["id"], "running"))
-        while indexes.table.total():
+        while table.total():
             app.engine.sweep()
             app.engine.flush()
-        assert not any(trees(indexes).values())
+        assert not any(one.source().count(IndexRange(one.index)) for one in indexes_of(app.engine))
 
 
-def test_indexes_are_rebuilt_when_the_ttl_is_removed(tmp_path: Path) -> None:
+def test_expired_rows_are_indexed_when_the_ttl_is_removed(tmp_path: Path) -> None:
     """Rows that were still to be deleted are seen again then."""
     clock = Clock()
     with started(tmp_path, clock) as app:
-        assert trees(fill(app, 20))
+        fill(app, 20)
+        clock.now += 1_200
+        app.engine.sweep()
+        rebuild(app)
+        audit(app)
     with started(tmp_path, clock, LASTING) as app:
-        assert indexes_of(app)._left is None
+        assert ROW in app.call("Shop", "of", ("c5",))
+        audit(app)

@@ -1,87 +1,59 @@
-"""Compares the indexes of an embedded engine with scans, and gives simulated nodes index files."""
+"""Compares the indexes of an embedded engine with scans."""
 
 from __future__ import annotations
 
-import shutil
-import tempfile
-import weakref
-from pathlib import Path
+import sqlite3
+from contextlib import closing, suppress
 
-from somart.backends.tables.index_journal import DATA, PREFIX
 from somart.sim.cluster_node import SimulatedMember
-from somart.storage.index_keys import column_index_key
-
-_FOLDERS = weakref.WeakKeyDictionary()
+from somart.storage.index_ranges import IndexRange
+from somart.storage.indexes import FIRST, flags_of, key_of
 
 
 def indexes_of(engine):
-    return [table.secondary for table in engine.tables if table.secondary is not None]
+    return [index for table in engine.tables for index in (table.indexes or {}).values()]
 
 
 def index_mismatches(engine):
     """Describe each index that is used for queries but differs from a scan of its table."""
     found = []
-    for indexes in indexes_of(engine):
-        table = indexes.table
-        for index in indexes._numbered if indexes._whole else ():
-            rows = indexes._memory.execute(f"SELECT * FROM {index.name}")
-            # An index may or may not have entries for expired rows.
-            indexed = {row for row in rows if not table.rules.timed or table.has(row[-1])}
-            scanned = {_entry(indexes, index, key, entry.value) for key, entry in table.items()}
-            if indexed != scanned:
-                found.append(
-                    f"index differs from scan: {table.name} {index.columns}"
-                    f" lacks {scanned - indexed}, and has extra {indexed - scanned}"
-                )
+    for index in indexes_of(engine):
+        if not index.complete:
+            continue
+        if index.machine is not None:
+            index.machine.ready()
+        source, table, everything = index.source(), index.table, IndexRange(index.index)
+        indexed = source.entries(everything)
+        keys = {*table.keys(), *map(key_of, indexed)}  # expired rows are hidden, but indexed
+        entries = sorted(entry for key in keys for entry in index.entries_of(key))
+        scanned = [entry for entry in entries if entry >= FIRST]
+        unmarked = [one for one in entries if one < FIRST and flags_of(one) & ~source.flags()]
+        if indexed != scanned or unmarked or source.count(everything) != len(scanned):
+            found.append(
+                f"index differs from scan: {table.name} {index.index.text} lacks "
+                f"{ {*scanned, *unmarked} - {*indexed} }, and has extra { {*indexed} - {*scanned} }"
+            )
     return found
 
 
-def _entry(indexes, index, key, row):
-    state = indexes._state(key)
-    return *(column_index_key(column, key, row, state)[0] for column in index.columns), key
-
-
 def finish_indexes(engine):
-    """Complete all indexes, however small their tables are."""
-    for indexes in indexes_of(engine):
-        indexes.ready(however_small=True)
-        while indexes.index_some():
+    for index in indexes_of(engine):
+        index.table.ready()
+        while index.build_some():
             pass
 
 
-def drop_index_files(folder):
+def drop_stored_indexes(folder):
     """Leave data without indexes, as a restore does."""
-    for path in folder.glob(f"{PREFIX}*"):
-        path.unlink()
+    with closing(sqlite3.connect(folder / "soma.db")) as data, suppress(sqlite3.OperationalError):
+        data.execute("UPDATE soma_indexes SET format = 'another'")
+        data.commit()
 
 
 class IndexedMember(SimulatedMember):
-    """A node with real index files next to its simulated disk. They are audited when it stops."""
-
-    def _storage(self, machine):
-        if machine not in _FOLDERS:
-            folder = _FOLDERS[machine] = Path(tempfile.mkdtemp(prefix="soma-indexes-"))
-            weakref.finalize(machine, shutil.rmtree, folder, ignore_errors=True)
-            for name in (DATA, f"{DATA}-wal"):  # what a killed process leaves behind
-                (folder / name).write_text("simulated")
-        if machine.incarnation % 3 == 0:
-            drop_index_files(_FOLDERS[machine])
-        _, drive = super()._storage(machine)
-        drive.has_files = True
-        return _FOLDERS[machine], drive
+    """A node whose indexes are audited when it stops."""
 
     def stop(self):
-        super().stop()
         for mismatch in index_mismatches(self.engine.local):
             self.machine.report_violation(mismatch, self.id)
-        self.close_index_files()
-
-    def close_index_files(self):
-        """Close the files without a checkpoint, as the death of the process would."""
-        for indexes in indexes_of(self.engine.local):
-            if (file := indexes._file or indexes._left) is not None:
-                file.connection.close(True)
-                if file._log is not None:
-                    file._log.close()
-            indexes._left, indexes.broken = None, True
-            indexes._release()
+        super().stop()

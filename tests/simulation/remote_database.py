@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from sys import maxsize
 from typing import Any, NamedTuple
 
 from somart.model.slot_properties import SlotRules
 from somart.storage.entities import HistoryRecord
-from somart.storage.index_keys import column_index_key, comparable, may_match, sort_key, sortable
-from somart.storage.interface import KeyRange, Query, QueryResult
+from somart.storage.index_ranges import IndexPage, IndexRange
+from somart.storage.indexes import FIRST, flags_of
+from somart.storage.interface import KeyRange
 from somart.storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
 from somart.storage.table_writes import TableWrites
 
@@ -66,28 +66,15 @@ class Snapshot(NamedTuple):
     def count(self, table: str) -> int:
         return len(self.scan(table, KeyRange()))
 
-    def query(self, table: str, query: Query) -> QueryResult | None:
-        """Return all candidates of a query, whatever its `limit` and `accept`."""
-        rows, sorts = self.scan(table, KeyRange()), 0
-        for key, entry in rows:
-            for column, op, value in query.conditions:
-                if not comparable(column_index_key(column, key, entry.value, "")[1], op, value):
-                    return None
-            sorts |= column_index_key(query.order, key, entry.value, "")[1] if query.order else 0
-        if not sortable(sorts):
-            return None
-        rows = [
-            (key, entry)
-            for key, entry in rows
-            if may_match(query.conditions, key, entry.value, partial(self._state, query, key))
-        ]
-        if query.order:
-            rows.sort(key=lambda one: sort_key(query.order, one[1].value), reverse=query.descending)
-        return QueryResult(rows, sorts)
-
-    def _state(self, query: Query, key: Key) -> str:
-        entry = None if query.machine is None else self.get(query.machine.name, key)
-        return query.initial if entry is None else str(entry.value)
+    def read_index(self, table: str, wanted: IndexRange) -> IndexPage:
+        matches, flags = [], 0
+        for key, row in self.scan(table, KeyRange()):
+            for entry in wanted.index.entries(key, row, self.get(wanted.index.machine, key)):
+                if entry < FIRST:
+                    flags |= flags_of(entry)
+                elif wanted.low <= entry < wanted.high:
+                    matches.append(wanted.match(entry, row))
+        return wanted.page(matches, flags)
 
 
 Read = Callable[[Snapshot], Any]

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import partial
-from itertools import islice
 from random import Random
 from typing import Any
 
@@ -18,9 +17,10 @@ from remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
 
 from somart.base import limits
 from somart.errors import UNAVAILABLE, UNKNOWN, SomaError
-from somart.model.query import Columns
 from somart.model.slot_properties import SlotRules
 from somart.storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
+from somart.storage.index_ranges import IndexPage, IndexRange
+from somart.storage.indexes import Index
 from somart.storage.interface import (
     ALL,
     DURABLE,
@@ -29,8 +29,6 @@ from somart.storage.interface import (
     Commit,
     KeyRange,
     NotFetched,
-    Query,
-    QueryResult,
     Reader,
     RunPlan,
     StoreOf,
@@ -121,16 +119,9 @@ class RemoteReader:
     def stream(self, table: RemoteTable) -> list[Item]:
         return self.scan(table)
 
-    def query(self, table: RemoteTable, query: Query) -> QueryResult | None:
-        request = "query", repr(query.conditions), query.order, query.descending
-        found: QueryResult | None = self._read(table, request, lambda s: s.query(table.name, query))
-        if found is None:
-            return None
-        rows = (one for one in found.rows if query.accept is None or query.accept(*one))
-        return QueryResult(list(islice(rows, query.limit)), found.sorts)
-
-    def tally(self, table: RemoteTable, column: str) -> None:
-        return None
+    def read_index(self, table: RemoteTable, wanted: IndexRange) -> IndexPage:
+        request = "index", wanted._replace(conditions=())
+        return self._read(table, request, lambda s: s.read_index(table.name, wanted))
 
     def count(self, table: RemoteTable, local: bool = False) -> int:
         return len(self.keys(table))
@@ -244,13 +235,7 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
     def table(self, name: str, rules: SlotRules, log: bool = False) -> RemoteTable:
         return self._tables.setdefault(name, RemoteTable(name, rules, log))
 
-    def index(
-        self,
-        table: RemoteTable,
-        indexes: Sequence[Columns],
-        machine: RemoteTable | None = None,
-        initial: str = "",
-    ) -> None:
+    def index(self, table: RemoteTable, indexes: Sequence[Index]) -> None:
         """Do nothing: the database answers any query by a scan."""
 
     def entities(self, table: RemoteTable, layout: MachineLayout) -> RemoteEntities:

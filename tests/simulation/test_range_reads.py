@@ -8,19 +8,11 @@ from programs import program
 from scripted import Stage
 
 from somart.backends.strong.transactions import StrongCommitter
-from somart.base import limits
 from somart.protocols.raft import replicated_state as state
 from somart.sim.client_operations import OK
 from somart.storage.range_reads import RangeRead
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture(autouse=True)
-def few(monkeypatch):
-    """Small tables have indexes, too, and these are asked whatever share of the rows it is."""
-    monkeypatch.setattr(limits, "INDEXED_ROWS", 2)
-    monkeypatch.setattr(limits, "INDEX_SHARE", 0.01)
 
 
 @pytest.fixture

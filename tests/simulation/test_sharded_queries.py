@@ -17,8 +17,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def scans(monkeypatch):
-    """Record each fetch of a whole table, on nodes that index even small tables in memory."""
-    monkeypatch.setattr(limits, "INDEXED_ROWS", 4)
+    """Record each fetch of a whole table, on nodes that keep their tables in memory."""
     monkeypatch.setattr(cluster_node, "NO_CACHE", limits.CACHE_BYTES)
     # The simulated clock is a recording, under which a query that reads the time would scan.
     monkeypatch.setattr(replay_recording, "is_recording_active", lambda: False)
@@ -55,7 +54,8 @@ def test_queries_equal_a_scan_and_use_the_indexes(nodes, scans):
             assert one == other
             await stage.ask(machine, "send", changed)
         for machine in stage.machines:
-            assert stage.member(machine).engine.local.known("Orders.orders").secondary.ready()
+            indexes = stage.member(machine).engine.local.known("Orders.orders").indexes
+            assert all(one.complete for one in indexes.values())
 
     run(nodes, script)
 

@@ -7,7 +7,7 @@ import pytest
 from somart import SomaError, ops, std
 from somart.http.response_builder import error_reply
 from somart.model.row_fields import sort_rows, top_rows
-from somart.storage.index_keys import index_key, sortable
+from somart.storage.index_keys import is_numeral
 from somart.values import Lambda
 from somart.values.json_codec import (
     MAX_REQUEST_MEMBERS,
@@ -175,8 +175,8 @@ def test_long_strings_take_linear_time(call):
 
 
 def test_an_index_does_not_sort_amounts_as_text():
-    assert not sortable(index_key("12,50")[1])
-    assert sortable(index_key("Doe, Jane")[1])
+    assert is_numeral("12,50")
+    assert not is_numeral("Doe, Jane")
 
 
 def test_the_response_is_422_also_from_a_step_of_each():

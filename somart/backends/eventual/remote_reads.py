@@ -15,7 +15,7 @@ GotOne = Callable[[Write | SomaError | None], None]
 """Takes a key's newest state, including the local one; None if it is unknown; or an error."""
 GotMany = Callable[[list[Write] | SomaError], None]
 """Takes entries in any order, possibly with tombstones, or an error. It is never partial."""
-GotRows = Callable[[list[Write] | SomaError | None], None]
+GotRows = Callable[[tuple[list[Write], int] | SomaError | None], None]
 """Takes the rows of a search in order, an error, or None if the table must be scanned instead."""
 GotCount = Callable[[int | SomaError], None]
 

@@ -25,6 +25,7 @@ from ...protocols.replica.system_rows import SystemRows as SystemRows
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.messages import VersionWire, Write, size_of
 from ...protocols.wire.ring_hash import segment_of
+from ...storage.index_ranges import IndexRange, IndexUnusable
 from ...storage.rows import TableEntry
 from ...storage.value_codec import decode, encode
 from ...values import Value
@@ -200,6 +201,13 @@ class Replica:
             if (info := versions.held(key)) is not None
         ]
 
+    def index_range(self, table: str, text: str, low: bytes, high: bytes) -> IndexRange:
+        """Return a range of an index that a peer names. Raises IndexUnusable if it is unknown."""
+        found = self._tables(table)
+        if found is None or found[0].indexes is None or text not in found[0].indexes:
+            raise IndexUnusable
+        return IndexRange(found[0].indexes[text].index, low, high)
+
     def search(
         self,
         table: str,
@@ -212,27 +220,23 @@ class Replica:
         """Examine up to `most` positions after `after`, for about `room` bytes of matching rows.
 
         Returns the rows, only those of `segments` if given; the last position examined, or None if
-        there are no more; and the type flags of the sort field. Raises NoIndex.
+        there are no more; and the type flags of the index. Raises IndexUnusable.
         """
         found = self._tables(table)
         if found is None or most <= 0:
             return [], None, 0
-        positions, sorts = search(found[0], query, after, most)
+        positions, flags = search(found[0], query, after, most)
         writes: list[Write] = []
         for position in positions:
             key = position[1]
             if segments is not None and segment_of(key) not in segments:
                 continue
-            if query.conditions:  # the index may cover only some of them
-                entry = found[0].entry(key)
-                if entry is None or not query.admits(key, entry.value):
-                    continue
             for write in self.states_of(table, (key,), query.values):
                 writes.append(write)
                 room -= size_of(write)
             if room <= 0:
-                return writes, position, sorts
-        return writes, positions[-1] if len(positions) == most else None, sorts
+                return writes, position, flags
+        return writes, positions[-1] if len(positions) == most else None, flags
 
     def count(self, table: str, segment: int) -> int:
         """Return the number of keys in a segment that have an entry, excluding reserved keys."""

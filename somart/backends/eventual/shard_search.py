@@ -1,109 +1,71 @@
 """Searches of one node's share of a sharded table, a page at a time (decision 058).
 
-All nodes order rows in the same way, by *position*: the index key of the sort field, then the row's
-key. Their pages can therefore be merged (`cluster/replication/remote_searches.py`). As with an
-index, the result consists of candidates, which the program's own condition still tests.
+All nodes order rows in the same way, by *position*, so their pages can be merged
+(`cluster/replication/remote_searches.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple, TypeVar
+from operator import itemgetter
+from typing import Any, NamedTuple, TypeVar
 
-from ...base import limits
-from ...model.query import QueryCondition
-from ...storage.index_keys import IndexKey, column_index_key, comparable, may_match
-from ...values import Value
-from ..tables.index_sql import Position as Position
+from ...storage.index_ranges import IndexRange
+from ...storage.indexes import FIRST, SEPARATOR, flags_of, index_key_of, key_of
+from ...storage.rows import TableEntry
+from ..tables.index_read import read_page
 from ..tables.table import Table
 
 T = TypeVar("T")
 
-
-class NoIndex(Exception):
-    """Only a full scan gives the query's result or error: an index is missing, or a field has
-    values that the query cannot compare."""
+Position = tuple[Any, str]
+"""A row's index key in hexadecimal, or 0 in a range of keys, and the row's key."""
 
 
 class ShardQuery(NamedTuple):
-    """Conditions on fields, and an order. Without a sort field, rows are in the order of their
-    keys, which may be descending only if there are no conditions."""
+    """A range of an index, in which each row has one entry, or else the keys below `before`."""
 
-    conditions: tuple[QueryCondition, ...] = ()
-    order: str = ""
+    entries: IndexRange | None = None
     descending: bool = False
     values: bool = True
-    """Whether the values are needed. They always are for conditions and for a sort field."""
+    """Whether the values are needed. They always are for an index."""
     before: str | None = None
-    """The exclusive end of an ascending key range, which has no conditions."""
 
-    def admits(self, key: str, row: Value) -> bool:
-        """Return whether a row may satisfy all conditions. Raises NoIndex."""
-        for column, op, value in self.conditions:
-            if not comparable(column_index_key(column, key, row, "")[1], op, value):
-                raise NoIndex
-        return may_match(self.conditions, key, row, state=lambda: "")
-
-    def position(self, key: str, row: Value) -> tuple[Position, int]:
-        """Return a row's position, and the type flags of its sort field."""
-        location, sort = column_index_key(self.order, key, row, "") if self.order else (0, 0)
-        return (location, key), sort
+    def position(self, key: str, row: TableEntry | None) -> tuple[Position | None, int]:
+        """Return a row's position if it is in the range, and its type flags."""
+        if (wanted := self.entries) is None:
+            return (0, key) if self.before is None or key < self.before else None, 0
+        entries = wanted.index.entries(key, row)
+        inside = (_position(one) for one in entries if wanted.low <= one < wanted.high)
+        return next(inside, None), sum(flags_of(one) for one in entries if one < FIRST)
 
     def precedes(self, one: Position, other: Position) -> bool:
         """Return whether position `one` comes strictly before `other`."""
-        if one[0] != other[0]:
-            return (_rank(one[0]) < _rank(other[0])) != self.descending
-        return bool(one[1] > other[1] if self._backwards else one[1] < other[1])
+        return one > other if self.descending else one < other
 
     def sorted(self, items: Iterable[tuple[Position, T]]) -> list[tuple[Position, T]]:
         """Return `items` in the order of their positions."""
-        found = sorted(items, key=lambda item: item[0][1], reverse=self._backwards)
-        if self.order:
-            found.sort(key=lambda item: _rank(item[0][0]), reverse=self.descending)
-        return found
-
-    @property
-    def _backwards(self) -> bool:
-        """Whether keys descend. Rows with equal sort fields never do, since `sort_by` is stable."""
-        return self.descending and not self.order
+        return sorted(items, key=itemgetter(0), reverse=self.descending)
 
 
-def _rank(sort_key: IndexKey) -> tuple[bool, IndexKey]:
-    """Return a sort key that orders index keys as SQLite does: numbers before strings."""
-    return isinstance(sort_key, str), sort_key
+def _position(entry: bytes) -> Position:
+    return index_key_of(entry).hex(), key_of(entry)
+
+
+def entry_at(position: Position) -> bytes:
+    return bytes.fromhex(position[0]) + SEPARATOR + position[1].encode()
 
 
 def search(
     table: Table, query: ShardQuery, after: Position | None, most: int
 ) -> tuple[list[Position], int]:
-    """Return the next `most` positions that may hold a match, and the sort field's type flags.
+    """Return the next `most` positions, and the type flags of the index.
 
-    Raises NoIndex, or SomaError if the table is corrupt.
+    Raises IndexUnusable, or SomaError if the table is corrupt.
     """
-    if not (query.conditions or query.order):
+    if query.entries is None:
         keys = table.keys(None if after is None else after[1], most, query.descending)
         return [(0, key) for key in keys if query.before is None or key < query.before], 0
-    indexes = table.secondary
-    if indexes is not None and indexes.ready():
-        found = indexes.range(query.conditions, query.order, query.descending)
-        positions = None if found is None else indexes.positions(found, after, most)
-        if positions is not None:
-            return positions, indexes.sorts(query.order) if query.order else 0
-    if table.visible() >= limits.INDEXED_ROWS:
-        raise NoIndex
-    return _scan(table, query, after, most)
-
-
-def _scan(
-    table: Table, query: ShardQuery, after: Position | None, most: int
-) -> tuple[list[Position], int]:
-    """Search a table that is too small to have indexes."""
-    found: list[tuple[Position, None]] = []
-    sorts = 0
-    for key, entry in table.items():
-        if query.admits(key, entry.value):
-            position, sort = query.position(key, entry.value)
-            sorts |= sort
-            if after is None or query.precedes(after, position):
-                found.append((position, None))
-    return [position for position, _ in query.sorted(found)[:most]], sorts
+    wanted = query.entries.reading("keys", most, query.descending)
+    matches, flags = read_page(table, wanted if after is None else wanted.after(entry_at(after)))
+    return [_position(entry) for entry, _ in matches], flags

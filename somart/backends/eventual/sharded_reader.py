@@ -6,43 +6,42 @@ What it has fetched is kept until the transaction ends, so that reads are repeat
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable
+from contextlib import suppress
 from functools import partial
-from itertools import islice
 from typing import Any, NamedTuple
 
 from ...errors import SomaError
-from ...model.query import is_state
 from ...protocols.conflict_resolution import HlcTimestamp
 from ...protocols.replica.key_versions import KeyState
 from ...protocols.wire.messages import Write
-from ...storage.index_keys import sortable
-from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult
+from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...storage.interface import ALL, KeyRange, NotFetched
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader, read_range
 from ..tables.table import Table
 from .remote_reads import GotOne, RemoteFetcher, RemoteReader, await_response
 from .replica_state import entry_of_write, from_wire, state_of
-from .shard_search import NoIndex, Position, ShardQuery
+from .shard_search import Position, ShardQuery, entry_at
 
 _KEY_ONLY = TableEntry(None)
 
 _SINGLE_KEYS = 8
 """The number of keys that `has` fetches one by one before it fetches all keys of the table."""
-_SPARE_ROWS = 2
-"""The number of rows that a query fetches beyond its limit, in case it rejects some."""
 _GROWTH = 8
-"""The factor by which a search's limit grows when too few of its rows are accepted."""
+"""The factor by which a search's limit grows when too many of its rows have changed."""
 
-Accept = Callable[[Key, TableEntry], bool]
+Rows = list[tuple[Position, TableEntry]]
+Search = tuple[Table, ShardQuery, Key | None]
+"""A table, a query and the key after which it starts."""
 
 
 class _Fetched(NamedTuple):
     """The result of a search. `end` is the position of its last row if there may be more."""
 
-    rows: list[tuple[Position, TableEntry]]
+    rows: Rows
     end: Position | None
-    sorts: int
+    flags: int
 
 
 class ShardedReader(TableReader):
@@ -75,8 +74,8 @@ class ShardedReader(TableReader):
         self._counts: dict[Table, int] = {}
         self._searches: dict[Hashable, _Fetched | None] = {}
         """The results of searches. None means that the table has to be scanned."""
-        self._unused: Hashable = None
-        """The search that was fetched last, until its result is read."""
+        self._unused: set[Search] = set()
+        """The searches that were fetched last, until one of their results is read."""
 
     def _owners(self, table: Table) -> RemoteReader | None:
         """Return whom to ask about a whole table, or None if this node knows all of it."""
@@ -122,29 +121,28 @@ class ShardedReader(TableReader):
         if (remote := self._owners(table)) is None:
             return super()._range(table, wanted, values)
         if wanted != ALL:
-            query = ShardQuery(descending=wanted.last, values=values, before=wanted.before)
-            found = self._search(remote, table, query, wanted.after, wanted.limit)
-            if found is not None:
-                rows = found.rows[::-1] if wanted.last else found.rows
+            after, before, limit, last = wanted
+            query = ShardQuery(None, last, values, before)
+            with suppress(IndexUnusable):
+                found, _ = self._search(remote, table, query, before if last else after, limit)
+                rows = [(key, row) for (_, key), row in found if after is None or key > after]
+                rows = rows[::-1] if last else rows
                 return rows if values else [key for key, _ in rows]
         return read_range(self._copy(remote, table, values), wanted, values)
 
     def stream(self, table: Table) -> Iterable[Item]:
         return super().stream(table) if self._owners(table) is None else self.scan(table)
 
-    def query(self, table: Table, query: Query) -> QueryResult | None:
-        if not table.remote:
-            return super().query(table, query)
-        conditions = tuple(one for one in query.conditions if not is_state(one.column))
+    def read_index(self, table: Table, wanted: IndexRange) -> IndexPage:
+        """Owners may have different versions of a row, so even a count compares the rows."""
         if (remote := self._owners(table)) is None:
-            return super().query(table, query._replace(conditions=conditions))
-        if not (conditions or query.order) and query.limit is None:
-            return None
-        search = ShardQuery(conditions, query.order, query.descending and bool(query.order))
-        return self._search(remote, table, search, None, query.limit, query.accept)
-
-    def tally(self, table: Table, column: str) -> list[tuple[str, int]] | None:
-        return super().tally(table, column) if self._owners(table) is None else None
+            return super().read_index(table, wanted)
+        if any(column.has_items for column in wanted.index.columns[wanted.fixed :]):
+            raise IndexUnusable
+        query = ShardQuery(IndexRange(*wanted[:3]), wanted.backwards)
+        limit = wanted.limit if wanted.lists_entries else None
+        rows, flags = self._search(remote, table, query, None, limit)
+        return wanted.page((wanted.match(entry_at(at), row) for at, row in rows), flags)
 
     def _copy(self, remote: RemoteReader, table: Table, values: bool) -> Table:
         """Return a copy of all keys of a table and, with `values`, of their entries."""
@@ -178,75 +176,57 @@ class ShardedReader(TableReader):
         query: ShardQuery,
         after: Key | None,
         limit: int | None,
-        accept: Accept | None = None,
-    ) -> QueryResult | None:
-        """Return the first accepted rows from the owners' indexes, or None if a scan is needed."""
+    ) -> tuple[Rows, int]:
+        """Return the first rows from the owners, and their type flags. Raises IndexUnusable."""
         if table in (self._with_values if query.values else self._copies):
-            return None
-        name = table, repr(query), after  # `repr` distinguishes 1 from True, and equates NaNs
+            raise IndexUnusable
+        name = table, query, after
         if name not in self._searches:
-            if self._unused is not None:  # its values change with each attempt, like the time
-                self._unused = None
-                return None
-            most = limit if limit is None or accept is None else limit + _SPARE_ROWS
-            raise NotFetched(partial(self._fetch_rows, remote, name, query, most))
-        if name == self._unused:
-            self._unused = None
-        try:
-            if (fetched := self._searches[name]) is None:
-                return None
-            candidates, sorts = self._with_known_rows(table, query, after, fetched)
-        except NoIndex:
-            return None
-        accepted = (one for one in candidates if accept is None or accept(*one))
-        rows = list(islice(accepted, limit))
-        if fetched.end is None or len(rows) == limit:
-            return QueryResult(rows, sorts)
+            if self._unused:  # its bounds change with each attempt, like the time
+                self._unused.clear()
+                raise IndexUnusable
+            raise NotFetched(partial(self._fetch_rows, remote, name, limit))
+        if name in self._unused:
+            self._unused.clear()
+        if (fetched := self._searches[name]) is None:
+            raise IndexUnusable
+        rows, flags = self._with_known_rows(name, fetched)
+        if fetched.end is None or (limit is not None and len(rows) >= limit):
+            return rows[:limit], flags
         most = None if limit is None else max(limit, _GROWTH * len(fetched.rows))
-        raise NotFetched(partial(self._fetch_rows, remote, name, query, most))
+        raise NotFetched(partial(self._fetch_rows, remote, name, most))
 
-    async def _fetch_rows(
-        self,
-        remote: RemoteReader,
-        name: tuple[Table, str, Key | None],
-        query: ShardQuery,
-        most: int | None,
-    ) -> None:
-        table, _, after = name
+    async def _fetch_rows(self, remote: RemoteReader, name: Search, most: int | None) -> None:
+        table, query, after = name
         most = None if most is None else max(most, 1)
         request = partial(remote.search, table.name, query, after, most)
-        writes = await await_response(request, self._fetcher.waiter)
+        found = await await_response(request, self._fetcher.waiter)
         self._open(table)
-        self._searches[name], self._unused = None, name
-        if writes is None:
+        self._searches[name] = None
+        self._unused.add(name)
+        if found is None:
             return
-        rows, sorts = [], 0
+        (writes, flags), rows = found, []
         for write in writes:
             entry = entry_of_write(write) if query.values else _KEY_ONLY
-            assert entry is not None, "a search returns no tombstones"
-            position, sort = query.position(write.key, entry.value)
-            rows.append((position, entry))
-            sorts |= sort
-        self._searches[name] = _Fetched(rows, rows[-1][0] if len(rows) == most else None, sorts)
+            if entry and (position := query.position(write.key, entry)[0]):
+                rows.append((position, entry))
+        self._searches[name] = _Fetched(rows, rows[-1][0] if len(rows) == most else None, flags)
 
-    def _with_known_rows(
-        self, table: Table, query: ShardQuery, after: Key | None, fetched: _Fetched
-    ) -> tuple[list[Item], int]:
-        """Return a search's rows and sort flags, with the keys that were read singly as they were
-        then. Raises NoIndex."""
+    def _with_known_rows(self, name: Search, fetched: _Fetched) -> tuple[Rows, int]:
+        """Return a search's rows and flags, with the keys that were read singly as they were."""
+        (table, query, after), (rows, end, flags) = name, fetched
         known = {key: entry for (other, key), entry in self._entries.items() if other is table}
-        rows, end, sorts = fetched
         rows = [row for row in rows if row[0][1] not in known]
         for key, entry in known.items():
-            inside = (after is None or key > after) and (query.before is None or key < query.before)
-            if entry and inside and not is_reserved_key(key) and query.admits(key, entry.value):
-                position, sort = query.position(key, entry.value)
-                sorts |= sort
-                if end is None or not query.precedes(end, position):
-                    rows.append((position, entry))
-        if not sortable(sorts):
-            raise NoIndex
-        return [(key, entry) for (_, key), entry in query.sorted(rows)], sorts
+            position, own = query.position(key, entry)
+            flags |= own
+            if not (entry and position) or is_reserved_key(key):
+                continue
+            follows = after is None or query.precedes((0, after), position)
+            if follows and (end is None or not query.precedes(end, position)):
+                rows.append((position, entry))
+        return query.sorted(rows), flags
 
     # --- counts -----------------------------------------------------------------------------------
 

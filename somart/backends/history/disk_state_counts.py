@@ -10,7 +10,7 @@ data is queried, the rows are scanned again to find the next oldest.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from itertools import islice
 
 from ...base import limits
@@ -21,7 +21,7 @@ from .state_counts import StateCounts
 
 
 class DiskStateCounts(StateCounts):
-    """State counts maintained like an index (`table.IndexMaintainer`), but without a file."""
+    """State counts that a background scan completes while the table is on disk."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class DiskStateCounts(StateCounts):
         """For each state, the time after which some of the entities that entered it are not
         tracked.
         """
-        table.state_counts = table.indexes = self
+        table.state_counts, table.count_some = self, self.count_some
 
     def clear(self) -> None:
         """Reset the counts before a reload by the table or, if it is on disk, by a scan here."""
@@ -77,7 +77,7 @@ class DiskStateCounts(StateCounts):
 
     # --- background scan --------------------------------------------------------------------------
 
-    def index_some(self) -> bool:
+    def count_some(self) -> bool:
         """Scan one page, and return whether more remain."""
         if not self._reading:
             return False
@@ -98,19 +98,6 @@ class DiskStateCounts(StateCounts):
         else:
             self.counted, self._reading, self._read_at = True, False, self._clock()
         return self._reading
-
-    def adopt(self) -> None:
-        """Do nothing, since there is no file from the previous process."""
-
-    def moved(self) -> None:
-        """Do nothing, since the table has already called `clear`."""
-
-    def purge(self) -> Iterator[None]:
-        """Do nothing, since the counts have no file."""
-        return iter(())
-
-    def leave(self) -> None:
-        """Do nothing, since nothing is saved for the next process."""
 
     # --- oldest entities per state ----------------------------------------------------------------
 

@@ -21,14 +21,16 @@ from ...txn.entity_state_machine import SINCE
 from ...txn.job_outbox import OUTBOX
 from .cache import RowId, version_of
 from .connection import GUARD, Array, Statement, bigints, bools, byteas, ints, texts
-from .index_layout import array_literal
+from .index_schema import MAINTAINED
+from .legacy_layout import array_literal
 from .member import ForeignConflict, Member
 from .ranges import RangeRead
 from .table import PostgresTable, Write
 
 _CALL = (
-    "select soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, "
-    f"$17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26) where {GUARD}"
+    "select soma.indexed(soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "
+    "$15, $16, $17, $18, $19, $20, $21, $22, $23::jsonb, $24::jsonb, $25, $26), "
+    f"$12 || $21, $13 || $22, $27, $28, $29, $30) where {MAINTAINED} and {GUARD}"
 )
 
 _WATCHED = (OUTBOX, SINCE, operator_actions_table(""))
@@ -62,18 +64,18 @@ class Reads:
     def __init__(self) -> None:
         self.rows: dict[tuple[RowId, int], None] = {}
         self.ranges: dict[tuple[str, bytes], list[RangeRead]] = {}
-        """The reads by their SQL and the digest of their result."""
+        """The reads by their query and the digest of their result."""
 
     def add_ranges(self, reads: Iterable[RangeRead]) -> None:
         for read in reads:
-            self.ranges.setdefault((read.sql, read.digest()), []).append(read)
+            self.ranges.setdefault((read.query, read.digest()), []).append(read)
 
     def arguments(self) -> list[Any]:
         return [
             ints([row[0].id for row, _ in self.rows]),
             byteas([row[0].encode_key(row[1]) for row, _ in self.rows]),
             bigints([version for _, version in self.rows]),
-            texts([sql for sql, _ in self.ranges]),
+            texts([query for query, _ in self.ranges]),
             byteas([digest for _, digest in self.ranges]),
         ]
 
@@ -99,6 +101,25 @@ class Outdated:
                 return (ForeignConflict if read[0] in self.foreign else Conflict)(read[0][0].name)
         lost = next((read for read in member.ranges if read in self._ranges), None)
         return None if lost is None else Conflict(lost.tables[-1].name)
+
+
+class EntryWrites:
+    """The arguments of `soma.write_entries`."""
+
+    def __init__(self) -> None:
+        self._cleared: list[bytes] = []
+        self._owners: list[bytes] = []
+        self._added: list[bytes] = []
+
+    def add(self, index_id: bytes, key: bytes, entries: list[bytes], is_new: bool = False) -> None:
+        """Replace the entries of a row in an index."""
+        if not is_new:
+            self._cleared.append(index_id + key)
+        self._owners += [index_id + key] * len(entries)
+        self._added += [index_id + entry for entry in entries]
+
+    def arguments(self) -> list[Array]:
+        return [byteas(self._cleared), byteas(self._owners), byteas(self._added)]
 
 
 class Batch:
@@ -144,13 +165,16 @@ class Batch:
 
     @property
     def size(self) -> int:
-        """The number of rows that it reads and writes."""
-        ranges = sum(len(read.found) for read, *_ in self.reads.ranges.values())
-        return ranges + len(self.reads.rows) + sum(map(len, self.writes.values()))
+        """The number of rows that it reads and writes, with an entry for each index."""
+        ranges = sum(read.size for read, *_ in self.reads.ranges.values())
+        written = sum(len(keys) * (1 + len(table.indexes)) for table, keys in self.writes.items())
+        return ranges + len(self.reads.rows) + written
 
     def locks(self, has_turn: bool, key_locks: int) -> dict[int, bool]:
         """Return whether each of its locks is exclusive. At most `key_locks` are of keys."""
         rows = dict.fromkeys((row for row, _ in self.reads.rows), False)
+        for writes in self.writes.values():
+            rows.update((row, False) for write in writes.values() for row in write.state_rows())
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
         sizes = Counter(table for table, _ in rows)
@@ -177,7 +201,21 @@ class Batch:
     def call(self, committer: int, number: int, locks: Mapping[int, bool]) -> Statement:
         """Return the call of `soma.commit`."""
         arguments = *lock_arguments(locks), *self.reads.arguments(), *self._effects()
-        return Statement(_CALL, (committer, number, *arguments, *_encode_feed(self)))
+        return Statement(_CALL, (committer, number, *arguments, *_encode_feed(self), *self._entries()))
+
+    def _entries(self) -> list[Array]:
+        """Return the indexes that it maintains, and the arguments of `soma.write_entries`."""
+        known, found = [], EntryWrites()
+        for table, writes in self._all_writes.items():
+            first = {write.key: write for write in reversed(writes)} if table.indexes else {}
+            for index, stored in table.indexes.items():
+                known.append(stored.id)
+                for key, write in self.writes[table].items():
+                    old = first[key].replaced
+                    if not index.is_unaffected(old, write.entry):
+                        is_new = first[key].has_read and old is None
+                        found.add(stored.id, table.encode_key(key), write.entries(index), is_new)
+        return [byteas(known), *found.arguments()]
 
     def _effects(self) -> list[Any]:
         """Return the arguments from `layout_tables` to `ranks`."""
@@ -190,7 +228,7 @@ class Batch:
                 if (entry := write.entry) is None:
                     deleted.append((table.id, table.encode_key(key)))
                     continue
-                shape, sort_keys = write.index_row(layout)
+                shape, sort_keys = layout.index_row(key, entry)
                 row = entry.revision, write.kind, write.content, entry.written, entry.expires
                 stored.append(
                     (table.id, table.encode_key(key), *row, shape, array_literal(sort_keys))

@@ -2,32 +2,36 @@
 
 from __future__ import annotations
 
-import json
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from psycopg import RawCursor
+
 from ...errors import SomaError
+from ...storage.indexes import Index, index_of
 from ...storage.value_codec import decode
 from ..sqlite.encryption import Cipher, check_key, load_key
 from . import leadership
 from .batch import table_lock
 from .connection import Blocking
-from .index_layout import GENERATION, IndexLayout
+from .index_maintenance import ADD_INDEX, missing_indexes
+from .index_schema import REVISION_3, TRIGGER
+from .legacy_layout import LegacyLayout
 from .meta import read_meta, write_meta
 from .schema import (
     ADVANCE_SEQUENCES,
     ADVANCE_TABLE_IDS,
     FORMAT,
     FUNCTIONS,
-    MAX_INDEXES,
     PRIMARY_KEYS,
     REVISION,
     REVISION_2,
     TABLES,
 )
-from .table import PostgresTable
+from .table import PostgresTable, StoredIndex
 from .url import FIRST
 
 OLDEST_SERVER = 15
@@ -39,8 +43,12 @@ DECISIONS = "#decisions"
 IDENTITY = "shard"
 """The name in soma.meta of the identity by which the placement knows a database."""
 
-LAYOUTS = """select name, id, layout, indexes, complete,
-    (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = id) from soma.tables"""
+LAYOUTS = r"""select name, id, layout, indexes,
+    (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = t.id),
+    (select jsonb_agg(jsonb_build_array(encode(i.id, 'hex'), definition, next_key is null, (
+        select substr(entry, 1, 9) = i.id || '\x00'::bytea from soma.entries
+        where entry >= i.id order by entry limit 1
+    ))) from soma.indexes i where table_id = t.id and not retired) from soma.tables t"""
 
 STORED_ROWS = """select count(*) from soma.rows where (expires = 0 or expires > soma.now())
     and table_id = (select id from soma.tables where name = $1)"""
@@ -75,13 +83,14 @@ def upgrade_schema(connection: Blocking) -> None:
         connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
         meta = read_meta(connection)
         if int(meta.get("revision", 1)) < REVISION:
-            connection.execute(REVISION_2)
+            connection.execute((REVISION_2 + REVISION_3).encode())
             write_meta(connection, "revision", str(REVISION))
         ((instance,),) = connection.execute("select soma.instance()")
         if meta.get("sequences") != instance:
             connection.execute(ADVANCE_SEQUENCES)
             write_meta(connection, "sequences", instance)
         connection.execute(PRIMARY_KEYS)
+        connection.execute(TRIGGER)
 
 
 def is_read_only(connection: Blocking) -> bool:
@@ -93,12 +102,8 @@ def register_process(connection: Blocking, committer: int, pinned: bool) -> str:
     if not is_read_only(connection):
         insert = "insert into soma.committers values (%s, 0, 0, now(), %s) on conflict do nothing"
         connection.execute(insert, (committer, pinned))
-    elif "revision" in read_meta(connection):
-        committer = 0
     else:
-        raise SomaError(
-            "the database is read-only and its schema needs an upgrade: make it writable"
-        )
+        committer = 0
     ((instance,),) = connection.execute("select soma.instance()")
     return f"soma.require_instance('{instance}', {committer})"
 
@@ -164,6 +169,10 @@ def load_cipher(connection: Blocking, key_file: Path | None, table: str) -> Ciph
 
 def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -> None:
     """Give the tables their ids and layouts, and add the indexes that they lack."""
+    if int(read_meta(connection).get("revision", 1)) < REVISION:
+        raise SomaError(
+            "the database is read-only and its schema needs an upgrade: make it writable"
+        )
     update_layouts(tables, connection.execute(LAYOUTS))
     if missing := sorted(name for name, table in tables.items() if not table.id):
         with connection.transaction():
@@ -175,9 +184,11 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
                 (missing, [tables[name].log for name in missing]),
             )
         update_layouts(tables, connection.execute(LAYOUTS))
+    for arguments in () if is_read_only(connection) else missing_indexes(tables):
+        with connection.transaction():
+            if RawCursor(connection).execute(ADD_INDEX, arguments).fetchone() != (True,):
+                break  # the maintenance tries again
     for table in tables.values():
-        if not set(table.declared[:MAX_INDEXES]).issubset(table.layout.indexes):
-            _add_indexes(connection, table)
         if table.rules.evict is not None and not table.log:
             _rank_rows(connection, table)
     update_layouts(tables, connection.execute(LAYOUTS))
@@ -185,38 +196,30 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
 
 def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[Any]]) -> None:
     """Take over the result of `LAYOUTS`. It can be older than the last one, after a failover."""
-    for name, table_id, number, indexes, complete, size in rows:
+    for name, table_id, number, legacy, size, indexes in rows:
         if (table := tables.get(name)) is not None:
-            table.estimate = size
-            known = table.id, table.layout.number, table.layout.complete
-            if known != (table_id, number, complete):
-                table.id, table.layout = table_id, IndexLayout(table_id, number, indexes, complete)
+            table.id, table.estimate = table_id, size
+            table.layout = LegacyLayout(table_id, number, legacy)
+            # An entry would reveal the values of an encrypted table.
+            table.indexes = {} if table.rules.encrypted else _known(tables, table, indexes or ())
+
+
+def _known(
+    tables: Mapping[str, PostgresTable], table: PostgresTable, indexes: Iterable[Sequence[Any]]
+) -> dict[Index, StoredIndex]:
+    """Return the indexes that this node can maintain, which may be those of other programs."""
+    found = {}
+    for stored_id, text, complete, has_pending in indexes:
+        with suppress(ValueError, KeyError):  # it has an unknown step or state machine
+            index, index_id = index_of(text), table.index_id(text)
+            machine = tables[index.machine] if index.machine else None
+            if index_id.hex() == stored_id:
+                found[index] = StoredIndex(index_id, machine, complete, bool(has_pending))
+    return found
 
 
 def _lock(connection: Blocking, table: PostgresTable) -> None:
     connection.execute("select soma.lock(array[%s], array[true])", (table_lock(table),))
-
-
-def _add_indexes(connection: Blocking, table: PostgresTable) -> None:
-    """Append indexes to a table's layout. If they do not fit, those of earlier programs go."""
-    with connection.transaction():
-        _lock(connection, table)
-        select = "select layout, indexes, complete from soma.tables where id = %s"
-        ((number, stored, complete),) = connection.execute(select, (table.id,))
-        wanted, generation = table.declared[:MAX_INDEXES], number // GENERATION
-        indexes = list(dict.fromkeys([*map(tuple, stored), *wanted]))
-        if len(indexes) == len(stored):  # another node has just added them
-            return
-        if len(indexes) > MAX_INDEXES:
-            indexes, generation, complete = wanted, generation + 1, 0
-        any_row = "select from soma.rows where table_id = %s order by key limit 1"
-        if connection.execute(any_row, (table.id,)).fetchone() is None:
-            complete = len(indexes)
-        connection.execute(
-            "update soma.tables set layout = %s, indexes = %s, complete = %s, built_to = null "
-            "where id = %s",
-            (generation * GENERATION + len(indexes), json.dumps(indexes), complete, table.id),
-        )
 
 
 def _rank_rows(connection: Blocking, table: PostgresTable) -> None:

@@ -127,6 +127,10 @@ BEGIN = Statement("begin isolation level read committed")
 """Each statement after a lock must see the latest data, whatever the server's default is."""
 BEGIN_SNAPSHOT = Statement("begin isolation level repeatable read read only")
 COMMIT = Statement("commit")
+BY_INDEX = Statement(
+    "select set_config(name, 'off', true) "
+    "from unnest(array['enable_seqscan', 'enable_bitmapscan', 'jit']) name"
+)
 
 
 def _url_problem(url: DatabaseUrl) -> str:

@@ -25,6 +25,7 @@ from .committer import Committer
 from .connection import GUARD, Blocking, Pool, Statement, connect
 from .feed import Feed
 from .fetcher import Fetcher
+from .index_maintenance import LEGACY_NODES, IndexMaintenance
 from .maintenance import Maintenance
 from .node_state import DatabaseClock, NodeState
 from .snapshots import Snapshots
@@ -58,6 +59,7 @@ class Database:
         self.committer = Committer(name, self.pool, self.fetcher, node, self.reload)
         self.snapshots = Snapshots([self.snapshot_pool])
         self.node = node
+        self._is_upgrading = False
         self._clock = node.clock if name == FIRST else DatabaseClock()
         self.feed = Feed(self.pool, self.tables, self._clock, self.committer, node.events)
         self.admission = Admission(self)
@@ -65,6 +67,7 @@ class Database:
     def open(self, connection: Blocking) -> None:
         """Register the tables in a database whose schema is installed. Raises SomaError."""
         register_tables(connection, self._stored())
+        self._is_upgrading = bool(connection.execute(LEGACY_NODES).rowcount)
         sent = time.monotonic()
         start = "select soma.now(), pg_current_snapshot()::text"
         ((now, self.feed.position),) = connection.execute(start)
@@ -94,6 +97,13 @@ class Database:
     def _stored(self) -> dict[str, PostgresTable]:
         return {name: table for name, table in self.tables.items() if table.ids is None}
 
+    def upgrade_problem(self) -> str:
+        """Return why requests are still left to the nodes of Soma 0.2, or ""."""
+        for table in self.tables.values() if self._is_upgrading else ():
+            if any(map(table.awaits, table.declared)):
+                return f"an index of '{table.name}' is being built"
+        return ""
+
     def fence(self, committer: int, number: int) -> bool:
         """Return whether an earlier process's batch was applied; if not, it never will be."""
         with connect(self.url) as connection, connection.transaction():
@@ -122,7 +132,8 @@ class Database:
 
     async def maintain(self) -> None:
         """Delete expired rows and build indexes, until cancelled."""
-        await Maintenance(self.pool, self.tables, self.node.clock, self.committer.id).run()
+        indexes = IndexMaintenance(self.pool, self.tables, self.reload)
+        await Maintenance(self.pool, self.tables, self.node.clock, self.committer.id).run(indexes)
 
     def close(self) -> None:
         for pool in self.pools:

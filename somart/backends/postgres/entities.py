@@ -21,23 +21,20 @@ from ...storage.entities import (
     StateSummary,
     parse_history_row,
 )
-from ...storage.index_keys import index_key
+from ...storage.index_ranges import select
+from ...storage.indexes import index_of
 from ...storage.interface import Catalog, HintSourceOf, NotFetched, Reader, TableHandle
 from ...storage.overlay import Overlay
 from ...storage.rows import Key, Move, TableEntry
 from ...txn.transaction import fetched
 from ..history.history_rows import HistoryRows, durations_by_state
 from ..history.state_counts import SAMPLE, typical_duration
-from .connection import BEGIN_SNAPSHOT, COMMIT, Pool, Rows, Statement
-from .index_layout import END, VALUE, WRITTEN, encode_index_key
+from .connection import BEGIN_SNAPSHOT, BY_INDEX, COMMIT, Pool, Rows, Statement
 from .table import PostgresTable
 
 _FRESH_SECONDS = 1.0
 _REST_FACTOR = 20
-_BY_INDEX = Statement(
-    "select set_config(name, 'off', true) "
-    "from unnest(array['enable_seqscan', 'enable_bitmapscan', 'jit']) name"
-)
+_BY_STATE = index_of(":String, |written:Int")
 
 
 class EntityStore(Catalog[Any], HintSourceOf[Any], Protocol):
@@ -54,7 +51,7 @@ class PostgresEntities:
         self._table = table
         self._layout = layout
         self._rows = HistoryRows(store.table, table, layout.cell, layout.history)
-        store.index(table, [(VALUE,), (VALUE, WRITTEN)])
+        store.index(table, [_BY_STATE])
         self._summaries: dict[str, StateSummary] = {}
         self._oldest: dict[str, list[tuple[Key, int]]] = {}
         self._overdue: dict[str, int] = {}
@@ -89,7 +86,7 @@ class PostgresEntities:
 
     def summaries(self) -> dict[str, StateSummary]:
         parts = self._store.parts(self._table)
-        if any(part.layout.position((VALUE, WRITTEN)) is None for _, part in parts):
+        if not all(part.has_complete(_BY_STATE) for _, part in parts):
             raise SomaError(f"the index of '{self._table.name}' is still being built")
         if self.loading:
             raise NotFetched(self._refresh)
@@ -176,16 +173,14 @@ def _entities(
     table: PostgresTable, state: str, limit: int, before: int = 0, newest: bool = False
 ) -> str:
     """Return the SQL for the first entities in a state, by the time at which they entered."""
-    layout = table.layout
-    sort_key = f"places[{layout.indexes.index((VALUE, WRITTEN)) + 1}]"
-    low = layout.prefix + encode_index_key(index_key(state)[0])
-    high = low + (encode_index_key(before) if before else END)
-    order = " desc" if newest else ""
+    wanted = select(_BY_STATE, [state], [("<", before)] if before else [])
+    low, high = ((table.index_id(_BY_STATE.text) + end).hex() for end in (wanted.low, wanted.high))
+    written = f"select written from soma.rows where table_id = {table.id} and key = substr(owner, 9)"
     return (
-        f"(select key, written from soma.rows where {sort_key} >= '\\x{low.hex()}' and "
-        f"{sort_key} < '\\x{high.hex()}' order by {sort_key}{order}, key{order} limit {limit}) e"
+        f"(select substr(owner, 9) as key, ({written}) from soma.entries where entry >= '\\x{low}' "
+        f"and entry < '\\x{high}' order by entry {'desc' * newest} limit {limit}) e"
     )
 
 
 async def _query(pool: Pool, *queries: str) -> list[Rows]:
-    return (await pool.run(BEGIN_SNAPSHOT, _BY_INDEX, *map(Statement, queries), COMMIT))[2:-1]
+    return (await pool.run(BEGIN_SNAPSHOT, BY_INDEX, *map(Statement, queries), COMMIT))[2:-1]

@@ -121,7 +121,7 @@ class Fetcher:
 
     async def _read(self, requests: list[Fetch]) -> None:
         rows = list({row: None for request in requests for row in request.rows})
-        queries = list({read.sql: None for request in requests for read in request.ranges})
+        queries = list({read.query: None for request in requests for read in request.ranges})
         keys = [table.encode_key(key) for table, key in rows]
         params = ints([table.id for table, _ in rows]), byteas(keys), texts(queries)
         tick = 0 if self._cache is None else self._cache.tick()
@@ -133,7 +133,7 @@ class Fetcher:
                 request.done()
             return
         stored: dict[RowId, tuple[Any, ...]] = {}
-        results: dict[str, Rows] = {sql: [] for sql in queries}
+        results: dict[str, Rows] = {query: [] for query in queries}
         for one in found:
             if one[0] > 0:
                 stored[rows[one[0] - 1]] = one
@@ -144,7 +144,7 @@ class Fetcher:
                 for row in request.rows:
                     request.entries[row] = self._entry(row, stored.get(row), tick)
                 for read in request.ranges:
-                    read.receive(results[read.sql])
+                    read.receive(results[read.query])
             except SomaError as error:
                 request.failure = error
             request.done()

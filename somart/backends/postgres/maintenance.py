@@ -10,15 +10,12 @@ import trio
 from ...base import limits
 from ...errors import SomaError
 from .batch import table_lock
-from .connection import BEGIN, COMMIT, Pool, Rows, Statement
-from .index_layout import array_literal
+from .connection import BEGIN, BY_INDEX, COMMIT, Pool, Rows, Statement
+from .index_maintenance import IndexMaintenance
 from .schema import PRIMARY_KEYS, VISIBLE
 from .table import PostgresTable
 
 _PAGE = 1_000
-_BY_INDEX = Statement(
-    "select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)"
-)
 _EXPIRED = "table_id = $1 and expires > 0 and expires <= $2"
 _DELETE_EXPIRED = f"""
 with deleted as (
@@ -27,24 +24,6 @@ with deleted as (
     returning key
 ) select count(*), soma.count(array[$1::int], array[-count(*) filter (where {VISIBLE})::int])
 from deleted
-"""
-_UNINDEXED = f"""
-select t.built_to, r.* from soma.tables t left join lateral (
-    select key, version, kind, value, written, expires from soma.rows
-    where table_id = t.id and key >= coalesce(t.built_to, '') order by key limit {_PAGE}
-) r on true where t.id = $1 and t.layout = $2 and t.complete < jsonb_array_length(t.indexes)
-"""
-_INDEX = """
-with advanced as (
-    update soma.tables set built_to = $4,
-        complete = case when $4::bytea is null then jsonb_array_length(indexes) else complete end
-    where id = $1 and layout = $2 and built_to is not distinct from $3 returning id
-), indexed as (
-    update soma.rows r set shape = w.shape, places = w.places::bytea[]
-    from unnest($5::bytea[], $6::bigint[], $7::bytea[], $8::text[]) w(key, version, shape, places)
-    where r.ctid = (select ctid from soma.rows where table_id = $1 and key = w.key)
-        and r.version = w.version and exists (select from advanced)
-) select from advanced
 """
 _CLEAN_UP = f"""
 with feed as (
@@ -70,11 +49,12 @@ class Maintenance:
         self._tables = tables
         self._clock = clock
 
-    async def run(self) -> None:
+    async def run(self, indexes: IndexMaintenance) -> None:
         """Work until cancelled, at most half of the time. The feed reports failures."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._repeat, self._sweep, limits.SWEEP_SECONDS)
-            nursery.start_soon(self._repeat, self._build_indexes, limits.POSTGRES_REFRESH_SECONDS)
+            nursery.start_soon(self._repeat, indexes.build, limits.POSTGRES_REFRESH_SECONDS)
+            nursery.start_soon(self._repeat, indexes.drop_unused, limits.SWEEP_SECONDS)
 
     async def _repeat(self, step: Callable[[], Awaitable[bool]], pause: float) -> None:
         while True:
@@ -85,7 +65,7 @@ class Maintenance:
 
     async def _locked(self, table: PostgresTable, sql: str, *params: object) -> Rows:
         lock = Statement("select soma.lock(array[$1], array[true])", (table_lock(table),))
-        return (await self._pool.run(BEGIN, lock, _BY_INDEX, Statement(sql, params), COMMIT))[3]
+        return (await self._pool.run(BEGIN, lock, BY_INDEX, Statement(sql, params), COMMIT))[3]
 
     async def _sweep(self) -> bool:
         """Delete a page of each table's expired rows, and return whether there are more."""
@@ -99,27 +79,3 @@ class Maintenance:
             await self._pool.execute(PRIMARY_KEYS)
             await self._pool.execute(_CLEAN_UP, self._committer)
         return has_more
-
-    async def _build_indexes(self) -> bool:
-        """Index a page of each table that needs it, and return whether to go on at once."""
-        unfinished = [t for t in self._tables.values() if t.layout.complete < len(t.layout.indexes)]
-        return any([await self._index_page(table) for table in unfinished])
-
-    async def _index_page(self, table: PostgresTable) -> bool:
-        """Return False if the table is done, or another node has been faster."""
-        layout = table.layout
-        page = await self._pool.execute(_UNINDEXED, table.id, layout.number)
-        if not page:
-            return False
-        keys, versions, shapes, sort_keys = [], [], [], []
-        for _, stored, *row in page:
-            if stored is not None:
-                key = table.decode_key(stored)
-                shape, index_keys = layout.index_row(key, table.decode(key, *row))
-                keys.append(stored)
-                versions.append(row[0])
-                shapes.append(shape)
-                sort_keys.append(array_literal(index_keys))
-        built_to = keys[-1] if len(keys) == _PAGE else None
-        position = table.id, layout.number, page[0][0], built_to
-        return bool(await self._locked(table, _INDEX, *position, keys, versions, shapes, sort_keys))

@@ -78,12 +78,13 @@ class Member:
 
     @property
     def rows_read(self) -> int:
-        return len(self.reads) + sum(len(read.found) for read in self.ranges)
+        return len(self.reads) + sum(read.size for read in self.ranges)
 
     def footprint(self) -> tuple[set[RowId], set[PostgresTable], set[PostgresTable]]:
         """Return the rows that it writes, the tables of its ranges, and all its tables."""
         if self._footprint is None:
             written = {(write.table, write.key) for write in self.writes}.union(self.uses)
+            written.update(row for write in self.writes for row in write.state_rows())
             ranged = {table for read in self.ranges for table in read.tables}
             used = ranged.union(table for table, _ in (*self.reads, *written))
             self._footprint = written, ranged, used

@@ -9,7 +9,8 @@ from ...base import limits
 from .connection import Blocking, connect
 from .url import DatabaseUrl
 
-_SIZE = "select pg_total_relation_size('soma.rows') + pg_total_relation_size('soma.feed')"
+_SIZE = """select sum(pg_total_relation_size(t))::bigint, string_agg(t::text, ', ')
+from unnest(array['soma.rows', 'soma.feed', 'soma.entries']) name, to_regclass(name) t"""
 _LOCK_SECONDS = 10
 """Requests queue up behind a rewrite that waits for its lock, so it gives up early."""
 
@@ -20,13 +21,13 @@ def purge_database(url: DatabaseUrl, vacuum: bool) -> tuple[int, int]:
     Raises SomaError.
     """
     with connect(url) as connection:
-        ((before,),) = connection.execute(_SIZE)
+        ((before, tables),) = connection.execute(_SIZE)
         _blank_feed(connection)
         if vacuum:
             connection.execute("set statement_timeout = 0")
             connection.execute(f"set lock_timeout = '{_LOCK_SECONDS}s'")
-            connection.execute("vacuum (full, analyze) soma.rows, soma.feed")
-        ((after,),) = connection.execute(_SIZE)
+            connection.execute(f"vacuum (full, analyze) {tables}")
+        ((after, _),) = connection.execute(_SIZE)
     return before, after
 
 

@@ -1,151 +1,235 @@
-"""Reads of many rows: the SQL that performs them, and the writes that would change their results.
+"""Reads of many rows: their requests, and the writes that would change their results.
 
-A read is validated by running its SQL again and comparing a digest of the keys and versions. The
-SQL contains only numbers and hexadecimal strings besides its own text.
+A read is validated by repeating it and comparing a digest of the keys and versions.
 """
 
 from __future__ import annotations
 
-import operator
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Hashable, Sequence
+from copy import copy
 from hashlib import sha256
-from typing import Any
+from typing import Any, NamedTuple, Self
 
-from ...model.query import EQUAL, Columns, field_columns, is_state
-from ...storage.index_keys import index_key
-from ...storage.interface import KeyRange, Query
+from ...base import limits
+from ...storage.index_ranges import IndexPage, IndexRange, Match
+from ...storage.indexes import FIRST, MARKER, flags_of, key_of
+from ...storage.interface import KeyRange
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
-from .index_layout import END, GENERATION, VALUE, encode_index_key
+from .cache import RowId
+from .index_schema import NO_VALUE
 from .schema import VISIBLE
 from .table import PostgresTable, Write
 
-MAX_SHAPES = 64
-"""The combinations of type flags that are looked up. A table with more is scanned."""
-
-_ROW = "r.key, r.version, r.kind, r.value, r.written, r.expires"
-_NO_VALUE = "null::text, null::bytea, 0::bigint, 0::bigint"
+_PENDING, _INCOMPLETE, _STATE = b"\0", b"\xfe", b"\xff"
 
 
-def _literal(data: bytes) -> str:
-    return f"'\\x{data.hex()}'::bytea"
+class Request(NamedTuple):
+    """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
 
-
-def _unexpired(table: PostgresTable, now: int) -> str:
-    return "" if table.rules.ttl is None else f" and r.expires not between 1 and {now}"
-
-
-def _limit(limit: int | None) -> str:
-    return "" if limit is None else f" limit {min(limit, 1 << 62)}"
-
-
-@dataclass(eq=False)
-class RangeRead:
-    """A read by `sql`. Once it is fetched, `found` has the keys and versions, and `rows` the rows.
-
-    `tables` are those that it reads, beginning with the one that the rows belong to.
+    Rows that have expired by `now` are left out.
     """
 
-    tables: tuple[PostgresTable, ...]
-    sql: str
-    found: list[tuple[bytes, int]] = field(default_factory=list)
-    rows: list[Item] = field(default_factory=list)
-    seen: set[Key] = field(default_factory=set)
+    form: str
+    table: PostgresTable
+    now: int
+    low: bytes = b""
+    high: bytes = b"\xff"
+    limit: int | None = None
+    backwards: bool = False
+    index_id: bytes = b""
+
+    def __str__(self) -> str:
+        now = 0 if self.table.rules.ttl is None else self.now
+        limit = "" if self.limit is None else min(self.limit, 1 << 62)
+        return (
+            rf"({self.form},{self.table.id},{now},\\x{self.low.hex()},\\x{self.high.hex()},{limit},"
+            rf"{self.backwards},\\x{self.index_id.hex()},{limits.POSTGRES_PENDING_ROWS})"
+        )
+
+    def through(self, last: bytes) -> Request:
+        return self._replace(low=last) if self.backwards else self._replace(high=last + b"\0")
+
+    def has(self, position: bytes) -> bool:
+        return self.low <= position < self.high
+
+
+class RangeRead:
+    """A read by `query`, for `soma.query`. `tables` begin with the one that its rows belong to.
+
+    Once it is fetched, `found` has `size` keys with their versions, `seen` the keys of its rows,
+    and `entries` the rows that later lookups may use.
+    """
+
+    def __init__(self, tables: tuple[PostgresTable, ...], query: str) -> None:
+        self.tables = tables
+        self.query = query
+        self.name: Hashable = None
+        """What its reader finds it by."""
+        self.seen: set[Key] = set()
+        self.entries: dict[RowId, TableEntry | None] = {}
+        self.found: list[tuple[bytes, int]] = []
+        self.size, self._digest = 0, b""
+
+    def _set_found(self, found: list[tuple[bytes, int]]) -> None:
+        self.found, self.size, self._digest = found, len(found), b""
 
     def receive(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        """Take the result of `sql`. Raises SomaError if a row is damaged."""
-        table = self.tables[0]
-        self.found = [(row[1], row[2]) for row in rows]
-        self.rows = [
-            (key := table.decode_key(stored), table.decode(key, *row))
-            for _, stored, *row in rows
-            if row[1] is not None
-        ]
+        """Take the result of `query`. Raises SomaError if a row is damaged."""
+        self._set_found([(row[1], row[2]) for row in rows])
 
     def digest(self) -> bytes:
         """Return what `soma.outdated` computes for an unchanged result."""
-        parts = [sha256(key).digest() + n.to_bytes(8, signed=True) for key, n in self.found]
-        return sha256(b"".join(parts)).digest()
+        if not self._digest:
+            parts = [sha256(key).digest() + n.to_bytes(8, signed=True) for key, n in self.found]
+            self._digest = sha256(b"".join(parts)).digest()
+        return self._digest
 
     def is_changed_by(self, write: Write) -> bool:
         """Return whether a write to one of `tables` may change the result."""
         return True
 
-    def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
-        """Return a fetched read without what follows a row in its order, wherever that row is."""
-        return self
+    def summary(self) -> RangeRead:
+        """Return a read that is validated like this one, but holds none of its rows."""
+        found = RangeRead(self.tables, self.query)
+        found.size, found._digest = self.size, self.digest()
+        return found
 
 
-class _CutRead(RangeRead):
-    """The rows of `whole` for which `condition`, about the row `q`, and so `is_within` holds."""
+class PageRead(RangeRead):
+    """A read by `request`. `covered` is its range without what follows a full page."""
 
-    def __init__(
-        self, whole: RangeRead, condition: str, is_within: Callable[[Key, Any], bool]
-    ) -> None:
-        super().__init__(whole.tables, f"select * from ({whole.sql}) q where {condition}")
-        self._whole, self._is_within = whole, is_within
-        entries, decode = dict(whole.rows), whole.tables[0].decode_key
-        keys = ((decode(one[0]), one) for one in whole.found)
-        self.found = [one for key, one in keys if is_within(key, entries.get(key))]
-        self.seen = {decode(key) for key, _ in self.found}
+    def __init__(self, tables: tuple[PostgresTable, ...], request: Request) -> None:
+        super().__init__(tables, str(request))
+        self.request = self.covered = request
 
-    def is_changed_by(self, write: Write) -> bool:
-        is_outside = write.table is self.tables[0] and write.key not in self.seen
-        if is_outside and (write.entry is None or not self._is_within(write.key, write.entry)):
-            return False
-        return self._whole.is_changed_by(write)
+    def through(self, last: bytes) -> Self:
+        """Return a fetched read without what follows a position, wherever that row is."""
+        cut = copy(self)
+        cut.request = cut.covered = self.request.through(last)
+        cut.query = str(cut.request)
+        cut._trim()
+        return cut
+
+    def _trim(self) -> None:
+        """Remove the results that are outside `request`."""
+        self._set_found([one for one in self.found if self.request.has(one[0])])
+        self.seen = {self.tables[0].decode_key(key) for key, _ in self.found}
 
 
-class KeyRead(RangeRead):
-    """The keys of a range, with or without their values."""
+class KeyRead(PageRead):
+    """The ascending `keys` of a range and, with `values`, their `rows`."""
 
     def __init__(self, table: PostgresTable, wanted: KeyRange, values: bool, now: int) -> None:
-        where = f"table_id = {table.id} and {VISIBLE}{_unexpired(table, now)}"
-        for bound, op in ((wanted.after, ">"), (wanted.before, "<")):
-            if bound is not None:
-                where += f" and key {op} {_literal(table.encode_key(bound))}"
-        columns = _ROW if values else f"key, 0::bigint, {_NO_VALUE}"
-        order = f"key{' desc' if wanted.last else ''}{_limit(wanted.limit)}"
-        super().__init__(
-            (table,), f"select {columns} from soma.rows r where {where} order by {order}"
-        )
-        self._wanted = wanted
-        self._values = values
+        low = b"" if wanted.after is None else table.encode_key(wanted.after) + b"\0"
+        high = b"\xff" if wanted.before is None else table.encode_key(wanted.before)
+        form = "rows" if values else "keys"
+        super().__init__((table,), Request(form, table, now, low, high, wanted.limit, wanted.last))
         self.keys: list[Key] = []
+        self.rows: list[Item] = []
 
     def receive(self, rows: Sequence[tuple[Any, ...]]) -> None:
         super().receive(rows)
-        self.keys = [self.tables[0].decode_key(key) for key, _ in self.found]
+        table, request = self.tables[0], self.request
+        is_full = rows and len(rows) == request.limit
+        self.covered = request.through(rows[-1][1]) if is_full else request
+        rows = rows[::-1] if request.backwards else rows
+        self.keys = [table.decode_key(row[1]) for row in rows]
         self.seen = set(self.keys)
-        if self._wanted.last:
-            self.keys.reverse()
-            self.rows.reverse()
+        if request.form == "rows":
+            pairs = zip(self.keys, rows, strict=True)
+            self.rows = [(key, table.decode(key, *row[2:])) for key, row in pairs]
 
     def is_changed_by(self, write: Write) -> bool:
-        key, (after, before, limit, last) = write.key, self._wanted
-        if key in self.seen:
-            return self._values or write.entry is None
-        if write.entry is None or is_reserved_key(key) or limit == 0:
+        if write.key in self.seen:
+            return self.request.form == "rows" or write.entry is None
+        if write.entry is None or is_reserved_key(write.key) or self.request.limit == 0:
             return False
-        if len(self.keys) == limit:
-            after, before = (self.keys[0], before) if last else (after, self.keys[-1])
-        return bool((after is None or key > after) and (before is None or key < before))
+        return self.covered.has(write.table.encode_key(write.key))
 
-    def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
-        op, compare = (">=", operator.ge) if self._wanted.last else ("<=", operator.le)
-        condition = f"q.key {op} {_literal(self.tables[0].encode_key(key))}"
-        return _CutRead(self, condition, lambda other, _entry: bool(compare(other, key)))
+
+class IndexRead(PageRead):
+    """A `page` of an index, which is None if the index cannot be used."""
+
+    def __init__(self, table: PostgresTable, wanted: IndexRange, now: int) -> None:
+        bounds = wanted.low, wanted.high, wanted.limit, wanted.backwards
+        request = Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
+        super().__init__((table, wanted.machine) if wanted.machine else (table,), request)
+        self._wanted = wanted
+        self.page: IndexPage | None = None
+
+    def receive(self, rows: Sequence[tuple[Any, ...]]) -> None:
+        super().receive(rows)
+        self._decode(rows)
+        self.page, wanted = None, self._wanted
+        pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
+        if self.found == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
+            return
+        found = list(self.found)
+        for key in pending:
+            sources = [self.entries[table, key] for table in self.tables]
+            entries = wanted.index.entries(key, *sources)
+            found += [(one, 1) for one in entries if one < FIRST or self.request.has(one)]
+        self.page = page = self._page(found)
+        if wanted.lists_entries:
+            self.seen = {key_of(entry) for entry, _ in page.matches}
+            is_full = len(page.matches) == wanted.limit
+            self.covered = self.request.through(page.matches[-1][0]) if is_full else self.request
+
+    def _decode(self, rows: Sequence[tuple[Any, ...]]) -> None:
+        table, machine = self.tables[0], self.tables[-1]
+        self.entries = {}
+        for _, entry, *row in rows:
+            if entry[:1] == _STATE:
+                key = machine.decode_key(entry[1:])
+                self.entries[machine, key] = machine.decode(key, *row)
+            elif row[1] is not None:
+                key = key_of(entry)
+                self.entries.setdefault((machine, key), None)
+                self.entries[table, key] = table.decode(key, *row)
+
+    def _page(self, found: list[tuple[bytes, int]]) -> IndexPage:
+        wanted, matches, flags = self._wanted, list[Match](), 0
+        for entry, number in found:
+            if entry[:1] == MARKER:
+                flags |= flags_of(entry)
+            elif entry[:1] not in (_PENDING, _STATE):
+                row = self.entries.get((self.tables[0], key_of(entry)))
+                matches.append(wanted.match(entry, row) if wanted.lists_entries else (entry, number))
+        return wanted.page(matches, flags)
+
+    def _trim(self) -> None:
+        has = self.request.has
+        self.seen = {key_of(entry) for entry, _ in self.found if entry < MARKER or has(entry)}
+        states = {_STATE + self.tables[0].encode_key(key) for key in self.seen}
+        self._set_found([(e, n) for e, n in self.found if e < FIRST or has(e) or e in states])
+
+    def is_changed_by(self, write: Write) -> bool:
+        wanted, state = self._wanted, None
+        if write.key in self.seen or self.page is None:
+            return True
+        if wanted.machine is not None:
+            if not (wanted.fixed and wanted.lists_entries):
+                return True
+            state = TableEntry(wanted.conditions[0][2])  # the worst case for a written row
+            if write.table is wanted.machine:
+                return write.entry is None or bool(write.entry.value == state.value)
+        index, key = wanted.index, write.key
+        new = write.entries(index) if state is None else index.entries(key, write.entry, state)
+        if new and new[-1] < FIRST and flags_of(new[-1]) & ~self.page.flags:
+            return True
+        if any(map(self.covered.has, new)):
+            return True
+        # A count does not tell which rows it has counted.
+        return not wanted.lists_entries and (
+            not write.has_read or any(map(self.covered.has, index.entries(key, write.replaced)))
+        )
 
 
 class CountRead(RangeRead):
     """The number of a table's rows."""
 
     def __init__(self, table: PostgresTable, now: int) -> None:
-        count = f"(select coalesce(sum(rows), 0) from soma.counts where table_id = {table.id})"
-        if table.rules.ttl is not None:
-            expired = f"table_id = {table.id} and expires > 0 and expires <= {now} and {VISIBLE}"
-            count += f" - (select count(*) from soma.rows where {expired})"
-        super().__init__((table,), f"select ''::bytea, ({count})::bigint, {_NO_VALUE}")
+        super().__init__((table,), str(Request("count", table, now)))
 
     @property
     def count(self) -> int:
@@ -162,7 +246,7 @@ class AnyRowRead(RangeRead):
 
     def __init__(self, table: PostgresTable) -> None:
         rows = f"from soma.rows where table_id = {table.id} order by key limit 1"
-        super().__init__((table,), f"select key, 0::bigint, {_NO_VALUE} {rows}")
+        super().__init__((table,), f"select key, 0::bigint, {NO_VALUE} {rows}")
 
 
 class VictimRead(RangeRead):
@@ -171,134 +255,9 @@ class VictimRead(RangeRead):
     def __init__(self, table: PostgresTable, skip: int, limit: int) -> None:
         ranked, order = ("", "key") if table.log else (" and rank is not null", "uses, rank")
         sql = (
-            f"select key, coalesce(uses, 0), {_NO_VALUE} from soma.rows where table_id = {table.id}"
+            f"select key, coalesce(uses, 0), {NO_VALUE} from soma.rows where table_id = {table.id}"
             f"{ranked} and {VISIBLE} order by {order} offset {skip} limit {limit}"
         )
         super().__init__((table,), sql)
 
 
-class ShapeRead(RangeRead):
-    """The table's prefix, followed by the distinct shapes of its rows.
-
-    Each has the layout's generation as its version, so a result in an unknown layout is recognized.
-    """
-
-    def __init__(self, table: PostgresTable) -> None:
-        self.layout = table.layout
-        shapes = f"soma.shapes({table.id}, {GENERATION}, {MAX_SHAPES + 2})"
-        super().__init__((table,), f"select *, {_NO_VALUE} from {shapes}")
-
-    @property
-    def shapes(self) -> list[bytes] | None:
-        """The shapes, or None if they do not tell which types the columns have."""
-        is_usable = self.found[0][1] == self.layout.generation and len(self.found) <= MAX_SHAPES + 1
-        return [shape for shape, _ in self.found[1:]] if is_usable else None
-
-    def is_changed_by(self, write: Write) -> bool:
-        shape = write.index_row(self.layout)[0]
-        return shape is not None and (shape, self.layout.generation) not in self.found
-
-
-class IndexRead(RangeRead):
-    """The first `limit` candidates of a query, by the complete index on `columns`."""
-
-    def __init__(
-        self, table: PostgresTable, query: Query, columns: Columns, limit: int | None, now: int
-    ) -> None:
-        self._layout, self._query, self._limit = table.layout, query, limit
-        self._position = table.layout.indexes.index(columns)
-        self._low, self._high = _bounds(table.layout.prefix, field_columns(columns), query)
-        self._states = [v for c, op, v in query.conditions if is_state(c) and op == EQUAL]
-        self._last = b""
-        machine = query.machine if self._states else None
-        assert machine is None or isinstance(machine, PostgresTable)
-        sql = self._sql(table, machine, bool(field_columns(columns)), _unexpired(table, now))
-        super().__init__((table,) if machine is None else (table, machine), sql + _limit(limit))
-
-    def _sql(
-        self, table: PostgresTable, machine: PostgresTable | None, has_fields: bool, alive: str
-    ) -> str:
-        query = self._query
-        states = None if machine is None else machine.layout.position((VALUE,))
-        if machine and states is not None and not has_fields and self._states[0] != query.initial:
-            first = machine.layout.prefix + encode_index_key(index_key(self._states[0])[0])
-            return (
-                f"select {_ROW} from soma.rows m, lateral (select * from soma.rows r where "
-                f"r.table_id = {table.id} and r.key = m.key{alive} limit 1) r "
-                f"where m.places[{states + 1}] = {_literal(first)} order by m.key"
-            )
-        sort_key = f"places[{self._position + 1}]"
-        if self._low == self._high:
-            where, order = f"{sort_key} = {_literal(self._low)}", "key"
-        else:
-            where = f"{sort_key} between {_literal(self._low)} and {_literal(self._high)}"
-            # The expression keeps the planner from trying to read in key order.
-            order = f"{sort_key}{' desc' * query.descending}, key" if query.order else "key || ''"
-        if machine is not None:
-            state = _literal(str(self._states[0]).encode("utf-8", "surrogatepass"))
-            where += (
-                f" and coalesce((select m.value from soma.rows m where m.table_id = {machine.id} "
-                f"and m.key = r.key), {_literal(query.initial.encode())}) = {state}"
-            )
-        return f"select {_ROW} from soma.rows r where {where}{alive} order by {order}"
-
-    @property
-    def is_exhausted(self) -> bool:
-        """Whether there are no further candidates."""
-        return len(self.rows) != self._limit
-
-    def receive(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        super().receive(rows)
-        self.seen = {key for key, _ in self.rows}
-        if self.rows and not self.is_exhausted and self._query.order:
-            self._last = self._layout.index_row(*self.rows[-1])[1][self._position]
-
-    def is_changed_by(self, write: Write) -> bool:
-        if write.key in self.seen:
-            return True
-        if write.table is not self.tables[0]:
-            return write.entry is None or write.entry.value in self._states
-        sort_keys = write.index_row(self._layout)[1]
-        if not sort_keys or not self._low <= (sort_key := sort_keys[self._position]) <= self._high:
-            return False
-        if self.is_exhausted or not self.rows:
-            return self.is_exhausted
-        if self._last and sort_key != self._last:
-            return (sort_key > self._last) == self._query.descending
-        return bool(write.key < self.rows[-1][0])
-
-    def until(self, key: Key, entry: TableEntry | None) -> RangeRead:
-        table, descending = self.tables[0], self._query.descending
-        by_key = f"q.key <= {_literal(table.encode_key(key))}"
-        if not self._query.order:
-            return _CutRead(self, by_key, lambda other, _entry: bool(other <= key))
-
-        def sort_key_of(key: Key, entry: Any) -> bytes:
-            sort_keys = self._layout.index_row(key, entry)[1]
-            return sort_keys[self._position] if sort_keys else b""
-
-        def is_within(other: Key, entry: TableEntry) -> bool:
-            sort_key = sort_key_of(other, entry)
-            return bool(other <= key) if sort_key == last else (sort_key > last) == descending
-
-        last, sort_key = sort_key_of(key, entry), f"places[{self._position + 1}]"
-        condition = (
-            f"(select {sort_key} {'>' if descending else '<'} {_literal(last)} or "
-            f"({sort_key} = {_literal(last)} and {by_key}) from soma.rows "
-            f"where table_id = {table.id} and key = q.key)"
-        )
-        return _CutRead(self, condition, is_within)
-
-
-def _bounds(prefix: bytes, columns: Columns, query: Query) -> tuple[bytes, bytes]:
-    """Return the first and last index key that a row may have if it meets the conditions."""
-    for column in columns:
-        sort_keys: dict[str, list[bytes]] = {"=": [], "<": [], ">": []}
-        for name, op, value in query.conditions:
-            if name == column:
-                sort_keys[op[0]].append(encode_index_key(index_key(value)[0]))
-        if not sort_keys["="]:
-            low, high = max(sort_keys[">"], default=b""), min(sort_keys["<"], default=END)
-            return prefix + low, prefix + high
-        prefix += sort_keys["="][0]
-    return prefix, prefix

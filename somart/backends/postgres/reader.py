@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from functools import partial
-from itertools import count, islice
+from itertools import count
 from random import randrange
 from typing import Any, TypeVar, cast
 
@@ -14,9 +15,9 @@ from trio.lowlevel import checkpoint
 
 from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
-from ...model.query import EQUAL, Columns, best_declared_index, index_columns_for, is_state
-from ...storage.index_keys import comparable, sortable
-from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan
+from ...storage.fetching import Missing
+from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...storage.interface import ALL, KeyRange, NotFetched, RunPlan
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
 from ...txn.transaction import CURRENT, ReadOnlyTransaction
@@ -24,7 +25,7 @@ from ..tables.reader import TableReader
 from ..tables.table import Table
 from .cache import Cache, RowId, observe, version_of
 from .fetcher import Fetch, Fetcher
-from .ranges import CountRead, IndexRead, KeyRead, RangeRead, ShapeRead, VictimRead
+from .ranges import CountRead, IndexRead, KeyRead, PageRead, RangeRead, VictimRead
 from .table import NEW_RECORDS, PostgresTable
 
 T = TypeVar("T")
@@ -77,7 +78,9 @@ class PostgresReader:
         self._fetched: dict[RowId, TableEntry | None] = {}
         self._listed: dict[PostgresTable, tuple[Sequence[Key], int]] = {}
         """Each table's last listed keys, and how many of their rows the next miss fetches."""
-        self._now = 0
+        self._now = self._buffered = 0
+        self._pages: deque[RangeRead] = deque()
+        self._paged: set[Hashable] = set()
 
     @property
     def has_reads(self) -> bool:
@@ -100,19 +103,25 @@ class PostgresReader:
             raise NotFetched(lambda: self._wait(ids.reserve()))
         return found
 
-    async def fetch(self, rows: Sequence[RowId], ranges: Ranges | None = None) -> None:
+    async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> None:
         """Get rows and ranges for later reads. Raises SomaError."""
-        ranges = ranges or {}
+        repeated = {}
         if is_checked := self._is_unvalidated_handler():
             rows = [*rows, *self.reads]
-            ranges = {name: copy(read) for name, read in self.ranges.items()} | ranges
-        found = await self._wait(self.fetcher.fetch([*rows, *self.guards], [*ranges.values()]))
+            repeated = {read.summary(): read.digest() for read in self.ranges.values()}
+        found = await self._wait(self.fetcher.fetch([*rows, *self.guards], [*ranges, *repeated]))
+        for read in ranges:
+            self.fetched_ranges[read.name] = read
+            self._fetched.update(read.entries)
         self.receive(found)
-        self.fetched_ranges.update(ranges)
-        if is_checked and not self._is_unchanged():
-            self.reads, self.ranges = {}, {}
+        if is_checked and not self._is_unchanged(repeated):
+            self.reads, self.ranges, self._pages, self._buffered = {}, {}, deque(), 0
             self._fetched, self.fetched_ranges = found.entries, {}
             raise NotFetched(checkpoint)  # from a wait, this restarts the handler
+
+    async def _fetch_items(self, items: list[RowId | RangeRead]) -> None:
+        ranges = {one.name: one for one in items if isinstance(one, RangeRead)}
+        await self.fetch([one for one in items if isinstance(one, tuple)], [*ranges.values()])
 
     def receive(self, found: Fetch) -> None:
         """Take the rows of a finished fetch."""
@@ -135,20 +144,17 @@ class PostgresReader:
             return False
         return getattr(running.base, "raw", running.base) is (self.root or self)
 
-    def _is_unchanged(self) -> bool:
-        rows, ranges = self._fetched, self.fetched_ranges
+    def _is_unchanged(self, repeated: Mapping[RangeRead, bytes]) -> bool:
         return all(
-            version_of(rows[row]) == version_of(old) for row, old in self.reads.items()
-        ) and all(ranges[name].found == old.found for name, old in self.ranges.items())
+            version_of(self._fetched[row]) == version_of(old) for row, old in self.reads.items()
+        ) and all(read.digest() == before for read, before in repeated.items())
 
     async def prefetch(self, earlier: PostgresReader) -> None:
         """Fetch again what an earlier run has read, unless that is too much. Raises SomaError."""
-        ranges = {
-            name: copy(read)
-            for name, read in earlier.fetched_ranges.items()
-            if read.tables[0].rules.ttl is None  # its SQL contains the time
-        }
-        size = len(earlier.reads) + sum(len(read.found) for read in ranges.values())
+        # The query of a table with `ttl` contains the time.
+        fetched = earlier.fetched_ranges.values()
+        ranges = [copy(read) for read in fetched if read.tables[0].rules.ttl is None]
+        size = len(earlier.reads) + sum(read.size for read in ranges)
         if (earlier.reads or ranges) and size <= limits.POSTGRES_SNAPSHOT_ROWS:
             await self.fetch(list(earlier.reads), ranges)
 
@@ -190,7 +196,7 @@ class PostgresReader:
                 return known.entry
         if fetched is _MISSING:
             self.has_missed = True
-            raise NotFetched(partial(self.fetch, self._with_next_listed(row)))
+            raise Missing(self._fetch_items, self._with_next_listed(row))
         return fetched
 
     def _with_next_listed(self, row: RowId) -> list[RowId]:
@@ -210,37 +216,52 @@ class PostgresReader:
         self._now = self._now or self.local.clock()
         return self._now
 
-    def _range(
-        self, name: Hashable, make: Callable[[], R], shapes: PostgresTable | None = None
-    ) -> R:
-        """Return a fetched range. `shapes` is a table whose shapes are to be fetched with it."""
+    def _range(self, name: Hashable, make: Callable[[], R]) -> R:
         found = self.fetched_ranges.get(name)
         if found is None:
-            wanted: Ranges = {name: make()}
-            if shapes is not None:
-                wanted["shapes", name] = ShapeRead(shapes)
-            raise NotFetched(partial(self.fetch, (), wanted))
+            (found := make()).name = name
+            raise Missing(self._fetch_items, [found])
         return cast("R", found)
 
-    def _recorded(self, name: Hashable, make: Callable[[], R]) -> R:
-        found = self.ranges[name] = self._range(name, make)
-        return found
+    def record(self, read: R) -> R:
+        """Have a fetched read validated. Of a long scan, only the last pages stay in memory.
 
-    def _keys(self, table: PostgresTable, wanted: KeyRange, values: bool) -> KeyRead:
+        A page that had to be fetched again stays too, so that a repeated operation can finish.
+        """
+        is_page = isinstance(read, PageRead) and read.request.limit is not None
+        if is_page and read.name not in self._paged:
+            self._paged.add(read.name)
+            self._pages.append(read)
+            self._buffered += read.size
+        earlier = self.ranges.setdefault(read.query, read)
+        if earlier is not read and earlier.digest() != read.digest():
+            self.ranges[read.query, read.digest()] = read
+        while self._buffered > limits.POSTGRES_BUFFERED_ROWS and len(self._pages) > 1:
+            old = self._pages.popleft()
+            self._buffered -= old.size
+            self.ranges[old.query] = self.ranges[old.query].summary()
+            self.fetched_ranges.pop(old.name, None)
+            for row in old.entries.keys() - self.reads.keys():
+                self._fetched.pop(row, None)
+        return read
+
+    def key_read(self, table: PostgresTable, wanted: KeyRange, values: bool) -> KeyRead:
+        """Return a read of a key range that is not recorded yet."""
         make = partial(KeyRead, table, wanted, values, self._time())
-        return self._recorded((table, wanted, values), make)
+        read = self._range((table, wanted, values), make)
+        if not values:
+            self._listed[table] = read.keys, self._listed.get(table, ((), 1))[1]
+        return read
 
     def keys(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Key]:
         if not isinstance(table, PostgresTable):
             return self.local.keys(table, wanted)
-        keys = self._keys(table, wanted, values=False).keys
-        self._listed[table] = keys, self._listed.get(table, ((), 1))[1]
-        return list(keys)
+        return list(self.record(self.key_read(table, wanted, values=False)).keys)
 
     def scan(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Item]:
         if not isinstance(table, PostgresTable):
             return self.local.scan(table, wanted)
-        return list(self._keys(table, wanted, values=True).rows)
+        return list(self.record(self.key_read(table, wanted, values=True)).rows)
 
     def stream(self, table: NodeTable) -> Iterable[Item]:
         return self.scan(table) if isinstance(table, PostgresTable) else self.local.stream(table)
@@ -248,7 +269,8 @@ class PostgresReader:
     def count(self, table: NodeTable, local: bool = False) -> int:
         if not isinstance(table, PostgresTable):
             return self.local.count(table)
-        return self._recorded((table, "count"), partial(CountRead, table, self._time())).count
+        read = self._range((table, "count"), partial(CountRead, table, self._time()))
+        return self.record(read).count
 
     def has(self, table: NodeTable, key: Key, local: bool = False) -> bool:
         if not isinstance(table, PostgresTable):
@@ -265,47 +287,26 @@ class PostgresReader:
     def estimate(self, table: NodeTable) -> int:
         return table.estimate if isinstance(table, PostgresTable) else self.local.estimate(table)
 
-    def tally(self, table: NodeTable, column: str) -> list[tuple[str, int]] | None:
-        return None if isinstance(table, PostgresTable) else self.local.tally(table, column)
+    def index_read(self, table: PostgresTable, wanted: IndexRange) -> tuple[IndexRead, IndexPage]:
+        """Return a read of an index that is not recorded yet. Raises IndexUnusable."""
+        if not table.has_complete(wanted.index):
+            if table.awaits(wanted.index):
+                message = f"an index of '{table.name}' is being built: retry later"
+                self.outage = SomaError(message, UNAVAILABLE)
+                raise self.outage
+            raise IndexUnusable
+        name = table, *wanted[:3], wanted.form, wanted.limit, wanted.backwards
+        read = self._range(name, partial(IndexRead, table, wanted, self._time()))
+        if read.page is None:
+            raise IndexUnusable
+        return read, read.page
 
-    # --- queries ----------------------------------------------------------------------------------
-
-    def query(self, table: NodeTable, query: Query) -> QueryResult | None:
-        has_states = any(is_state(condition.column) for condition in query.conditions)
-        if has_states and (query.machine is None or query.machine.remote != table.remote):
-            return None
+    def read_index(self, table: NodeTable, wanted: IndexRange) -> IndexPage:
         if not isinstance(table, PostgresTable):
-            return self.local.query(table, query)
-        try:
-            columns = _index_for(table, query)
-        except SomaError as error:
-            self.outage = error
-            raise
-        if columns is None:
-            return None
-        limit = query.limit
-        if limit is not None:  # bounds are inclusive, so the first row often fails a comparison
-            limit += any(op != EQUAL for _, op, _ in query.conditions)
-        while True:
-            name = table, repr(query.conditions), query.order, query.descending, limit
-            make = partial(IndexRead, table, query, columns, limit, self._time())
-            read = self._range(name, make, shapes=table)
-            shapes = cast("ShapeRead", self.fetched_ranges["shapes", name])
-            if (sorts := _order_flags(shapes, query)) is None:
-                return None
-            rows = list(islice(self._accepted(read, query), query.limit))
-            if read.is_exhausted or len(rows) == query.limit:
-                self.ranges[name] = read
-                self.ranges.setdefault(("shapes", tuple(shapes.found)), shapes)
-                return QueryResult(rows, sorts)
-            limit = _NEXT_PAGES * len(read.rows)
-
-    def _accepted(self, read: IndexRead, query: Query) -> Iterator[Item]:
-        if len(read.tables) > 1:  # the caller is going to test the states again, one by one
-            states = [(read.tables[1], key) for key, _ in read.rows]
-            if missing := [row for row in states if row not in self._fetched]:
-                raise NotFetched(partial(self.fetch, missing))
-        return (row for row in read.rows if query.accept is None or query.accept(*row))
+            return self.local.read_index(table, wanted)
+        read, page = self.index_read(table, wanted)
+        self.record(read)
+        return IndexPage(list(page.matches), page.flags)
 
     # --- eviction ---------------------------------------------------------------------------------
 
@@ -382,37 +383,3 @@ class PostgresReader:
         for table, drawn in self.ids.items():
             assert table.ids is not None
             table.ids.put_back(drawn)
-
-
-def _index_for(table: PostgresTable, query: Query) -> Columns | None:
-    """Return the columns of the complete index that serves a query, if there is one.
-
-    Raises SomaError if the index is incomplete and a scan could exhaust the node's memory.
-    """
-    if is_state(query.order) or not all(comparable(0, *one[1:]) for one in query.conditions):
-        return None
-    if any(is_state(column) and op != EQUAL for column, op, _ in query.conditions):
-        return None
-    requested = [(column, op) for column, op, _ in query.conditions]
-    if query.order:
-        columns = index_columns_for(requested, query.order)
-    else:
-        columns = best_declared_index(requested, table.declared)
-    if table.layout.position(columns) is not None:
-        return columns
-    if columns in table.layout.indexes and table.estimate > limits.POSTGRES_UNINDEXED_ROWS:
-        raise SomaError(f"an index of '{table.name}' is being built: retry later", UNAVAILABLE)
-    return None
-
-
-def _order_flags(read: ShapeRead, query: Query) -> int | None:
-    """Return the type flags of a query's order column, or None if an index would be wrong."""
-    shapes, layout = read.shapes, read.layout
-    if shapes is None:
-        return None
-    known = layout.complete_columns
-    for column, op, value in query.conditions:
-        if column in known and not comparable(layout.sorts(shapes, column), op, value):
-            return None
-    sorts = layout.sorts(shapes, query.order) if query.order else 0
-    return sorts if sortable(sorts) else None

@@ -31,6 +31,7 @@ from ..sqlite.encryption import SEALED
 from .catalog import install_schema
 from .connection import Blocking, connect
 from .conversion import COUNTER, LOCAL_RESPONSES, SERVED, RecordCipher, StoredRow, served_row
+from .index_schema import MAINTAINED
 from .meta import write_meta
 from .schema import VISIBLE
 from .url import DatabaseUrl
@@ -63,6 +64,7 @@ def restoring(url: DatabaseUrl, header: Mapping[str, Any]) -> Iterator[Blocking]
         install_schema(connection, header["program"])
         connection.execute("lock table soma.tables")
         _require_unused(connection, url)  # a node or another restore may have been first
+        connection.execute(f"select {MAINTAINED}")
         yield connection
 
 

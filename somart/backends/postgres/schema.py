@@ -7,11 +7,11 @@ of different versions share them, so a changed signature or meaning needs a new 
 from __future__ import annotations
 
 FORMAT = 1
-REVISION = 2
+REVISION = 3
 """Counts the additions within a format. Nodes of an earlier revision ignore them."""
 
 MAX_INDEXES = 16
-"""The indexes of one table. Each position in `places` has its own B-tree, shared by all tables."""
+"""The indexes that Soma 0.2 can give one table. Each position in `places` has its own B-tree."""
 
 VISIBLE = r"(key < '\x5f5f' or key >= '\x5f60')"
 """The SQL condition for a key that is not reserved, that is, does not begin with `__`."""
@@ -20,6 +20,7 @@ TABLES = """
 -- `format`, `program`, and `proof`: the base64 of the ciphertext that verifies the encryption key.
 create table soma.meta (name text primary key, value text not null);
 
+-- The indexes here are those of Soma 0.2 (`legacy_layout.py`).
 -- Every writer maintains the column lists in `indexes`, and `layout` changes when they do. The
 -- first `complete` of them cover all rows, and the others those up to the key `built_to`.
 create table soma.tables (
@@ -88,7 +89,7 @@ create sequence soma.ranks increment 16777216;
     for n in range(1, MAX_INDEXES + 1)
 )
 
-_PLANS = """set plan_cache_mode = force_generic_plan set enable_seqscan = off
+PLANS = """set plan_cache_mode = force_generic_plan set enable_seqscan = off
     set enable_bitmapscan = off set jit = off set max_parallel_workers_per_gather = 0"""
 """Each statement is written for one index, and must use it whatever the statistics say."""
 
@@ -124,26 +125,7 @@ begin
     end if;
 end $$;
 
--- Returns rows by key and the results of queries, all from one snapshot. `item` counts the keys
--- from 1 upwards, and the queries from -1 downwards.
-create function soma.read(table_ids int[], keys bytea[], queries text[])
-returns table (item int, key bytea, version bigint, kind text, value bytea, written bigint,
-    expires bigint)
-language plpgsql stable {_PLANS} as $$
-begin
-    perform soma.require_primary();
-    return query
-        select w.n::int, null::bytea, r.* from unnest(table_ids, keys) with ordinality w(t, k, n),
-        lateral (
-            select r.version, r.kind, r.value, r.written, r.expires from soma.rows r
-            where r.table_id = w.t and r.key = w.k limit 1
-        ) r;
-    for n in 1 .. cardinality(queries) loop
-        return query execute format('select %s, * from (%s) q', -n, queries[n]);
-    end loop;
-end $$;
-
--- Skips through the index of shapes. Each query needs this, so its plan is worth keeping.
+-- Skips through the index of shapes. Only Soma 0.2 calls this.
 create function soma.shapes(of_table int, generation int, most int)
 returns table (latest bytea, of_generation bigint) language plpgsql stable as $$
 begin
@@ -157,33 +139,6 @@ begin
             where shape > latest and shape < int4send(of_table + 1) order by shape limit 1
         );
     end loop;
-end $$;
-
--- Returns the reads whose result has changed, numbered as by soma.read.
-create function soma.outdated(
-    table_ids int[], keys bytea[], versions bigint[], queries text[], digests bytea[]
-) returns int[] language plpgsql stable {_PLANS} as $$
-declare
-    outdated int[];
-    digest bytea;
-begin
-    perform soma.require_primary();
-    outdated := array(
-        select w.n from unnest(table_ids, keys, versions) with ordinality w(t, k, v, n)
-        where w.v <> coalesce(
-            (select r.version from soma.rows r where r.table_id = w.t and r.key = w.k), 0
-        )
-    );
-    for n in 1 .. cardinality(queries) loop
-        execute format(
-            'select sha256(coalesce(string_agg(sha256(k) || int8send(v), null), %L)) '
-            'from (%s) q(k, v)', '', queries[n]
-        ) into digest;
-        if digest <> digests[n] then
-            outdated := outdated || -n;
-        end if;
-    end loop;
-    return outdated;
 end $$;
 
 -- Takes locks in the given order. The server ends the transaction of a node that stalls with them.
@@ -209,7 +164,7 @@ create function soma.commit(
     write_times bigint[], expiries bigint[], shapes bytea[], index_keys text[],
     deleted_tables int[], deleted_keys bytea[],
     logs jsonb, ranks jsonb, feed_changes bytea, feed_events bytea
-) returns int[] language plpgsql {_PLANS} as $$
+) returns int[] language plpgsql {PLANS} as $$
 declare
     outdated int[];
     grown int[];

@@ -17,9 +17,9 @@ import trio
 
 from ...base import limits
 from ...errors import SomaError
-from ...model.query import Columns, field_columns
 from ...model.slot_properties import SlotRules
 from ...storage.entities import Entities, MachineLayout
+from ...storage.indexes import Index
 from ...storage.interface import (
     DURABLE,
     Commit,
@@ -111,20 +111,12 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
             self.tables[name] = self._new_table(name, rules, log)
         return self.tables[name]
 
-    def index(
-        self,
-        table: S | NodeTable,
-        indexes: Sequence[Columns],
-        machine: S | NodeTable | None = None,
-        initial: str = "",
-    ) -> None:
+    def index(self, table: S | NodeTable, indexes: Sequence[Index]) -> None:
         """See `Store.index`. An index would reveal the values of an encrypted table."""
         if not isinstance(table, RemoteTable):
-            if isinstance(machine, RemoteTable):
-                indexes, machine = list(filter(None, map(field_columns, indexes))), None
-            self.local.index(table, indexes, machine, initial)
+            self.local.index(table, indexes)
         elif not table.rules.encrypted:
-            table.declared[:] = dict.fromkeys([*table.declared, *map(tuple, indexes)])
+            table.declared[:] = dict.fromkeys([*table.declared, *indexes])
 
     def entities(self, table: S | NodeTable, layout: MachineLayout) -> Entities:
         """See `Store.entities`."""
@@ -270,7 +262,7 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
 
     def health_problem(self) -> str:
         """Return why the node cannot serve requests, or ""."""
-        return self.first.feed.problem or self.local.health_problem()
+        return self.first.feed.problem or self.first.upgrade_problem() or self.local.health_problem()
 
     def status(self) -> dict[str, object]:
         """Return what the store adds to a node's status."""

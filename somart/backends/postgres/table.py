@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from hashlib import blake2b
 from sys import maxsize
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...base import limits
 from ...errors import type_error
-from ...model.query import Columns
 from ...model.slot_properties import SlotRules
+from ...storage.indexes import FORMAT, Index
 from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import check_key, decode, encode
 from ..sqlite.encryption import SEALED, Cipher
-from .index_layout import IndexLayout
+from .legacy_layout import LegacyLayout
 
 if TYPE_CHECKING:
     from .ids import IdBlocks
@@ -40,13 +41,23 @@ class RemoteTable:
         self.many = maxsize
         self.on_many: Callable[[int], None] = lambda _count: None
         self.ids = ids
-        self.declared: list[Columns] = []
+        self.declared: list[Index] = []
         self.listeners: list[Callable[[PostgresTable, Key | None], None]] = []
+
+
+class StoredIndex(NamedTuple):
+    """A row of `soma.indexes`, and whether the index has pending entries."""
+
+    id: bytes
+    machine: PostgresTable | None
+    complete: bool
+    has_pending: bool
 
 
 class PostgresTable(RemoteTable):
     """A table in one database. `id`, `layout` and `cipher` are set when the store is opened.
 
+    * `indexes`: those in the database that this node maintains, as of a short while ago.
     * `pending`: the latest write of each key among this node's unfinished commits.
     * `staleness`: the moving share of its cached rows that have turned out to be outdated.
     * `estimate`: its number of rows a short while ago.
@@ -55,11 +66,23 @@ class PostgresTable(RemoteTable):
     def __init__(self, name: str, rules: SlotRules, log: bool, ids: IdBlocks | None = None) -> None:
         super().__init__(name, rules, log, ids)
         self.id = 0
-        self.layout = IndexLayout(0, 0, (), 0)
+        self.layout = LegacyLayout(0, 0, ())
+        self.indexes: dict[Index, StoredIndex] = {}
         self.cipher: Cipher | None = None
         self.pending: dict[Key, Write] = {}
         self.staleness = 0.0
         self.estimate = 0
+
+    def index_id(self, text: str) -> bytes:
+        return blake2b(f"{FORMAT} {self.name} {text}".encode(), digest_size=8).digest()
+
+    def has_complete(self, index: Index) -> bool:
+        return index in self.indexes and self.indexes[index].complete
+
+    def awaits(self, index: Index) -> bool:
+        """Return whether an index is being built, and the table is too large to scan meanwhile."""
+        is_large = self.estimate > limits.POSTGRES_UNINDEXED_ROWS
+        return is_large and index in self.declared and not self.has_complete(index)
 
     def encode_key(self, key: Key) -> bytes:
         """Return a key's stored form, which sorts as the key does."""
@@ -111,10 +134,11 @@ class PostgresTable(RemoteTable):
 class Write:
     """A row in its stored form, or a deletion. `existed` is None if the key was not read before.
 
+    If its transaction `has_read` the key, `replaced` is the row that it found, even if expired.
     Raises SomaError if the row cannot be stored.
     """
 
-    __slots__ = ("_indexed", "content", "entry", "existed", "key", "kind", "table")
+    __slots__ = ("_entries", "content", "entry", "existed", "has_read", "key", "kind", "replaced", "table")
 
     def __init__(
         self, table: PostgresTable, key: Key, entry: TableEntry | None, existed: bool | None
@@ -124,19 +148,23 @@ class Write:
         self.entry = entry
         self.existed = existed
         self.kind, self.content = ("", b"") if entry is None else table.encode(key, entry)
-        self._indexed: tuple[IndexLayout, tuple[bytes | None, list[bytes]]] | None = None
+        self.has_read = False
+        self.replaced: TableEntry | None = None
+        self._entries: dict[Index, list[bytes]] = {}
 
     @property
     def is_new_record(self) -> bool:
         return self.table.log and self.key >= NEW_RECORDS
 
-    def index_row(self, layout: IndexLayout) -> tuple[bytes | None, list[bytes]]:
-        """Return the row's shape and index keys in a layout."""
-        if self.entry is None or not layout.indexes:
-            return None, []
-        if self._indexed is None or self._indexed[0] is not layout:
-            self._indexed = layout, layout.index_row(self.key, self.entry)
-        return self._indexed[1]
+    def entries(self, index: Index) -> list[bytes]:
+        """Return the row's entries. The server puts in the state of its entity."""
+        if index not in self._entries:
+            self._entries[index] = index.entries(self.key, self.entry)
+        return self._entries[index]
+
+    def state_rows(self) -> list[tuple[PostgresTable, Key]]:
+        """Return the states that its entries depend on, which must not change during its commit."""
+        return [(one.machine, self.key) for one in self.table.indexes.values() if one.machine]
 
 
 def _text(content: bytes) -> str:

@@ -123,7 +123,9 @@ def writes_of(
             entry = TableEntry(entry.value, entry.written, min(entry.expires, I64_MAX), version)
         elif table.log and key >= NEW_RECORDS:  # evicted by the transaction that added it
             continue
-        yield Write(table, key, entry, existed)
+        write = Write(table, key, entry, existed)
+        write.has_read, write.replaced = existed is not None, reader.reads.get((table, key))
+        yield write
 
 
 def member_of(reader: PostgresReader, local_ticket: int) -> Member:

@@ -2,25 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import partial, reduce
 from itertools import chain
-from operator import itemgetter, or_
-from typing import TYPE_CHECKING, TypeVar
+from operator import or_
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import trio
 
 from ...base import limits
 from ...errors import UNAVAILABLE, SomaError
-from ...model.query import is_state
-from ...storage.fetching import fetch_all
-from ...storage.index_keys import sortable
-from ...storage.interface import ALL, KeyRange, NotFetched, Query, QueryResult, RunPlan, TableHandle
-from ...storage.overlay import first_of_query, first_of_range
+from ...storage.fetching import Missing, fetch_all, gather
+from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...storage.interface import ALL, KeyRange, NotFetched, RunPlan, TableHandle
+from ...storage.overlay import first_of_range
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
 from ...txn.transaction import CURRENT, ReadOnlyTransaction
-from ..postgres.reader import NodeTable, PostgresReader, Ranges
+from ..postgres.ranges import PageRead
+from ..postgres.reader import NodeTable, PostgresReader
 from ..postgres.table import PostgresTable
 from .layout import Names, in_order, key_of_range
 from .table import ShardedTable
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 ShardedNodeTable = ShardedTable | NodeTable
-Last = tuple[Key, TableEntry | None]
 Changes = list[tuple[Key, TableEntry | None]]
 
 
@@ -142,20 +141,15 @@ class ShardedReader:
         self, table: ShardedTable, names: Names, read: Callable[[PostgresReader, PostgresTable], T]
     ) -> list[T]:
         """Return a result from each database. What they lack is fetched from all at once."""
-        results, missing = [], []
-        for name in names:
-            try:
-                results.append(read(self.part(name), table.parts[name]))
-            except NotFetched as absent:
-                missing.append(absent.with_traceback(None))
-        if missing:
-            raise NotFetched(partial(self._fetch, names, missing))
-        return results
+        try:
+            return gather(partial(read, self.part(name), table.parts[name]) for name in names)
+        except NotFetched as absent:
+            if self.plan is not None:
+                raise
+            raise Missing(self._fetch_hints, [(names, absent.with_traceback(None))]) from None
 
-    async def _fetch(self, names: Names, missing: list[NotFetched]) -> None:
-        if self.plan is not None:
-            await fetch_all(missing)
-            return
+    async def _fetch_hints(self, items: list[tuple[Names, NotFetched]]) -> None:
+        names, missing = in_order(*(one[0] for one in items)), [one[1] for one in items]
         parts = {name: self.part(name) for name in names}
         is_handler = type(CURRENT.get(None)) is ReadOnlyTransaction
         try:
@@ -218,49 +212,30 @@ class ShardedReader:
 
     # --- ranges -----------------------------------------------------------------------------------
 
-    def _each_range(
-        self, table: ShardedTable, names: Names, read: Callable[[PostgresReader, PostgresTable], T]
-    ) -> tuple[list[T], Callable[[Last | None], None]]:
-        """Like `_each`, but its ranges are recorded only by the returned function.
+    def _record(self, names: Names, reads: Sequence[PageRead], last: bytes | None) -> None:
+        """Record a read of each database. Changes beyond the `last` row of a page are no conflict."""
+        for name, read in zip(names, reads, strict=True):
+            self.part(name).record(read if last is None or len(names) == 1 else read.through(last))
 
-        That takes the last row within a limit. Changes beyond it, in any database, are no conflict.
-        """
-        staged: dict[PostgresReader, Ranges] = {}
-
-        def stage(part: PostgresReader, own: PostgresTable) -> T:
-            recorded, part.ranges = part.ranges, {}
-            try:
-                return read(part, own)
-            finally:
-                staged[part], part.ranges = part.ranges, recorded
-
-        def record(last: Last | None) -> None:
-            for part, ranges in staged.items():
-                for name, one in ranges.items():
-                    cut = one if last is None or len(names) == 1 else one.until(*last)
-                    part.ranges[name if cut is one else cut.sql] = cut
-
-        return self._each(table, names, stage), record
+    def _range(self, table: ShardedTable, wanted: KeyRange, values: bool) -> list[Any]:
+        names = self._sources(table, key_of_range(wanted))
+        reads = self._each(table, names, lambda part, own: part.key_read(own, wanted, values))
+        keys, last = first_of_range(sorted(chain(*(read.keys for read in reads))), wanted), None
+        if keys and len(keys) == wanted.limit:
+            last = reads[0].tables[0].encode_key(keys[0 if wanted.last else -1])
+        self._record(names, reads, last)
+        rows = dict(chain(*(read.rows for read in reads)))
+        return [(key, rows[key]) for key in keys] if values else keys
 
     def keys(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Key]:
         if not isinstance(table, ShardedTable):
             return self.own.keys(table, wanted)
-        names = self._sources(table, key_of_range(wanted))
-        found, record = self._each_range(table, names, lambda part, own: part.keys(own, wanted))
-        keys = first_of_range(sorted(chain(*found)), wanted)
-        record(
-            (keys[0 if wanted.last else -1], None) if keys and len(keys) == wanted.limit else None
-        )
-        return keys
+        return self._range(table, wanted, values=False)
 
     def scan(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Item]:
         if not isinstance(table, ShardedTable):
             return self.own.scan(table, wanted)
-        names = self._sources(table, key_of_range(wanted))
-        found, record = self._each_range(table, names, lambda part, own: part.scan(own, wanted))
-        rows = first_of_range(sorted(chain(*found), key=itemgetter(0)), wanted)
-        record(rows[0 if wanted.last else -1] if rows and len(rows) == wanted.limit else None)
-        return rows
+        return self._range(table, wanted, values=True)
 
     def stream(self, table: ShardedNodeTable) -> Iterable[Item]:
         return self.scan(table) if isinstance(table, ShardedTable) else self.own.stream(table)
@@ -279,29 +254,23 @@ class ShardedReader:
         sizes = [table.part(name).estimate for name in self.placement.members]
         return max(sizes) if self.placement.is_reference(table.name) else sum(sizes)
 
-    def tally(self, table: ShardedNodeTable, column: str) -> list[tuple[str, int]] | None:
-        return None if isinstance(table, ShardedTable) else self.own.tally(table, column)
-
-    def query(self, table: ShardedNodeTable, query: Query) -> QueryResult | None:
+    def read_index(self, table: ShardedNodeTable, wanted: IndexRange) -> IndexPage:
         if not isinstance(table, ShardedTable):
-            return self.own.query(table, query)
-        machine = query.machine if any(is_state(one.column) for one in query.conditions) else None
+            return self.own.read_index(table, wanted)
+        machine, names = wanted.machine, self._sources(table, None)
         if machine is not None and not self._is_beside(machine, table):
-            return None
+            raise IndexUnusable
 
-        def send_request(part: PostgresReader, own: PostgresTable) -> QueryResult | None:
+        def read(part: PostgresReader, own: PostgresTable) -> tuple[PageRead, IndexPage]:
             name = next(name for name, one in table.parts.items() if one is own)
-            states = machine.parts[name] if isinstance(machine, ShardedTable) else None
-            return part.query(own, query._replace(machine=states))
+            return part.index_read(own, wanted._replace(machine=machine and machine.parts[name]))
 
-        results, record = self._each_range(table, self._sources(table, None), send_request)
-        found = [one for one in results if one is not None]
-        sorts = reduce(or_, (one.sorts for one in found), 0)
-        if len(found) < len(results) or not sortable(sorts):
-            return None
-        rows = first_of_query([row for one in found for row in one.rows], query)
-        record(rows[-1] if rows and len(rows) == query.limit else None)
-        return QueryResult(rows, sorts)
+        reads, pages = zip(*self._each(table, names, read), strict=True)
+        matches, flags = zip(*pages, strict=True)
+        page = wanted.page(chain(*matches), reduce(or_, flags))
+        is_full = wanted.lists_entries and len(page.matches) == wanted.limit
+        self._record(names, reads, page.matches[-1][0] if is_full else None)
+        return page
 
     def _is_beside(self, machine: TableHandle, table: ShardedTable) -> bool:
         """Return whether each row is in the same database as the state of its key."""

@@ -19,6 +19,7 @@ import trio
 from ...base import limits
 from ...errors import UNAVAILABLE, UNKNOWN, SomaError
 from ...model.slot_properties import SlotRules
+from ...storage.indexes import index_of
 from ...storage.interface import Conflict
 from ...storage.rows import Key, TableEntry
 from ...txn.event_hub import EventHub
@@ -39,6 +40,9 @@ from .table_kinds import MOVABLE
 
 _KEYS = """select key, length(value) from soma.rows where table_id = $1 and key >= $2
 order by key limit $3"""
+_INDEXES = """select name, array(
+    select definition from soma.indexes where table_id = t.id and not retired
+) from soma.tables t where not log"""
 _LIVE_NODES = "select name, report from soma.nodes where expires > soma.now()"
 
 
@@ -80,7 +84,7 @@ class Resharding:
         self.has_begun = False
         self._added = added
         self._notify = notify
-        self._indexes: dict[str, list[list[str]]] = {}
+        self._indexes: dict[str, list[str]] = {}
         self._meta: dict[str, str] = {}
         node = NodeState(None, limits.SHARD_MOVE_CACHE_BYTES)
         self.databases = Databases(url, node, self._set_up, _quiet)
@@ -88,11 +92,12 @@ class Resharding:
     def _set_up(self, shard: Shard, connection: Blocking) -> None:
         if shard.name == FIRST:
             self._meta = read_meta(connection)
-            tables = connection.execute("select name, indexes from soma.tables where not log")
-            self._indexes = dict(tables.fetchall())
+            self._indexes = dict(connection.execute(_INDEXES).fetchall())
         for name in set(self._indexes).difference(shard.tables):
             table = shard.tables[name] = _OpaqueTable(name, SlotRules(persistent=True), False)
-            table.declared = [tuple(columns) for columns in self._indexes[name]]
+            for text in self._indexes[name]:
+                with suppress(ValueError):  # the nodes of a later version add it themselves
+                    table.declared.append(index_of(text))
         shard.open(connection)
 
     async def run(self, drained: Sequence[str] = (), accepted: Sequence[str] = ()) -> Placement:

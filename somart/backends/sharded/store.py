@@ -131,7 +131,9 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
     def health_problem(self) -> str:
         """Return why the node cannot serve any request, or "". One database is enough for some."""
         is_cut_off = not self.databases.available(self.databases.placement.members)
-        return self.databases.first.problem if is_cut_off else self.local.health_problem()
+        if is_cut_off:
+            return self.databases.first.problem
+        return self.first.upgrade_problem() or self.local.health_problem()
 
     def reached_shards(self) -> list[str]:
         return self.databases.reached()

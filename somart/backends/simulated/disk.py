@@ -7,11 +7,14 @@ file is opened.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from ...storage.index_entries import ChangedEntries
+from ...storage.index_ranges import IndexRange
+from ...storage.indexes import Index, key_of
 from ...storage.rows import Key, TableEntry, is_reserved_key
 from ...storage.value_codec import decode, encode
 from ..sqlite.database import Changes, Row
@@ -87,6 +90,39 @@ class SimulatedRows:
 def _cached_row(row: tuple[Any, ...]) -> CachedRow:
     _, value, tag, written, expires = row
     return CachedRow(decode(tag, value), written, expires, size_of(tag, value))
+
+
+class SimulatedIndex:
+    """A `StoredIndex` that derives its entries from the stored rows when they are read."""
+
+    def __init__(self, index: Index, rows: SimulatedRows, states: SimulatedRows | None) -> None:
+        self.complete = False
+        self._index = index
+        self._sources = rows, states or SimulatedRows({})
+        self._indexed: list[Mapping[Key, Row]] = [{}, {}]
+        self._entries = ChangedEntries(())
+
+    def build_some(self) -> bool:
+        self.complete = True
+        return False
+
+    def _current(self) -> ChangedEntries:
+        rows, states = self._sources
+        stored: list[Mapping[Key, Row]] = [dict(rows._rows()), dict(states._rows())]
+        for old, new in zip(self._indexed, stored, strict=True):
+            self._entries.stale.update((key, None) for key, _ in old.items() ^ new.items())
+        self._entries.update(lambda key: self._index.entries(key, rows.read(key), states.read(key)))
+        self._indexed = stored
+        return self._entries
+
+    def flags(self) -> int:
+        return self._current().flags()
+
+    def entries(self, wanted: IndexRange) -> list[bytes]:
+        return self._current().entries(wanted)
+
+    def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
+        return sum(key_of(entry) not in without for entry in self.entries(wanted.reading("keys")))
 
 
 class SimulatedDisk:
@@ -228,6 +264,15 @@ class SimulatedDatabase:
     def write(self, changes: Changes) -> None:
         """Store `changes` atomically. Raises SomaError on failure."""
         self.disk.write(self, changes)
+
+    def index_storage(self) -> SimulatedDatabase:
+        return self
+
+    def index(self, index: Index, rows: Any, states: Any) -> SimulatedIndex:
+        return SimulatedIndex(index, rows, states)
+
+    def keep_only(self, used: object) -> None:
+        """Do nothing: simulated indexes take no space."""
 
     def recover(self) -> None:
         """Do nothing: every write tries the disk again."""

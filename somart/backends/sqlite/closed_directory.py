@@ -21,8 +21,7 @@ def open_exclusively(file: Path) -> apsw.Connection:
     connection = apsw.Connection(str(file))
     connection.execute("PRAGMA locking_mode=EXCLUSIVE")
     if file.with_name(f"{file.name}-wal").exists():
-        # After a checkpoint the engine would assume that another program has written to the data
-        # of a killed process, and rebuild the indexes.
+        # Only a start may change the files of a killed process.
         connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
     return connection
 

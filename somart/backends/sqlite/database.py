@@ -4,7 +4,8 @@ In schema version 1, `soma_meta(key, value)` holds metadata, and `soma_tables(na
 Soma table (`Cell.slot`, `Parent.Child.slot#log`) to its own SQL table. The mapping prevents
 collisions between `A_b`.`c` and `A`.`b_c`, or between names that differ only in case. Each SQL
 table has the columns `(key PRIMARY KEY, value, type, written, expires)`. On a cluster node, the
-program's tables also have checksums (`row_checksums.py`).
+program's tables also have checksums (`row_checksums.py`). Large tables have their indexes here
+too (`index_tables.py`).
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, repeat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
@@ -45,6 +46,8 @@ from .row_checksums import (
 
 if TYPE_CHECKING:
     from ..tables.disk_table import RowStore
+    from ..tables.indexes import IndexStorage
+    from .index_tables import IndexTables
 
 T = TypeVar("T")
 Row = tuple[Any, ...] | None
@@ -56,6 +59,9 @@ Role = Literal["standalone", "member", "tool"]
 DATABASE = "soma.db"
 RESTORING = "soma.restoring"
 """The subdirectory of a data directory in which a restore builds its database."""
+
+LEGACY_INDEX_FILES = "soma.index-*"
+"""Soma 0.2 kept its indexes in these files, and rebuilds them if they are missing."""
 
 _VERSION = "1"
 
@@ -119,6 +125,8 @@ class Storage(Protocol):
 
     def write(self, changes: Changes) -> None: ...
 
+    def index_storage(self) -> IndexStorage: ...
+
     def recover(self) -> None: ...
 
     def purge_replaced_rows(self) -> bool: ...
@@ -161,11 +169,15 @@ class Database:
         self._cursor = self._connection.cursor()
         """A cursor for the lock holder. A new one per statement would add 20% to a short one."""
         self._checksums = RowChecksums(self._connection)
+        self._indexes: IndexTables | None = None
         try:
             self._acquire_lock()
         except BaseException:
             self._connection.close()
             raise
+        for path in folder.glob(LEGACY_INDEX_FILES):
+            with suppress(OSError):
+                path.unlink()
 
     def _create_file(self, folder: Path) -> None:
         make_folder(folder)
@@ -312,6 +324,8 @@ class Database:
         name = self._sql[table.name]
 
         def replace() -> None:
+            if self._indexes is not None:
+                self._indexes.drop_for({name})
             present = [row for row in rows if row is not None]
             with self._checksums.undone_on_error(), self._connection:
                 self._connection.execute(f'DROP TABLE "{name}"')
@@ -323,6 +337,16 @@ class Database:
                 self._checksums.put(name, present)
 
         _guarded(replace, f"cannot write '{self.path}'")
+
+    def index_storage(self) -> IndexTables:
+        """Return the stored indexes. A write before the first call invalidates those it affects."""
+        if self._indexes is None:
+            from .index_tables import IndexTables
+
+            load = partial(IndexTables, self._connection, self._lock, self)
+            with self._lock:
+                self._indexes = _guarded(load, f"cannot read '{self.path}'")
+        return self._indexes
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -552,6 +576,10 @@ class Database:
                 raise
             self._run_deferred_setup()
             self._store(changes)
+        except apsw.CorruptError:
+            if self._indexes is None or not self._indexes.drop_damaged():
+                raise
+            self._write(changes)
         if condition.full:
             condition.full = ""
 
@@ -579,8 +607,10 @@ class Database:
         steps = puts.pop(staging_tables.STEPS, None)
         cursor, sql, name = self._cursor, self._sql, ""
         sums, protected = self._checksums, self._checksums.complete
+        indexes = self._indexes if self._indexes is not None and self._indexes.tables else None
+        is_single = puts and len(changes) == 1 and indexes is None
         try:
-            if puts and len(changes) == 1 and sql[name := next(iter(puts))] not in protected:
+            if is_single and sql[name := next(iter(puts))] not in protected:
                 self._commit(_upsert_sql(sql[name]), puts[name][0])  # a transaction by itself
                 return
             cursor.execute("BEGIN IMMEDIATE")
@@ -588,6 +618,8 @@ class Database:
                 sql = staging_tables.apply_staging_steps(
                     self._connection.execute, sql, steps, self._add_staging_table
                 )
+            if indexes is not None:
+                indexes.update(changes, sql)
             for name, rows in deletes.items():
                 cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
                 sums.delete(sql[name], rows)
@@ -648,6 +680,9 @@ class Database:
         if self.condition.doubt or self.condition.full or not self._lock.acquire(blocking=False):
             return False
         try:
+            if self._indexes is not None:
+                names = self._sql.items()
+                self._indexes.drop_for({t for n, t in names if n.startswith(staging_tables.GONE)})
             with self._checksums.undone_on_error():
                 return staging_tables.purge_replaced_rows(
                     self._connection, self._sql, self._checksums

@@ -29,12 +29,10 @@ RETRY_SECONDS = 1
 class Disk(Protocol):
     """The disk of one engine.
 
-    * `has_files`: the data directory may contain files other than the database.
     * `eager`: it also writes commits that nothing waits for, so it must be notified of each.
     * `busy`: a group is being written, so it cannot `flush` now.
     """
 
-    has_files: bool
     eager: bool
     busy: bool
 
@@ -63,7 +61,6 @@ class LocalDisk:
     def __init__(self, factory: DatabaseFactory | None = None, role: Role = "member") -> None:
         self._role: Role = role
         self._factory = factory
-        self.has_files = factory is None
         self.eager = False
         self.busy = False
         self._parked: trio.lowlevel.ParkingLot | None = None

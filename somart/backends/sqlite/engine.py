@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError
-from ...model.query import Columns, field_columns
 from ...model.slot_properties import SlotRules
 from ...storage.entities import MachineLayout
+from ...storage.indexes import Index
 from ...storage.interface import DURABLE, Commit, RunPlan, StoreOf
 from ...storage.rows import Event, Key, TableEntry, TransitionEntry
 from ...storage.table_writes import TableWrites
@@ -25,8 +25,7 @@ from ...storage.value_codec import check_key
 from ..history.entity_history import EntityRecords
 from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
-from ..tables.index_journal import DeferredRows, IndexJournal
-from ..tables.indexes import TableIndexes
+from ..tables.indexes import IndexStorage, TableIndexes
 from ..tables.log_tables import final_key, prepare_writes, provisional_key
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
@@ -50,7 +49,7 @@ if TYPE_CHECKING:
 _DURABLE_RULES = SlotRules(persistent=True)
 
 
-class DeferredWriter(DeferredRows, Protocol):
+class DeferredWriter(Protocol):
     """A writer (the Raft log) that changes tables without a commit and stores the rows later."""
 
     @property
@@ -116,10 +115,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         self.notify: Callable[[str], None] = _ignore_line
         """Receives log lines about disk problems."""
         self._reported: list[str] = []
-        self._journal: IndexJournal | None = None
-        """The journal of the index files."""
-        if self.data_dir is not None and self.disk.has_files:
-            self._journal = IndexJournal(self.data_dir, self.commits, self._ahead, clock)
+        self._indexes: list[TableIndexes] = []
 
     @property
     def database_path(self) -> Path | None:
@@ -165,23 +161,26 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                 rules = _in_memory(rules)
             # Also those that never lie on disk are of this class: one for all is quicker to call.
             found = self._tables[name] = StoredTable(name, rules, log, self.cache)
-            found.journal = self._journal
             if ahead is not None:
                 self._ahead[found] = ahead
         return found
 
-    def index(
-        self,
-        table: Table,
-        indexes: Sequence[Columns],
-        machine: Table | None = None,
-        initial: str = "",
-    ) -> None:
+    def index(self, table: Table, indexes: Sequence[Index]) -> None:
         """See `Store.index`."""
-        if table.remote:  # a share of a sharded table
-            indexes, machine = list(filter(None, map(field_columns, indexes))), None
-        if indexes:
-            TableIndexes(table, indexes, machine, initial)
+        if table.indexes is None:
+            table.indexes = TableIndexes(table, self)
+            self._indexes.append(table.indexes)
+        for index in indexes:
+            table.indexes.add(index, self._tables[index.machine] if index.machine else None)
+
+    def index_storage(self) -> IndexStorage | None:
+        """See `IndexHost.index_storage`."""
+        return None if self.database is None else self.database.index_storage()
+
+    def drop_unused_indexes(self) -> None:
+        """Drop the stored indexes of other programs, and of tables that are in memory again."""
+        if self._indexes and (storage := self.index_storage()) is not None:
+            storage.keep_only([one for indexes in self._indexes for one in indexes.stored()])
 
     def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
         """See `Store.watch`."""
@@ -247,10 +246,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         durable = [table for table in self._tables.values() if table.durable]
         if self.data_dir is None or not (durable or self._own):
             return
-        fresh = self.database is None
         if self.database is None:
-            if self._journal is not None:
-                self._journal.look()
             self.database = self.disk.open(self.data_dir, self._key_file)
         self._besides = [table.beside for table in durable if table.beside is not None]
         histories = [table for beside in self._besides for table in (beside.pages, beside.buckets)]
@@ -265,8 +261,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             if table.log and not table.textual:
                 table.textual = not self.database.has_integer_keys(table)
             self._load_lazily(table)
-        if fresh and self._journal is not None:
-            self._journal.begin(self.database, durable)
+        self.drop_unused_indexes()
         self._report_disk_health()
 
     def _load_lazily(self, table: Table) -> None:
@@ -467,13 +462,18 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             if isinstance(table, StoredTable) and not table.resident:
                 yield table
 
-    def _move_to_disk(self, table: StoredTable) -> None:
+    def unstored_keys(self, table: Table) -> dict[Key, int]:
+        """Return the keys whose rows are not stored yet, each with its ticket or 0."""
         ahead, name = self._ahead.get(table), table.name
         unstored = (
             {} if ahead is None else {key: 0 for of, key in ahead.unflushed_keys() if of == name}
         )
         for commit in (*self.commits.writing, *self.commits.waiting):
             unstored.update((key, commit.ticket) for of, key in commit.changes if of == name)
+        return unstored
+
+    def _move_to_disk(self, table: StoredTable) -> None:
+        ahead, unstored = self._ahead.get(table), self.unstored_keys(table)
         revision = self.revision if ahead is None else max(1, ahead.revision)
         table.move_to_disk(unstored, revision, self._alone)
 
@@ -512,8 +512,10 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         """See `Maintained.index_some`."""
         if self.database is not None and self.database.purge_replaced_rows():
             return True
-        tables = self._tables.values()
-        return any(table.indexes.index_some() for table in tables if table.indexes is not None)
+        self.drop_unused_indexes()
+        if any(indexes.build_some() for indexes in self._indexes):
+            return True
+        return any(table.count_some() for table in self._tables.values() if table.count_some)
 
     # --- durability ------------------------------------------------------------------------------
 
@@ -545,10 +547,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             commits.check(ticket)
 
     def complete(self, group: list[PendingCommit]) -> None:
-        """See `CommitHost.complete`. This adds entity histories and notifies the index files."""
-        # The redo log comes first: after a crash it may list too many rows, but never too few.
-        if self._journal is not None and self._journal.users:
-            self._journal.announce()
+        """See `CommitHost.complete`. This adds entity histories."""
         for beside in self._besides:
             beside.writes(group[-1].ticket, group[-1].changes)
 
@@ -566,8 +565,8 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                 for (name, key), row in commit.changes.items():
                     if name in on_disk:
                         on_disk[name].stored(key, commit.ticket, row)
-        if self._journal is not None:
-            self._journal.stored(self.commits.settled)
+            for indexes in self._indexes:
+                indexes.written()
 
     def lost(self, commits: list[PendingCommit]) -> None:
         """See `CommitHost.lost`."""
@@ -584,20 +583,13 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             self.revision += 1
             for table in self._disk_tables():
                 table.take_back(self.revision)
-        if self._journal is not None:
-            self._journal.settled = self.commits.settled
         self._report_disk_health()
 
     def close(self) -> None:
         """Write the queued commits and release the data directory."""
         if self.database is not None:
             self.flush()
-            if self._journal is not None:
-                self._journal.rewind()
             self.close_database()
-            for table in self._tables.values():
-                if self._journal is not None and table.indexes is not None:
-                    table.indexes.leave()
 
     def close_database(self) -> None:
         """Release the data directory without writing the queued commits."""

@@ -17,25 +17,18 @@ if TYPE_CHECKING:
 
 
 def size_on_disk(engine: StandaloneEngine) -> int:
-    """Return the bytes in the database, its WAL and the index files."""
+    """Return the bytes in the database and its WAL."""
     path = engine.database_path
     return sum(file.stat().st_size for file in path.parent.glob("soma.*")) if path else 0
 
 
 async def rewrite_files(engine: StandaloneEngine) -> None:
-    """Rewrite histories, indexes and the database. Commits wait meanwhile. Raises SomaError."""
+    """Rewrite the histories and the database. Commits wait meanwhile. Raises SomaError."""
     if engine.database is None:
         return
     database, disk = cast("Database", engine.database), cast("LocalDisk", engine.disk)
     engine.sweep()
     await engine.wait_durable(engine.last_ticket)
-    for table in engine.stored():
-        steps = iter(()) if table.indexes is None else table.indexes.purge()
-        while True:
-            async with disk.paused():
-                if next(steps, True):
-                    break
-            await trio.sleep(limits.PURGE_STEP_SECONDS)
     async with disk.paused():
         for table in engine.stored():
             for _ in () if table.beside is None else table.beside.purge(database.write):

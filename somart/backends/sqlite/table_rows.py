@@ -55,7 +55,7 @@ class SqlRows:
         self, table: Table, name: str, file: SqlFile, reveal: Reveal, reveal_all: RevealAll
     ) -> None:
         self._ends = table.rules.ttl is not None
-        self._name = name
+        self.name = name
         self._table = table
         self._file = file
         self._reveal = reveal
@@ -70,16 +70,16 @@ class SqlRows:
 
     def more_than(self, number: int) -> bool:
         """See `RowStore`. The highest row id is the number of rows that have ever existed."""
-        if (known := self._stored_counts(self._name, self._ends)) is not None:
+        if (known := self._stored_counts(self.name, self._ends)) is not None:
             return sum(known) > number
-        if self._value(f'SELECT max(rowid) FROM "{self._name}"', 0) <= number:
+        if self._value(f'SELECT max(rowid) FROM "{self.name}"', 0) <= number:
             return False
-        some = f'SELECT count(*) FROM (SELECT 1 FROM "{self._name}" LIMIT ?)'
+        some = f'SELECT count(*) FROM (SELECT 1 FROM "{self.name}" LIMIT ?)'
         return bool(self._run(some, (number + 1,))[0][0] > number)
 
     def count(self, known: StoredCounts | None = None) -> tuple[int, int]:
         """See `RowStore`."""
-        found = self._keep_counts(self._name, self._ends, known)
+        found = self._keep_counts(self.name, self._ends, known)
         if found is None:
             return self._count()
         self._verify_count()
@@ -87,12 +87,12 @@ class SqlRows:
 
     def _verify_count(self) -> None:
         """`len` reads no row, so compare the number of rows with the number of checksums."""
-        complete, sums = self._file.has_all_checksums(self._name), companion(self._name)
+        complete, sums = self._file.has_all_checksums(self.name), companion(self.name)
         if complete is None or self._keep_counts(sums, ends=False) is None or not complete:
             return
         # One statement, because another thread may commit between two.
         both = "SELECT visible, reserved FROM soma_counts WHERE tbl IN (?, ?)"
-        if len(set(self._run(both, (self._name, sums)))) > 1:
+        if len(set(self._run(both, (self.name, sums)))) > 1:
             raise self._file.mark_damaged(self._table, ADDED_OR_MISSING)
 
     def _keep_counts(
@@ -119,13 +119,13 @@ class SqlRows:
 
     def _count(self) -> tuple[int, int]:
         reserved = self._value(
-            f'SELECT count(*) FROM "{self._name}" WHERE {_RESERVED.format("key")}', 0
+            f'SELECT count(*) FROM "{self.name}" WHERE {_RESERVED.format("key")}', 0
         )
-        return self._value(f'SELECT count(*) FROM "{self._name}"', 0) - reserved, reserved
+        return self._value(f'SELECT count(*) FROM "{self.name}"', 0) - reserved, reserved
 
     def last(self) -> Key | None:
         """See `RowStore`."""
-        return self._run(f'SELECT max(key) FROM "{self._name}"', ())[0][0]
+        return self._run(f'SELECT max(key) FROM "{self.name}"', ())[0][0]
 
     def _value(self, sql: str, default: int, *args: Any) -> int:
         found = self._run(sql, args)[0][0]
@@ -155,7 +155,7 @@ class SqlRows:
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `RowStore`."""
-        return self._items(self._run(_keys_query(self._name, len(keys)), keys))
+        return self._items(self._run(_keys_query(self.name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
         """Decode rows column by column, so that the loops run in builtins."""
@@ -193,7 +193,7 @@ class SqlRows:
             wanted.append("NOT (expires > 0 AND expires <= ?)")
             args.append(now)
         where = f"WHERE {' AND '.join(wanted)}" if wanted else ""
-        sql = query(self._name, f"{{}} {where} ORDER BY key {order} LIMIT ?", keys_only)
+        sql = query(self.name, f"{{}} {where} ORDER BY key {order} LIMIT ?", keys_only)
         return self._run(sql, (*args, most))
 
     # --- time ------------------------------------------------------------------------------------
@@ -201,7 +201,7 @@ class SqlRows:
     def over(self, now: int, most: int) -> list[Key]:
         """See `RowStore`."""
         sql = (
-            f'SELECT key FROM "{self._name}" WHERE expires > 0 AND expires <= ? '
+            f'SELECT key FROM "{self.name}" WHERE expires > 0 AND expires <= ? '
             "ORDER BY expires LIMIT ?"
         )
         return [key for (key,) in self._run(sql, (now, most))] if self._ends else []
@@ -209,14 +209,14 @@ class SqlRows:
     def count_expired(self, now: int) -> int:
         """See `RowStore`."""
         sql = (
-            f'SELECT count(*) FROM "{self._name}" WHERE expires > 0 AND expires <= ? '
+            f'SELECT count(*) FROM "{self.name}" WHERE expires > 0 AND expires <= ? '
             f"AND NOT ({_RESERVED.format('key')})"
         )
         return self._value(sql, 0, now) if self._ends else 0
 
     def next_expiry(self, now: int) -> int:
         """See `RowStore`."""
-        sql = f'SELECT min(expires) FROM "{self._name}" WHERE expires > ? AND expires > 0'
+        sql = f'SELECT min(expires) FROM "{self.name}" WHERE expires > ? AND expires > 0'
         return self._value(sql, 0, now) if self._ends else 0
 
 

@@ -17,7 +17,7 @@ from ...protocols.raft.proposal import (
     TransactionId,
 )
 from ...protocols.raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
-from ...storage.index_keys import ROUGH, index_key
+from ...storage.legacy_index_keys import ROUGH, index_key
 from ...storage.range_reads import RangeRead
 from ...storage.rows import Key, Move, TransitionEntry
 from ...storage.table_writes import TableWrites
@@ -106,13 +106,13 @@ class PendingTransaction:
             if not (strong := [table for table in part.tables if table.strong]):
                 continue
             span = part.span()
-            fits = len(span.seen) <= room and len(self.spans) < limits.SPANS
-            if fits and len(strong) == len(part.tables) and _has_small_bounds(span):
+            fits = len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
+            if span and fits and len(span.seen) <= room and _has_small_bounds(span):
                 self.spans.append(span)
                 room -= len(span.seen)
             else:
                 for table in strong:
-                    reads.add_table(table, span.values)
+                    reads.add_table(table, span is None or span.values)
         self.keys = {(table.name, key): None for table, key in reads.keys if table.strong}
         if reads.shapes:
             self.shapes = tuple(table.name for table in reads.shapes if table.strong)

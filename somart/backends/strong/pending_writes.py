@@ -143,7 +143,7 @@ class PendingWrites:
         span, (table, *machine) = part.span(), part.tables
         states = (self._entry(machine[0], key) if machine else None for key in keys)
         rows = (self._entry(table, key) for key in keys)
-        return any(map(span.conflicts_with, keys, rows, states))
+        return span is None or any(map(span.conflicts_with, keys, rows, states))
 
     def _changed(self, table: Table) -> dict[Key, TableEntry | None]:
         pending = self.overlay.get(table)

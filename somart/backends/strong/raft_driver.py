@@ -76,7 +76,6 @@ class RaftSequencer:
         self.on_turn: Callable[[str, TurnRequest], None] | None = None
         self.outbox: list[tuple[str, ServiceMessage]] = []
         self._unstored: Changes | None = None
-        self._ticket = 0
         """The ticket of the commit that writes `_unstored`."""
         self.queued = False
         """Whether `store` has work to do."""
@@ -173,14 +172,6 @@ class RaftSequencer:
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
         """Return the keys whose applied changes have not been stored yet."""
         return (*self.tables.waiting(), *(self._unstored or ()))
-
-    @property
-    def flushed(self) -> bool:
-        """Whether the rows of all applied entries are stored."""
-        if self._halted or self.tables.waiting():
-            return False
-        written = self._ticket <= self._local.commits.settled and self.retry_at == FAR
-        return self._unstored is None or written
 
     def _check_row_limit(self, count: int) -> None:
         """Fail a handler as soon as it has written too many rows, rather than at its commit."""
@@ -313,7 +304,7 @@ class RaftSequencer:
         if not self.stores:
             self._stored(stored=True)
             return
-        ticket = self._ticket = self._local.enqueue(changes, [], unnoticed=True)
+        ticket = self._local.enqueue(changes, [], unnoticed=True)
         self.queued = True
         if self._long_until:
             self._local.commits.large = ticket

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from ...base import limits
-from ...storage.interface import ALL, KeyRange, Query, QueryResult, RunPlan
+from ...storage.interface import ALL, KeyRange, RunPlan
 from ...storage.overlay import Overlay
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
@@ -51,11 +51,8 @@ class NodeReader(Overlay[Table]):
             self._record(table, (key for key, _ in found))
         return found
 
-    def query(self, table: Table, query: Query) -> QueryResult | None:
-        found = super().query(table, query)
-        if found is not None:
-            self._record(table, (key for key, _ in found.rows))
-        return found
+    def _row(self, table: Table, key: Key) -> TableEntry | None:
+        return self.get(table, key)
 
     def _record(self, table: Table, keys: Iterable[Key]) -> None:
         """Record the pending rows of a result, which the recorded range does not list."""

@@ -61,8 +61,6 @@ class StoredTable(Table):
         A large table is left on disk, because loading it would block other work. If the rows must
         be loaded, `send_keepalives` is called periodically.
         """
-        if self.journal is not None:
-            self.journal.replacing(self)
         self._since = revision
         self.load_from(rows, lambda: _all(rows, revision, send_keepalives))
         if self.movable and rows.more_than(limits.ROWS_PER_TURN):
@@ -84,6 +82,11 @@ class StoredTable(Table):
         return self._disk is None
 
     @property
+    def stored_rows(self) -> RowStore | None:
+        """See `Table.stored_rows`."""
+        return self._rows
+
+    @property
     def movable(self) -> bool:
         """Whether the table may be moved to disk."""
         return self._rows is not None and self.order is None
@@ -100,6 +103,8 @@ class StoredTable(Table):
             values = entries.values()
             some = [*islice(values, _SAMPLE), *islice(reversed(values), _SAMPLE)]
             self._usual = sum(size_of(*encode(entry.value)) for entry in some) // len(some)
+            if self.indexes is not None:
+                self._usual += sum(map(self.indexes.size_of_items, some)) // len(some)
             if self._unprepared and len(entries) >= limits.ENDS_INDEXED_ROWS and self.movable:
                 self._unprepared = False
                 with suppress(SomaError):  # corrupt: its next use will report that
@@ -193,8 +198,6 @@ class StoredTable(Table):
             self.state_counts.clear()
         if not same:
             self._notify_reset()
-        elif self.indexes is not None:
-            self.indexes.moved()
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -291,7 +294,7 @@ class StoredTable(Table):
             super().expire(now)
             return
         if self._disk.behind and now < self._disk.now:
-            self._notify_reset()  # hidden rows reappear, and the indexes may lack them
+            self._notify_reset()  # hidden rows reappear
         for key in self._disk.take_expired(now, max(0, limits.ENDED_AT_ONCE - len(self.dead))):
             self._write(self._disk, key, None)
             self.dead.append(key)
@@ -301,7 +304,7 @@ class StoredTable(Table):
         return super().overdue(now, most) if self._disk is None else self._disk.overdue(now, most)
 
     def unflushed_keys(self) -> Iterable[Key]:
-        """Return the keys whose latest write is not yet on disk."""
+        """See `Table.unflushed_keys`."""
         return () if self._disk is None else self._disk.unflushed_keys()
 
     def queued(self, key: Key, ticket: int) -> None:
@@ -333,9 +336,7 @@ class StoredTable(Table):
             self.shape += 1
             if self.observer is not None:
                 self.observer(self, None)
-            self.going_back = True
             self._notify_reset()
-            self.going_back = False
 
 
 def _all(

@@ -24,8 +24,8 @@ class PartialRead(Protocol):
     def valid(self) -> bool:
         """Return whether repeating the read would give the same result."""
 
-    def span(self) -> RangeRead:
-        """Describe the read for validation without indexes. Call this only while it is valid."""
+    def span(self) -> RangeRead | None:
+        """Describe a valid read for validation without indexes, unless it is too large."""
 
 
 class PageRead:
@@ -58,6 +58,8 @@ class PageRead:
         from ...storage.range_reads import RangeRead
 
         after, before, limit, backwards = self._wanted
+        if backwards:
+            after, before = before, after
         keys = [key for key, _ in self._seen] if self._values else self._seen
         seen = tuple(reversed(keys) if backwards else keys)
         last = seen[-1] if seen and len(seen) == limit else before

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import partial
-from operator import itemgetter
+from operator import gt, itemgetter, lt
 from typing import Any
 
 from ...base import limits
-from ...storage.interface import ALL, KeyRange, Query, QueryResult
+from ...storage.index_ranges import IndexPage, IndexRange
+from ...storage.interface import ALL, KeyRange
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...storage.table_writes import TableWrites
 from .eviction import EvictionOrder, Victims
-from .index_scan import scan_index
-from .item_index import ItemIndex
+from .index_read import IndexRead, read_page
 from .read_set import PageRead, ReadSet
 from .table import Table
 
@@ -86,7 +86,8 @@ class TableReader:
         if reads is not None:
             if hide and not values:
                 _record_hidden(reads, table, hide)
-            if wanted == ALL or (table.strong and len(reads.parts) >= limits.SPANS):
+            has_no_room = table.strong and len(reads.parts) >= limits.SPANS
+            if wanted == ALL or has_no_room or _is_long_scan(reads, found):
                 reads.add_table(table, values)
             else:
                 reads.parts.append(PageRead(table, wanted, values, found, read))
@@ -103,38 +104,19 @@ class TableReader:
 
     # --- indexes ----------------------------------------------------------------------------------
 
-    def query(self, table: Table, query: Query) -> QueryResult | None:
-        if query.is_by_item:
-            return self._by_item(table, query.conditions[0].column, query.conditions[0].value)
-        if table.secondary is None:
-            return None
-        if table.secondary.machine is not None:
-            self._open(table.secondary.machine)
-        return scan_index(table.secondary, query, self.reads, self._open(table))
-
-    def _by_item(self, table: Table, field: str, item: Any) -> QueryResult | None:
+    def read_index(self, table: Table, wanted: IndexRange) -> IndexPage:
+        if wanted.machine is not None:
+            self._open(wanted.machine)
         hide = self._open(table)
-        if table.total() < limits.INDEXED_ROWS:
-            return None
-        if (index := table.item_indexes.get(field)) is None:
-            index = table.item_indexes[field] = ItemIndex(table, field)
-        if not (index.built or index.too_large):
-            index.build(self.stream(table))
-        keys = index.candidates(item)
-        if keys is None or (not table.resident and len(keys) > table.total() // limits.INDEX_SHARE):
-            return None
-        if self.reads is not None:  # replicas cannot validate such a read by a range
-            self.reads.add_table(table, values=True)
-        rows = ((key, table.entry(key)) for key in keys)
-        return QueryResult([(k, e) for k, e in rows if e is not None and not 0 < e.expires <= hide])
-
-    def tally(self, table: Table, column: str) -> list[tuple[str, int]] | None:
-        hide = self._open(table)
-        if table.secondary is None or not table.secondary.ready() or _hidden(table, hide):
-            return None
+        page = read_page(table, wanted, hide)
         if self.reads is not None:
-            self.reads.add_table(table, values=True)
-        return table.secondary.tally(column)
+            read = IndexRead(table, wanted, hide, page)
+            if _is_long_scan(self.reads, page.matches):
+                for one in read.tables:
+                    self.reads.add_table(one, values=True)
+            else:
+                self.reads.parts.append(read)
+        return page
 
     # --- counts -----------------------------------------------------------------------------------
 
@@ -189,6 +171,9 @@ class TableReader:
 def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> list[Any]:
     """Return the keys of a range, or with `values` its items, without those expired by `hide`."""
     after, before, limit, backwards = wanted
+    if backwards:
+        after, before = before, after
+    precedes = gt if backwards else lt
     if hide and not table.overdue(hide, 1):
         hide = 0
     if before is None and not hide:
@@ -197,13 +182,18 @@ def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> l
     found, size = [], _FIRST_PAGE
     while limit is None or len(found) < limit:
         page = table.items(after, size, backwards)
-        inside = page if before is None else [one for one in page if one[0] < before]
+        inside = page if before is None else [one for one in page if precedes(one[0], before)]
         found += [one for one in inside if not 0 < one[1].expires <= hide]
         if len(inside) < size:
             break
         after, size = page[-1][0], min(4 * size, limits.ROWS_PER_PAGE)
     found = found[:limit][::-1] if backwards else found[:limit]
     return found if values else list(map(itemgetter(0), found))
+
+
+def _is_long_scan(reads: ReadSet, page: list[Any]) -> bool:
+    """Return whether a page is recorded as a read of its table, to bound the memory of a scan."""
+    return len(reads.parts) >= limits.SPANS and len(page) >= limits.ROWS_PER_PAGE
 
 
 def _record_hidden(reads: ReadSet, table: Table, hide: int) -> None:

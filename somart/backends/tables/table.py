@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import compress, islice
 from operator import attrgetter
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...model.slot_properties import PLAIN, SlotRules
@@ -25,9 +24,7 @@ from .eviction import EvictionOrder
 if TYPE_CHECKING:
     from ...storage.rows import Move
     from .disk_table import RowStore
-    from .index_journal import IndexJournal
     from .indexes import TableIndexes
-    from .item_index import ItemIndex
 
 Loader = Callable[[], Iterable[tuple[Key, "TableEntry"]]]
 Watcher = Callable[["Table", Key, "TableEntry | None", "TableEntry | None"], None]
@@ -142,28 +139,6 @@ class EntryCounter(Protocol):
         """Update the statistics for an inserted, deleted or replaced entry."""
 
 
-class IndexMaintainer(Protocol):
-    """The maintenance interface of a table's indexes. These methods never raise."""
-
-    def index_some(self) -> bool:
-        """Continue building for a few milliseconds, and return whether work remains."""
-
-    def moved(self) -> None:
-        """Handle the table's move to disk, which leaves its rows unchanged."""
-
-    def adopt(self) -> Path | None:
-        """Adopt the previous process's index file if it is valid, and return its path.
-
-        Called right after the database is opened.
-        """
-
-    def purge(self) -> Iterator[None]:
-        """Remove deleted rows from the index file. Take each step while nothing is being stored."""
-
-    def leave(self) -> None:
-        """Save the indexes for the next process, after the database is closed."""
-
-
 class Table:
     """Committed entries, with the version counters used by optimistic validation.
 
@@ -182,13 +157,11 @@ class Table:
         "_sorted",
         "beside",
         "by_key",
+        "count_some",
         "dead",
         "entry",
-        "going_back",
         "has",
         "indexes",
-        "item_indexes",
-        "journal",
         "loading",
         "log",
         "many",
@@ -203,7 +176,6 @@ class Table:
         "rng",
         "rows_only",
         "rules",
-        "secondary",
         "shape",
         "state_counts",
         "strong",
@@ -252,10 +224,6 @@ class Table:
         self.timed = rules.timed
         self.rows_only = False
         """Whether only its rows are replicated, without history lines."""
-        self.going_back = False
-        """Whether watchers are being notified of a rollback to the stored state after a failed
-        write.
-        """
         self.beside: HistorySink | None = None
         """The history store for its entries, which are then `TransitionEntry` instances."""
         self._bind()
@@ -263,20 +231,16 @@ class Table:
         """The eviction order, or None if the table does not evict."""
         self.state_counts: EntryCounter | None = None
         """An optional counter of the entries by value."""
+        self.count_some: Callable[[], bool] | None = None
+        """Lets that counter scan a page on disk, and returns whether more remain."""
         self.observer: Callable[[Table, Key | None], None] | None = None
         """Called with each key that is written or deleted, or with None when the table must be
         reloaded.
         """
         self.watchers: tuple[Watcher, ...] = ()
         """Called like `observer`, but also with the old and new entries. Used by indexes."""
-        self.indexes: IndexMaintainer | None = None
+        self.indexes: TableIndexes | None = None
         """The indexes that the program's queries need."""
-        self.secondary: TableIndexes | None = None
-        """The same object, if it can answer queries."""
-        self.item_indexes: dict[str, ItemIndex] = {}
-        """The indexes of List fields, by field."""
-        self.journal: IndexJournal | None = None
-        """The journal through which the indexes may be stored on disk."""
 
     def _new_order(self) -> EvictionOrder | None:
         evict = self.rules.evict
@@ -294,6 +258,11 @@ class Table:
         If not, they are read on demand, and callers should prefer paginated reads.
         """
         return True
+
+    @property
+    def stored_rows(self) -> RowStore | None:
+        """Its rows in the database, which may lag behind those in memory."""
+        return None
 
     @property
     def durable(self) -> bool:
@@ -447,6 +416,10 @@ class Table:
     def moment(self) -> Iterator[tuple[Key, TableEntry]]:
         """Return an iterator over a point-in-time snapshot of all entries."""
         return iter(list(self._entries.items()))
+
+    def unflushed_keys(self) -> Iterable[Key]:
+        """Return the keys whose latest write is not yet on disk, unless it is `resident`."""
+        return ()
 
     def invalidate_key_order(self) -> None:
         """Drop the sorted key list before a bulk insert, since re-sorting once is cheaper."""

@@ -96,7 +96,7 @@ class ReadCoordinator:
     ) -> None:
         """Read the first `limit` rows of a sharded table that may match `query`, in its order.
 
-        `after` is the key at which to start, exclusively, if the query has no sort field.
+        `after` is the key at which to start, exclusively, if the query has no index.
         """
         TableSearch(self, table, query, limit, on_result).begin(
             None if after is None else (0, after)

@@ -6,21 +6,22 @@ outdated versions, so an owner that did not send a row is asked for its version 
 later version wins, as for a single key. Consistent replicas need no such second round.
 
 A search is an optional field of `Values`. Version 0.1.0 ignores it and responds without `found`,
-and the caller then scans the table (`remote_scans.py`).
+and 0.2 ignores its index and responds without `flags`. The caller then scans the table
+(`remote_scans.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import msgpack
 
 from ...backends.eventual.remote_reads import GotRows
-from ...backends.eventual.shard_search import NoIndex, Position, ShardQuery
+from ...backends.eventual.replica_state import entry_of_write
+from ...backends.eventual.shard_search import Position, ShardQuery
 from ...base import limits
-from ...model.query import QueryCondition
 from ...protocols.conflict_resolution import join_vectors
 from ...protocols.wire.messages import (
     Found,
@@ -33,8 +34,7 @@ from ...protocols.wire.messages import (
 )
 from ...protocols.wire.ring_hash import SEGMENTS, segment_of
 from ...protocols.wire.timer_queue import ScheduledAction
-from ...storage.index_keys import OTHER, index_key, sortable
-from ...storage.value_codec import decode
+from ...storage.index_ranges import IndexUnusable
 from .anti_entropy import KEYS_MOST
 from .read_repair import keep_newest, unavailable
 from .remote_scans import DIGESTS
@@ -57,18 +57,20 @@ def respond_to_search(reads: ReadCoordinator, message: Values, search: Search) -
     replica, table = reads.context.replica, message.table
     served = reads.served_segments(table)
     bitmap = _bitmap(served).to_bytes(SEGMENTS // 8)
-    conditions = tuple(QueryCondition(*condition) for condition in search.conditions)
-    query = ShardQuery(conditions, search.order, search.descending, search.values, search.before)
     writes: list[Write] = []
-    found = Found(bitmap)
+    found = Found(bitmap, flags=b"")
     if search.keys:
         writes = replica.states_of(table, search.keys, search.values)
     else:
         most, room = min(search.most, KEYS_MOST), reads.context.config.page_bytes
         try:
-            writes, through, sorts = replica.search(table, query, search.after, most, room, served)
-            found = Found(bitmap, through, sorts)
-        except NoIndex:
+            if search.conditions or search.order:
+                raise IndexUnusable
+            entries = search.entries and replica.index_range(table, *search.entries)
+            query = ShardQuery(entries, search.descending, search.values, search.before)
+            writes, through, flags = replica.search(table, query, search.after, most, room, served)
+            found = Found(bitmap, through, flags=flags.to_bytes(flags.bit_length() // 8 + 1))
+        except IndexUnusable:
             found = Found(bitmap, indexed=False)
     return ValuesReply(message.request, writes, "", [], "", reads.causality.vector(), [], found)
 
@@ -79,7 +81,7 @@ class _Page(NamedTuple):
     writes: dict[str, Write]
     served: int
     through: Position | None
-    sorts: int
+    flags: int
 
 
 class TableSearch:
@@ -101,7 +103,7 @@ class TableSearch:
         self._on_result = on_result
         self._most = min(limits.ROWS_PER_PAGE if limit is None else max(limit, 1), KEYS_MOST)
         self._found: dict[str, tuple[Position, Write]] = {}
-        self._sorts = 0
+        self._flags = 0
         self._seen: VectorWire = {}
         self._silent: dict[str, bool] = {}
         """The peers that have failed to respond, and are not asked again."""
@@ -135,15 +137,15 @@ class TableSearch:
     def _merge_pages(self) -> None:
         """Collect the candidates up to the horizon, and check them with their other owners."""
         query, pages = self._query, self._pages
-        writes, through, sorts = self._context.replica.search(
+        writes, through, flags = self._context.replica.search(
             self._table, query, self._after, self._most, self._context.config.page_bytes
         )  # all local rows count, since those that await handoff may be newer than the owners'
-        every = [_Page({write.key: write for write in writes}, 0, through, sorts), *pages.values()]
+        every = [_Page({write.key: write for write in writes}, 0, through, flags), *pages.values()]
         ends = query.sorted((page.through, None) for page in every if page.through is not None)
         self._horizon = ends[0][0] if ends else None
         self._candidates = {}
         for page in every:
-            self._record_types(page.sorts)
+            self._flags |= page.flags
             self._add(page.writes.values())
         keys = [key for key, write in self._candidates.items() if self._position(write)]
         self._candidates = {key: self._candidates[key] for key in keys}
@@ -180,33 +182,27 @@ class TableSearch:
         query = self._query
         if write.kind is None or 0 < write.expires <= self._context.clock.wall():
             return None
-        row = decode(write.kind, write.value) if query.conditions or query.order else None
-        if not query.admits(write.key, row):
+        position, flags = query.position(write.key, query.entries and entry_of_write(write))
+        self._flags |= flags
+        if position is None:
             return None
-        position, sort = query.position(write.key, row)
-        self._record_types(sort)
         beyond = self._horizon is not None and query.precedes(self._horizon, position)
         return None if beyond else position
-
-    def _record_types(self, sorts: int) -> None:
-        """Raise NoIndex if the sort field has types whose index order is not that of `sort_by`."""
-        self._sorts |= sorts
-        if not sortable(self._sorts):
-            raise NoIndex
 
     def _on_caught_up(self, ok: bool) -> None:
         """Respond once this node has seen everything that the owners had (`causal`)."""
         if ok:
             rows = self._query.sorted(self._found.values())[: self._limit]
-            self._on_result([write for _, write in rows])
+            self._on_result(([write for _, write in rows], self._flags))
         else:
             self._on_result(unavailable({**self._confirmed, **self._pages}, self._table, []))
 
     # --- requests ---------------------------------------------------------------------------------
 
     def _search(self, keys: Iterable[str] = ()) -> Search:
-        conditions: list[Any] = list(self._query.conditions)
-        return Search(conditions, *self._query[1:], self._after, self._most, list(keys))
+        wanted = self._query.entries
+        entries = wanted and (wanted.index.text, wanted.low, wanted.high)
+        return Search([], "", *self._query[1:], self._after, self._most, list(keys), entries)
 
     def _send(self, searches: Mapping[str, Search], then: Callable[[], None]) -> None:
         """Send each peer its request, and call `then` when `_pages` has the responses."""
@@ -235,14 +231,14 @@ class TableSearch:
         found, context = message.found, self._context
         if message.refused:
             self.lost(peer)
-        elif found is None or not found.indexed:
+        elif found is None or not found.indexed or (self._query.entries and found.flags is None):
             self._close()
             self._on_result(None)
         else:
             owned = context.segments_of(peer, context.replica.copies(self._table) or 0)
             served = int.from_bytes(found.served) & _bitmap(owned)
             writes = {w.key: w for w in message.writes if served >> segment_of(w.key) & 1}
-            self._pages[peer] = _Page(writes, served, found.through, found.sorts)
+            self._pages[peer] = _Page(writes, served, found.through, int.from_bytes(found.flags or b""))
             self._seen = join_vectors(self._seen, message.seen)
             del self._waiting[peer]
             self._continue()
@@ -276,7 +272,7 @@ class TableSearch:
             return
         try:
             self._then()
-        except NoIndex:
+        except IndexUnusable:
             self._on_result(None)
 
     def _fail(self, segments: list[int]) -> None:
@@ -292,12 +288,9 @@ class TableSearch:
 
 
 def _is_sendable(query: ShardQuery, after: Position | None) -> bool:
-    """Return whether a message can carry the query. It cannot carry Lists, Maps, integers beyond
-    64 bits and lone surrogates."""
-    if any(index_key(condition.value)[1] & OTHER for condition in query.conditions):
-        return False
+    """Return whether a message can carry the bounds, which must have no lone surrogates."""
     try:
-        msgpack.encode((query, after))
-    except (OverflowError, UnicodeError):
+        msgpack.encode((query.before, after))
+    except UnicodeError:
         return False
-    return all(type(c.value) is not int or c.value < 1 << 63 for c in query.conditions)
+    return True

@@ -232,10 +232,10 @@ ConditionWire = tuple[str, Literal["==", "<", "<=", ">", ">="], bool | int | flo
 
 
 class Search(_Message, frozen=True):
-    """A request for up to `most` rows after the position `after` that may satisfy `conditions`.
+    """A request for up to `most` rows after the position `after`. See `ShardQuery`.
 
-    The fields up to `before` are those of `ShardQuery`. If there are `keys`, it requests their
-    states instead, including tombstones.
+    If there are `keys`, it requests their states instead, including tombstones. Only Soma 0.2 sends
+    `conditions` and `order`. `entries` is the text of an index with the bounds of a range.
     """
 
     conditions: list[ConditionWire]
@@ -246,20 +246,22 @@ class Search(_Message, frozen=True):
     after: PositionWire | None
     most: Count
     keys: list[str]
+    entries: tuple[str, bytes, bytes] | None = None
 
 
 class Found(_Message, frozen=True):
     """The scope of the response to a `Search`.
 
     `served` is a bitmap of the segments that the sender has searched. `through` is the last
-    position that it has examined, or None if there are no more. `sorts` has the type flags of the
-    sort field. If `indexed` is false, the sender has not searched, and the table must be scanned.
+    position that it has examined, or None if there are no more. `flags` has the type flags of the
+    index, and only Soma 0.2 uses `sorts`. If `indexed` is false, the table must be scanned.
     """
 
     served: Annotated[bytes, Meta(max_length=512)]
     through: PositionWire | None = None
     sorts: Count = 0
     indexed: bool = True
+    flags: bytes | None = None
 
 
 class Values(_Message, frozen=True, tag="EVENT _cluster_values"):

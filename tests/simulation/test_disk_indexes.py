@@ -1,6 +1,6 @@
-"""The index files of cluster nodes survive restarts, and always equal a rebuilt index.
+"""The stored indexes of cluster nodes survive restarts, and always equal a scan.
 
-The data is on simulated disks; the index files are real.
+Time and the network are simulated; the databases are real.
 """
 
 from functools import cache, partial
@@ -8,7 +8,7 @@ from random import Random
 from shutil import copytree
 
 import pytest
-from index_audit import index_mismatches
+from index_audit import drop_stored_indexes, finish_indexes, index_mismatches
 from scripted import Stage
 from strong_clients import SHORT_LOG
 
@@ -17,11 +17,9 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.cluster_engine import ClusterEngine
 from somart.backends.sqlite.database import Database
-from somart.backends.tables import index_journal
-from somart.base import limits
+from somart.backends.sqlite.disk_health import storage_error
 from somart.cluster.data_preflight import DataPreflight
 from somart.sim import cluster_node
-from somart.sim.disk_adapter import SimulatedDrive
 
 pytestmark = pytest.mark.slow
 
@@ -52,12 +50,8 @@ class Cluster(Stage):
 
     def __init__(self, spec, seed, folder, patch):
         super().__init__(spec, 3, seed)
-        self.folder, self.rng, self.closed = folder, Random(seed), set()
-        for name, value in {"INDEXED_ROWS": 1, "INDEX_CHANGES": 3, "INDEX_SHARE": 0.01}.items():
-            patch.setattr(limits, name, value)
-        patch.setattr(SimulatedDrive, "has_files", True)
+        self.folder, self.rng, self.databases = folder, Random(seed), []
         patch.setattr(cluster_node, "ClusterEngine", self.engine)
-        patch.setattr(index_journal, "_file_signature", self.signature)
         member = cluster_node.SimulatedMember.__init__
         short = lambda *given, **named: member(*given, **named, service=SHORT_LOG)  # noqa: E731
         patch.setattr(cluster_node.SimulatedMember, "__init__", short)
@@ -66,36 +60,40 @@ class Cluster(Stage):
         try:
             super().direct(script)
         finally:
-            for machine in self.up:
-                self.indexes(machine).leave()
+            for database in self.databases:
+                database.close()
 
     def engine(self, spec, name, _folder, **options):
-        (self.folder / name).mkdir(exist_ok=True)
+        database = Database(self.folder / name, role="member")
+        self.databases.append(database)
+        write, machine = database.write, next(one for one in self.machines if one.name == name)
+
+        def write_unless_full(changes):
+            if machine.disk.full:
+                raise storage_error("the disk is full")
+            write(changes)
+
+        database.write, options["disk"].open = write_unless_full, lambda *_: database
         return ClusterEngine(spec, name, self.folder / name, **{**options, "cache": 1})
 
-    def signature(self, data):
-        return "the same file", "closed" if data.parent.name in self.closed else ""
+    def table(self, machine):
+        (table := self.member(machine).engine.local.known("Shop.orders")).ready()
+        return table
 
-    def indexes(self, machine):
-        return self.member(machine).engine.local.known("Shop.orders").indexes
+    def is_indexed(self, machine):
+        return all(index.complete for index in self.table(machine).indexes.values())
 
     def stop(self, machine, how):
-        indexes = self.indexes(machine)
+        engine = self.member(machine).engine
         if how == "SIGTERM":
-            self.closed.add(machine.name)
-            self.member(machine).engine.close()
+            engine.close()
         machine.crash()
-        if (file := indexes._file or indexes._left) is not None and how == "SIGKILL":
-            file.connection.close(True)  # rolls back, as the death of the process would
-            if file._log is not None:
-                file._log.close()
+        engine.local.close_database()
 
     def restart(self, machine):
-        """Start a node, and return whether it has adopted its index file."""
+        """Start a node, and return whether it has found complete indexes."""
         machine.start()
-        self.closed.discard(machine.name)
-        indexes = self.indexes(machine)
-        return indexes._left is not None or indexes._whole
+        return self.is_indexed(machine)
 
     async def fill(self):
         await self.wait(4_000)
@@ -118,9 +116,9 @@ class Cluster(Stage):
 
     def check(self, machines=None):
         for machine in machines or self.up:
-            indexes = self.indexes(machine)
-            assert indexes.ready() or not indexes.table.visible()
-            assert not indexes.table.resident
+            finish_indexes(self.member(machine).engine.local)
+            assert self.is_indexed(machine)
+            assert not self.table(machine).resident
             assert not index_mismatches(self.member(machine).engine.local)
 
 
@@ -142,21 +140,17 @@ def test_indexes_survive_restarts_under_load(seed, consistency, properties, tmp_
             stage.traffic(15, 400)
             await stage.wait(stage.rng.randrange(20, 400))
             stage.check([machine])
-            had_file = stage.indexes(machine)._file.reusable
             stage.stop(machine, ("SIGKILL", "SIGTERM")[turn % 2])
-            assert stage.restart(machine) == had_file
-            adopted.append(had_file)
+            assert stage.restart(machine)
             stage.check([machine])
             await stage.wait(1_500)
             stage.check()
 
-    adopted = []
     Cluster(shop(consistency, properties), seed, tmp_path, monkeypatch).direct(script)
-    assert sum(adopted) >= 8
 
 
 @pytest.mark.parametrize("how", ["SIGKILL", "SIGTERM"])
-def test_a_snapshot_replaces_an_adopted_index(how, tmp_path, monkeypatch):
+def test_a_snapshot_replaces_a_stored_index(how, tmp_path, monkeypatch):
     async def script(stage):
         await stage.fill()
         machine = next(one for one in stage.machines if one is not stage.leader())
@@ -164,8 +158,8 @@ def test_a_snapshot_replaces_an_adopted_index(how, tmp_path, monkeypatch):
         for number in range(60):
             await stage.ask(stage.up[0], "put", KEYS[number % len(KEYS)], 1)
         assert stage.restart(machine)
-        await stage.until(lambda: stage.indexes(machine)._left is None)
-        assert not stage.indexes(machine)._whole, "the log was short enough to need no snapshot"
+        before = stage.table(machine).stored_rows
+        await stage.until(lambda: stage.table(machine).stored_rows is not before)
         assert len((await stage.ask(machine, "of", 1)).result) == len(KEYS)
         await stage.wait(500)
         stage.check()
@@ -196,12 +190,12 @@ def test_indexes_stay_exact_when_the_disk_fills_up(consistency, tmp_path, monkey
     Cluster(shop(consistency, ""), 1, tmp_path, monkeypatch).direct(script)
 
 
-def test_an_index_is_rebuilt_after_another_version_has_opened_the_data(tmp_path, monkeypatch):
+def test_an_index_is_rebuilt_after_another_version_has_written_the_data(tmp_path, monkeypatch):
     async def script(stage):
         await stage.fill()
         machine = stage.machines[1]
         stage.stop(machine, "SIGKILL")
-        machine.disk.open()
+        drop_stored_indexes(tmp_path / machine.name)
         assert not stage.restart(machine)
         stage.check()
 
@@ -212,6 +206,6 @@ def test_the_preflight_check_leaves_the_files_of_a_killed_node_unchanged(tmp_pat
     database = Database(tmp_path / "running")
     killed = copytree(tmp_path / "running", tmp_path / "killed")
     database.close()
-    before = index_journal._file_signature(killed / "soma.db")
+    before = {file: file.read_bytes() for file in killed.iterdir()}
     DataPreflight(shop("eventual", ""), killed)
-    assert index_journal._file_signature(killed / "soma.db") == before
+    assert {file: file.read_bytes() for file in killed.iterdir()} == before

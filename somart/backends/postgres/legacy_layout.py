@@ -1,8 +1,7 @@
-"""A table's indexes, and the bytes by which the server orders rows in them.
+"""The indexes of Soma 0.2, which every writer maintains until the last such node has gone.
 
-An index key is the table's id followed by the place of each column (`storage/index_keys.py`), in an
-encoding whose byte order is the order of places. A row's *shape* is the table's id followed by the
-type flags of all indexed columns. This format is stored, and shared by nodes of all versions.
+An index key is the table's id followed by the key of each column (`storage/legacy_index_keys.py`).
+A row's *shape* is the table's id followed by the type flags of all indexed columns.
 """
 
 from __future__ import annotations
@@ -10,8 +9,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from struct import Struct
 
-from ...model.query import Columns, field_columns
-from ...storage.index_keys import SORTS, IndexKey, column_index_key, index_key
+from ...storage.legacy_index_keys import (
+    SORTS,
+    STATE,
+    STATE_OF,
+    IndexKey,
+    column_index_key,
+    index_key,
+)
 from ...storage.rows import Key, TableEntry, is_reserved_key
 
 VALUE, WRITTEN = "#value", "#written"
@@ -21,9 +26,6 @@ GENERATION = 32
 """A layout's number is its generation times this, plus its number of indexes. Within a generation,
 indexes are only appended.
 """
-
-END = b"\xff"
-"""Sorts after every encoded place."""
 
 _ENTRY_BYTES = 2_680
 """What a B-tree entry of 2,704 bytes leaves for an index key and the row's key."""
@@ -42,32 +44,18 @@ def encode_index_key(sort_key: IndexKey) -> bytes:
     return _NUMBER.pack(1, bits ^ (_ALL_BITS if rounded < 0 else _SIGN), remainder + 0x8000)
 
 
-class IndexLayout:
-    """The indexes that every writer of a table maintains, of which the first are `complete`."""
+class LegacyLayout:
+    """The column lists in `soma.tables`."""
 
-    def __init__(
-        self, table_id: int, number: int, indexes: Sequence[Sequence[str]], complete: int
-    ) -> None:
+    def __init__(self, table_id: int, number: int, indexes: Sequence[Sequence[str]]) -> None:
         self.number = number
-        self.generation = number // GENERATION
         self.prefix = table_id.to_bytes(4)
-        self.indexes: list[Columns] = [tuple(columns) for columns in indexes]
-        self.complete = complete
+        self.indexes = indexes
         self.columns = list(dict.fromkeys(column for index in indexes for column in index))
-        self.complete_columns = {column for index in indexes[:complete] for column in index}
-        self._keyed = [field_columns(index) for index in self.indexes]
-
-    def position(self, columns: Columns) -> int | None:
-        """Return the position of a complete index in a row's `places`, from 0."""
-        usable = self.indexes[: self.complete]
-        return usable.index(columns) if columns in usable else None
-
-    def sorts(self, shapes: Sequence[bytes], column: str) -> int:
-        """Return the type flags that rows with these shapes have in a column."""
-        offset, found = len(self.prefix) + self.columns.index(column), 0
-        for shape in shapes:
-            found |= shape[offset]
-        return found
+        self._keyed = [
+            [one for one in index if one != STATE and not one.startswith(STATE_OF)]
+            for index in indexes
+        ]
 
     def index_row(self, key: Key, entry: TableEntry) -> tuple[bytes | None, list[bytes]]:
         """Return a row's shape and index keys. States are not in the keys: they are joined."""

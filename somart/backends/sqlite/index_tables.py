@@ -1,0 +1,273 @@
+"""The indexes of tables on disk, written in the same SQLite transaction as their rows.
+
+`soma_indexes` lists them, and index N has its entries in `soma_index_N`. Triggers on the indexed
+tables empty an index and clear its `format` at any write. Only a connection that maintains the
+entries suppresses that, so an older release or `sqlite3` cannot leave an index outdated.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
+from functools import cache
+from itertools import product
+from typing import Any, Protocol
+from unicodedata import unidata_version
+
+import apsw
+
+from ...base import limits
+from ...errors import SomaError
+from ...storage.index_keys import successor
+from ...storage.index_ranges import IndexRange, IndexUnusable
+from ...storage.indexes import FIRST, FORMAT, MARKER, Index, flags_of, index_key_of, index_of
+from ...storage.rows import Key, TableEntry
+from ...storage.value_codec import decode
+from ..tables.table import StoredRows
+from .disk_health import StorageHealth
+from .encryption import SEALED
+from .table_rows import SqlRows
+
+_FORMAT = f"{FORMAT}, Unicode {unidata_version}"
+"""An old entry is found by computing it again, and `lowercase` depends on the Unicode version."""
+
+_CATALOG = f"""
+CREATE TABLE IF NOT EXISTS soma_indexes(
+    id INTEGER PRIMARY KEY AUTOINCREMENT, definition, tbl, states, format, next_key);
+CREATE TEMP TRIGGER IF NOT EXISTS soma_maintained BEFORE UPDATE OF format ON main.soma_indexes
+    WHEN OLD.format = '{_FORMAT}' BEGIN SELECT RAISE(IGNORE); END;
+"""
+_EVENTS = ("INSERT", "UPDATE", "DELETE")
+_TRIGGERS = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB ?"
+_UNREADABLE = TableEntry(b"")
+"""Stands for a corrupt or encrypted row. It has no fields, so it makes queries scan."""
+
+
+class IndexedFile(Protocol):
+    """See `Database`."""
+
+    condition: StorageHealth
+    on_wait: Callable[[], None]
+
+
+@dataclass(frozen=True)
+class SqlIndex:
+    """A `StoredIndex` of the SQL table `rows`, with the states in the SQL table `states`."""
+
+    file: IndexTables
+    index: Index
+    rows: str
+    states: str
+
+    @property
+    def complete(self) -> bool:
+        return self.file.next_keys.get(self, "") is None
+
+    def build_some(self) -> bool:
+        return self.file.change(lambda: self.file.index_page(self)) and not self.complete
+
+    def entries_of(self, key: Key, row: Callable[[str, Key], TableEntry | None]) -> list[bytes]:
+        state = row(self.states, key) if self.states else None
+        return self.index.entries(key, row(self.rows, key), state)
+
+    def flags(self) -> int:
+        flags, low = 0, MARKER
+        while found := self.entries(IndexRange(self.index, low, FIRST, limit=1)):
+            flags, low = flags | flags_of(found[0]), successor(index_key_of(found[0]))
+        return flags
+
+    def entries(self, wanted: IndexRange) -> list[bytes]:
+        with self.file.reading(self) as source:
+            sql = f"SELECT entry FROM {source} ORDER BY entry {'DESC' * wanted.backwards} LIMIT ?"
+            found = self.file.run(sql, (wanted.low, wanted.high, wanted.limit or -1))
+            return [entry for (entry,) in found]
+
+    def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
+        with self.file.reading(self) as source:
+            ((total,),) = self.file.run(f"SELECT count(*) FROM {source}", (wanted.low, wanted.high))
+            hidden = (entry for key in without for entry in self.entries_of(key, self.file.row))
+            return int(total) - sum(wanted.low <= entry < wanted.high for entry in hidden)
+
+
+class IndexTables:
+    """The `IndexStorage` of a file. `tables` has the number of each index, and `next_keys` the
+    key at which its build continues, or None.
+
+    Except for `index`, `keep_only`, `change` and `reading`, methods need the lock and raise
+    apsw.Error.
+    """
+
+    def __init__(self, connection: apsw.Connection, lock: threading.Lock, file: IndexedFile) -> None:
+        self._connection, self._lock, self._file = connection, lock, file
+        self.run: Callable[..., Any] = connection.execute
+        self.tables: dict[SqlIndex, int] = {}
+        self.next_keys: dict[SqlIndex, str | None] = {}
+        self._invalid: set[int] = set()
+        self._damaged: set[SqlIndex] = set()
+        if connection.table_exists("main", "soma_indexes"):
+            self.run(_CATALOG)
+            listed: list[Any] = self.run("SELECT * FROM soma_indexes").fetchall()
+            for row in listed:
+                self._load(*row)
+
+    def _load(self, number: int, text: str, rows: str, states: str, format: str, key: Any) -> None:
+        # A table that was recreated has lost its triggers.
+        triggers = len(self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall())
+        if format == _FORMAT and triggers == 1 + len(_EVENTS) * (1 + bool(states)):
+            index = SqlIndex(self, index_of(text), rows, states)
+            self.tables[index], self.next_keys[index] = number, key
+        else:
+            self._invalid.add(number)
+
+    def index(self, index: Index, rows: SqlRows, states: SqlRows | None) -> SqlIndex:
+        return SqlIndex(self, index, rows.name, "" if states is None else states.name)
+
+    @contextmanager
+    def reading(self, index: SqlIndex) -> Iterator[str]:
+        """Hold the lock, and yield the SQL for a range of an index. Raises IndexUnusable."""
+        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+            self._file.on_wait()
+        try:
+            if not index.complete:
+                raise IndexUnusable
+            yield f"soma_index_{self.tables[index]} WHERE entry >= ? AND entry < ?"
+        except apsw.Error as error:
+            self._damaged.add(index)
+            raise IndexUnusable from error
+        finally:
+            self._lock.release()
+
+    def row(self, table: str, key: Key) -> TableEntry | None:
+        found = self.run(f'SELECT * FROM "{table}" WHERE key = ?', (key,)).fetchall()
+        return _decoded(found[0] if found else None)
+
+    def update(self, changes: StoredRows, sql: Mapping[str, str]) -> None:
+        """Change the entries of the rows that the current transaction is about to write."""
+        written: dict[str, dict[Key, Any]] = {}
+        for (name, key), row in changes.items():
+            written.setdefault(sql.get(name, name), {})[key] = row
+        old = cache(self.row)
+
+        @cache
+        def new(table: str, key: Key) -> TableEntry | None:
+            rows = written.get(table, {})
+            return _decoded(rows[key]) if key in rows else old(table, key)
+
+        for index, number in self.tables.items():
+            keys = {*written.get(index.rows, ()), *written.get(index.states, ())}
+            try:
+                before = {entry for key in keys for entry in index.entries_of(key, old)}
+                after = {entry for key in keys for entry in index.entries_of(key, new)}
+                self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
+                self._insert(number, after - before)
+            except apsw.CorruptError:
+                self._damaged.add(index)
+                raise
+
+    def _write(self, sql: str, entries: Collection[bytes]) -> None:
+        if entries:
+            self._connection.executemany(sql, zip(sorted(entries)))
+
+    def _insert(self, number: int, entries: Collection[bytes]) -> None:
+        self._write(f"INSERT OR IGNORE INTO soma_index_{number} VALUES (?)", entries)
+
+    # --- building and dropping --------------------------------------------------------------------
+
+    def change(self, action: Callable[[], object]) -> bool:
+        """Run `action` with the lock. Return False if the file takes no write."""
+        if self._file.condition.doubt or self._file.condition.full:
+            return False
+        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+            self._file.on_wait()
+        try:
+            action()
+        except (apsw.Error, UnicodeDecodeError):  # the next commit or scan reports it
+            return False
+        finally:
+            self._lock.release()
+        return True
+
+    def index_page(self, index: SqlIndex) -> None:
+        """Index the next page of rows, after creating the index if it is new."""
+        sql = f'SELECT * FROM "{index.rows}" WHERE key >= ? ORDER BY key'
+        entries: list[bytes] = []
+        size, next_key = 0, None
+        with self._connection:
+            number = self.tables.get(index) or self._create(index)
+            with closing(self.run(sql, (self.next_keys.get(index, ""),))) as rows:
+                for count, row in enumerate(rows):
+                    if count == limits.ROWS_PER_PAGE or size > limits.PAGE_BYTES:
+                        next_key = row[0]
+                        break
+                    state = self.row(index.states, row[0]) if index.states else None
+                    entries += index.index.entries(row[0], _decoded(row), state)
+                    size += len(row[1])
+            self._insert(number, entries)
+            self.run("UPDATE soma_indexes SET next_key = ? WHERE id = ?", (next_key, number))
+        self.tables[index], self.next_keys[index] = number, next_key
+
+    def _create(self, index: SqlIndex) -> int:
+        self.run(_CATALOG)
+        insert = "INSERT INTO soma_indexes VALUES (NULL, ?, ?, ?, ?, '') RETURNING id"
+        ((number,),) = self.run(insert, (index.index.text, index.rows, index.states, _FORMAT))
+        name = f"soma_index_{number}"
+        self.run(f"""
+            CREATE TABLE {name}(entry BLOB PRIMARY KEY) WITHOUT ROWID;
+            CREATE TRIGGER {name}_emptied AFTER UPDATE OF format ON soma_indexes
+                WHEN NEW.id = {number} BEGIN DELETE FROM {name}; END""")
+        for table, event in product(filter(None, (index.rows, index.states)), _EVENTS):
+            self.run(f"""
+                CREATE TRIGGER "{name}_{event}_{table}" AFTER {event} ON "{table}" BEGIN
+                    UPDATE soma_indexes SET format = '' WHERE id = {number} AND format <> '';
+                END""")
+        return int(number)
+
+    def keep_only(self, used: Collection[object]) -> None:
+        unused = [one for one in list(self.tables) if one not in used or one in self._damaged]
+        if unused or self._invalid:
+            self.change(lambda: self._drop(unused))
+
+    def drop_for(self, names: set[str]) -> None:
+        """Drop the indexes of SQL tables that are about to be replaced."""
+        self._drop([one for one in self.tables if names & {one.rows, one.states}])
+
+    def drop_damaged(self) -> bool:
+        """Drop the corrupt indexes, to be built again, and return whether there were any."""
+        damaged = list(self._damaged)
+        self._drop(damaged)
+        return bool(damaged)
+
+    def _drop(self, indexes: Collection[SqlIndex]) -> None:
+        for index in indexes:
+            if index in self.tables:
+                self._remove(self.tables[index])
+                del self.tables[index], self.next_keys[index]
+            self._damaged.discard(index)
+        for number in list(self._invalid):
+            self._remove(number)
+            self._invalid.remove(number)
+
+    def _remove(self, number: int) -> None:
+        try:
+            with self._connection:
+                self._unregister(number)
+                self.run(f"DROP TABLE IF EXISTS soma_index_{number}")
+        except apsw.CorruptError:  # its pages cannot be freed
+            with self._connection:
+                self._unregister(number)
+
+    def _unregister(self, number: int) -> None:
+        for (trigger,) in self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall():
+            self.run(f'DROP TRIGGER "{trigger}"')
+        self.run("DELETE FROM soma_indexes WHERE id = ?", (number,))
+
+
+def _decoded(row: tuple[Any, ...] | None) -> TableEntry | None:
+    if row is None:
+        return None
+    with suppress(SomaError):
+        if row[2] != SEALED:
+            return TableEntry(decode(row[2], row[1]), row[3])
+    return _UNREADABLE

@@ -1,0 +1,167 @@
+"""Reads a page of a local index, and records it for validation."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+
+from ...base import limits
+from ...model.index_spec import FIELD, STATE
+from ...storage import legacy_index_keys as legacy
+from ...storage.index_entries import SortedEntries
+from ...storage.index_keys import successor
+from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable, Match
+from ...storage.indexes import IndexColumn, index_key_of, key_of
+from ...storage.range_reads import RangeBound, RangeRead
+from ...values import Value
+from .indexes import DiskEntries
+from .table import Table
+
+
+def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
+    """Read a range without the rows that have expired by `hide`. Raises IndexUnusable."""
+    if table.indexes is None or (index := table.indexes.get(wanted.index.text)) is None:
+        raise IndexUnusable
+    source = index.source()
+    matches: list[Match]
+    if wanted.form == "rows":
+        matches = _rows(table, source, wanted, hide)
+    elif table.behind or (hide and table.overdue(hide, 1)):  # only a row shows that it has expired
+        listed = wanted if wanted.lists_entries else wanted.reading("keys")
+        found = _rows(table, source, listed, hide)
+        return wanted.page((wanted.match(*one) for one in found), source.flags())
+    elif wanted.form == "keys":
+        matches = [(entry, None) for entry in source.entries(wanted)]
+    elif wanted.form == "count":
+        matches = [(b"", source.count(wanted))]
+    else:
+        matches = _groups(source, wanted)
+    return IndexPage(matches, source.flags())
+
+
+def _rows(
+    table: Table, source: SortedEntries | DiskEntries, wanted: IndexRange, hide: int
+) -> list[Match]:
+    found: list[Match] = []
+    rest = wanted if wanted.limit else wanted._replace(limit=limits.ROWS_PER_PAGE)
+    while True:
+        entries = source.entries(rest)
+        keys = list(map(key_of, entries))
+        rows = dict(table.entries(keys))
+        found += [
+            (entry, row if wanted.form == "rows" else None)
+            for entry, row in zip(entries, map(rows.get, keys), strict=True)
+            if row is not None and not 0 < row.expires <= hide
+        ]
+        if len(entries) != rest.limit or (wanted.limit and len(found) >= wanted.limit):
+            return found[: wanted.limit]
+        is_by_key = wanted.limit and wanted.fixed == len(wanted.index.columns)
+        if is_by_key and table.behind and not rows and len(entries) >= limits.ROWS_PER_PAGE:
+            raise IndexUnusable  # a scan skips expired rows much faster
+        rest = rest.after(entries[-1])._replace(limit=min(8 * len(entries), limits.ROWS_PER_PAGE))
+
+
+def _groups(source: SortedEntries | DiskEntries, wanted: IndexRange) -> list[Match]:
+    found: list[Match] = []
+    rest = wanted.reading("keys", 1)
+    while len(found) != wanted.limit and (first := source.entries(rest)):
+        end = successor(index_key_of(first[0]))
+        size = source.count(rest._replace(high=end)) if wanted.form == "groups" else 1
+        found.append((first[0], size))
+        rest = rest._replace(low=end)
+    return found
+
+
+class IndexRead:
+    """A read that stays valid while it finds the same page, and the index has no new type."""
+
+    __slots__ = ("_flags", "_hide", "_seen", "_versions", "_wanted", "tables")
+
+    def __init__(self, table: Table, wanted: IndexRange, hide: int, page: IndexPage) -> None:
+        self.tables: tuple[Table, ...] = (table, wanted.machine) if wanted.machine else (table,)
+        self._wanted, self._hide, self._flags = wanted, hide, page.flags
+        self._versions = [one.version for one in self.tables]
+        self._seen = self._summary(page)
+
+    def _summary(self, page: IndexPage) -> list[Match]:
+        has_rows = self._wanted.form == "rows"
+        return [(entry, row.revision if has_rows else row) for entry, row in page.matches]
+
+    def _read(self, wanted: IndexRange) -> IndexPage | None:
+        for table in self.tables:
+            table.ready()
+        try:
+            return read_page(self.tables[0], wanted, self._hide)
+        except IndexUnusable:
+            return None
+
+    def valid(self) -> bool:
+        if [one.version for one in self.tables] == self._versions:
+            return True
+        page = self._read(self._wanted)
+        return bool(page and not page.flags & ~self._flags and self._summary(page) == self._seen)
+
+    def span(self) -> RangeRead | None:
+        """Describe the read by its conditions on states and plain fields, as every version can."""
+        wanted, seen = self._wanted, self._seen
+        if not wanted.lists_entries:
+            page = self._read(wanted.reading("keys", limits.SPAN_KEYS + 1))
+            if page is None or len(seen := page.matches) > limits.SPAN_KEYS:
+                return None
+        index, keys = wanted.index, tuple(key_of(entry) for entry, _ in seen)
+        span = RangeRead(self.tables[0].name, keys, None, machine=index.machine, initial=index.initial)
+        bounds = [(index.all_columns[n], _bound(index.all_columns[n], op, v)) for n, op, v in wanted.conditions]
+        if not all(bound or column.declared for column, bound in bounds) or not all(
+            column.declared or _name(column) for column in index.all_columns
+        ):
+            return span  # any other row may make the query fail
+        span = span._replace(bounds=tuple(bound for _, bound in bounds if bound))
+        return self._up_to(span, seen[-1][0]) if seen and wanted.lists_entries else span
+
+    def _up_to(self, span: RangeRead, last: bytes) -> RangeRead:
+        """Return a span without what follows the last entry of a full page."""
+        wanted, key = self._wanted, key_of(last)
+        free, row = wanted.index.columns[wanted.fixed :], self.tables[0].entry(key)
+        is_full = len(self._seen) == wanted.limit
+        if not free:
+            return span._replace(last=key, backwards=wanted.backwards) if is_full else span
+        column, tie = free[0], index_key_of(last)
+        if row is None or not (column.field and _name(column)) or not all(c.declared for c in free[1:]):
+            return span
+        at, sort = legacy.column_index_key(column.field, key, row.value, "")
+        if sort & (legacy.ROUGH | legacy.OTHER):
+            return span
+        if column.declared:
+            sorts = sum(legacy.SORTS) - legacy.ROUGH - legacy.OTHER
+        else:  # another type would change the order of `sort_by`
+            sorts = legacy.NUMBER if sort == legacy.NUMBER else legacy.TEXT | legacy.UNIT
+        bound = RangeBound(column.field, "<>"[column.descending != wanted.backwards], at, sorts)
+        if tie <= wanted.low and wanted.high <= successor(tie):
+            span = span._replace(bounds=(*span.bounds, bound._replace(op="==")))
+        if not is_full:
+            return span
+        if len(free) > 1:  # all rows that tie in this column count as read
+            return span._replace(bounds=(*span.bounds, bound))
+        return span._replace(order=bound, last=key, backwards=wanted.backwards)
+
+
+def _name(column: IndexColumn) -> str:
+    """Return the name by which a `RangeBound` refers to a column, or "" if it cannot."""
+    steps = column.spec.steps
+    if [(step[0], len(step)) for step in steps] == [(FIELD, 2), (STATE, 3)]:
+        return f"{legacy.STATE_OF}{steps[0][1]}"
+    is_comparable = column.spec.type not in ("Decimal", "Variant", "Bytes")
+    return column.field if is_comparable and column.field != legacy.STATE else ""
+
+
+def _bound(column: IndexColumn, op: str, value: Value) -> RangeBound | None:
+    """Return a comparison in the form that replicas check, or None if there is none."""
+    at, sort = legacy.index_key(value)
+    if not _name(column) or sort & legacy.OTHER or op == "starts_with" or type(value) is Decimal:
+        return None
+    if value is None:
+        sorts = sum(legacy.SORTS) - legacy.OTHER
+    elif sort & legacy.TEXT:
+        sorts = legacy.UNIT | legacy.TEXT | legacy.NUMERAL | legacy.ROUGH
+    else:
+        sorts = legacy.UNIT | sort | legacy.ROUGH
+    return RangeBound(_name(column), ">" if op == "!=" else op, at, sorts)

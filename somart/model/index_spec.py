@@ -1,0 +1,91 @@
+"""Index declarations, as data and as the canonical text that identifies an index (decision 028).
+
+    .title|lowercase|split(" ")|items:String, .created:Int desc
+
+A column applies steps to a row. The text is stored, so the meaning of a step must never change.
+
+* `.name`: a field. `?.name` gives `()` for `()`.
+* `|default(tag, text)`: replaces `()` by a value, encoded as in `storage/value_codec.py`.
+  `|field("name", tag, text, required)` has one for an absent field and, if required, for `()`.
+* `|key`: the row's key. `|key(1)` is a component of a tuple key, and `|key|int` an Int key.
+* `|written`: the time at which the row was written.
+* `|lowercase`, `|uppercase`, `|split(" ")`: as the builtins.
+* `|items`: each distinct item of a List. At most one column has this step.
+* `|rename("old", "new", …)`: maps Strings and the names of variants.
+* `|state("table", "initial")`: the state of an entity, whose id must be the row's key. It ends the
+  first column, which must be ascending.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, NamedTuple
+
+Step = tuple[Any, ...]
+"""A name, followed by arguments that are strings or integers."""
+
+FIELD, OPTIONAL_FIELD, STATE, ITEMS = "field", "field?", "state", "items"
+
+UNTYPED = "Any"
+"""The type of a column whose comparisons and order depend on the values that it holds."""
+UNCHECKED = "Value"
+"""The type of a column that is only searched for equal values, which raises no error."""
+
+_STEP = re.compile(r'(\??)\.(\w+)|\|(\w+\??)(?:\(((?:"(?:[^"\\]|\\.)*"|[^")])*)\))?')
+_TYPE = re.compile(r":(\w+)( desc)?(, |; |$)")
+
+
+class Column(NamedTuple):
+    """A column of type String, Int, Float, Decimal, Bool, Bytes, Variant, `UNTYPED` or `UNCHECKED`.
+
+    Each type includes `()`. Variants are indexed by name.
+    """
+
+    steps: tuple[Step, ...]
+    type: str = UNTYPED
+    descending: bool = False
+
+    def __str__(self) -> str:
+        return f"{''.join(map(_step_text, self.steps))}:{self.type}{' desc' * self.descending}"
+
+    def has(self, step: str) -> bool:
+        return any(one[0] == step for one in self.steps)
+
+
+class IndexSpec(NamedTuple):
+    """The `columns` of an index key.
+
+    `checked` are further untyped columns that a query compares. The index records only their
+    types, so that it skips no row for which the comparison would fail.
+    """
+
+    columns: tuple[Column, ...]
+    checked: tuple[Column, ...] = ()
+
+    def __str__(self) -> str:
+        return "; ".join(", ".join(map(str, part)) for part in self if part)
+
+
+def _step_text(step: Step) -> str:
+    name, *args = step
+    if name in (FIELD, OPTIONAL_FIELD) and len(args) == 1 and re.fullmatch(r"\w+", args[0], re.A):
+        return f"{name.removeprefix(FIELD)}.{args[0]}"
+    return f"|{name}({json.dumps(args)[1:-1]})" if args else f"|{name}"
+
+
+def parse_index(text: str) -> IndexSpec:
+    """Parse the text of an index. Raises ValueError."""
+    parts: tuple[list[Column], list[Column]] = [], []
+    at = part = 0
+    while at < len(text):
+        steps: list[Step] = []
+        while found := _STEP.match(text, at):
+            optional, field, name, args = found.groups("")
+            steps.append((FIELD + optional, field) if field else (name, *json.loads(f"[{args}]")))
+            at = found.end()
+        if not (found := _TYPE.match(text, at)):
+            raise ValueError(f"invalid index {text!r}")
+        parts[part].append(Column(tuple(steps), found[1], bool(found[2])))
+        at, part = found.end(), part or found[3] == "; "
+    return IndexSpec(tuple(parts[0]), tuple(parts[1]))

@@ -1,0 +1,257 @@
+"""Reading ranges of an index or of the primary key, through any `Reader` (decision 028).
+
+Everything here may raise `IndexUnusable`, and can be repeated after `NotFetched`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from heapq import merge
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from ..values import Value
+from .fetching import gather
+from .index_keys import INVERTED, OTHER, VARIANT, decode_value, encode_value, successor
+from .index_ranges import IndexPage, IndexRange, IndexUnusable, Match, is_sortable
+from .indexes import IndexColumn, index_key_of, key_of
+from .interface import KeyRange, Reader, TableHandle
+from .rows import Key, TableEntry
+
+Row = tuple[Key, Any]
+"""A key with its entry, or with None if only keys are read."""
+
+
+class Cursor:
+    """A resumable read of the rows in several ranges of one table.
+
+    Index ranges are merged in the order of their last `order` columns, which `backwards` reverses,
+    and then by ascending key. Each row appears once. A range whose entries are not in that order is
+    read whole. If `order` is None, each range is read in turn, in the order of its entries.
+
+    Only the pages that were read are validated at commit. Rows may be buffered, so the table must
+    not be written between two reads.
+    """
+
+    def __init__(
+        self,
+        reader: Reader,
+        table: TableHandle,
+        ranges: Sequence[IndexRange] | Sequence[KeyRange],
+        order: int | None = 0,
+        backwards: bool = False,
+        values: bool = True,
+    ) -> None:
+        self._streams = [
+            (
+                _KeyStream(reader, table, one._replace(last=backwards), values)
+                if isinstance(one, KeyRange)
+                else _IndexStream(
+                    reader, table, one.reading("rows" if values else "keys", None, backwards), order
+                )
+            )
+            for one in ranges
+        ]
+        self._merges = order is not None and len(ranges) > 1
+
+    @property
+    def done(self) -> bool:
+        """Whether it is known that no rows are left."""
+        return not any(stream.rows or stream.rest for stream in self._streams)
+
+    def read(self, most: int | None = None) -> list[Row]:
+        """Return the next `most` rows, or all. Only the last result is shorter."""
+        gather([partial(stream.fill, most) for stream in self._streams])
+        if self._merges:
+            return self._merged(most)
+        found: list[Row] = []
+        for stream in self._streams:
+            room = None if most is None else most - len(found)
+            found += [row[1:] for row in stream.rows[:room]]
+            del stream.rows[:room]
+        return found
+
+    def _merged(self, most: int | None) -> list[Row]:
+        found: dict[Key, Any] = {}
+        for _, key, entry in merge(*(one.rows for one in self._streams), key=itemgetter(0, 1)):
+            if len(found) == most:
+                break
+            found[key] = entry
+        for stream in self._streams:
+            stream.rows = [row for row in stream.rows if row[1] not in found]
+        return list(found.items())
+
+
+class _KeyStream:
+    """One key range: the buffered `rows`, each after its sort key, and the `rest`."""
+
+    def __init__(self, reader: Reader, table: TableHandle, wanted: KeyRange, values: bool) -> None:
+        self._read = partial(reader.scan if values else reader.keys, table)
+        self._values = values
+        self.rest: KeyRange | None = wanted
+        self.rows: list[tuple[bytes, Key, Any]] = []
+
+    def fill(self, most: int | None) -> None:
+        rest, size = self.rest, most and most - len(self.rows)
+        if rest is None or (size is not None and size <= 0):
+            return
+        page = self._read(rest._replace(limit=size))
+        rows: list[Row] = page if self._values else [(key, None) for key in page]
+        if rest.last:
+            self.rows += [(encode_value(row[0])[0].translate(INVERTED), *row) for row in rows[::-1]]
+        else:
+            self.rows += [(b"", *row) for row in rows]
+        if len(rows) != size:
+            self.rest = None
+        else:
+            last = self.rows[-1][1]
+            self.rest = rest._replace(before=last) if rest.last else rest._replace(after=last)
+
+
+class _IndexStream:
+    """One index range, like `_KeyStream`.
+
+    `rest` is a stack of its unread parts, each with whether it must be read whole to be sorted.
+    """
+
+    def __init__(
+        self, reader: Reader, table: TableHandle, wanted: IndexRange, order: int | None
+    ) -> None:
+        self._reader, self._table, self._wanted = reader, table, wanted
+        self._is_ordered = order is not None
+        self._first = len(wanted.index.columns) - (order or 0)
+        self._columns = wanted.index.columns[self._first :]
+        is_whole = self._is_ordered and wanted.fixed < self._first
+        if wanted.backwards and wanted.fixed == len(wanted.index.columns):
+            wanted = wanted._replace(backwards=False)
+        self.rest = [(wanted, is_whole)]
+        self.rows: list[tuple[bytes, Key, Any]] = []
+
+    def fill(self, most: int | None) -> None:
+        while self.rest and (most is None or len(self.rows) < most):
+            part, is_whole = self.rest[-1]
+            # Backwards, one more entry shows whether the last row has further ties.
+            size = None if most is None or is_whole else most - len(self.rows) + part.backwards
+            part = part.reading(part.form, size, part.backwards)
+            matches, flags = _page(self._reader, self._table, part)
+            if flags and not all(is_sortable(column, flags) for column in self._columns):
+                raise IndexUnusable
+            rest: list[tuple[IndexRange, bool]] = []
+            if len(matches) == size:
+                matches, rest = self._divide(part, matches)
+            self.rows += self._sorted(matches)
+            self.rest[-1:] = rest
+
+    def _divide(
+        self, part: IndexRange, matches: list[Match]
+    ) -> tuple[list[Match], list[tuple[IndexRange, bool]]]:
+        """Return the matches of a full page that no unread entry precedes, and the rest."""
+        last = matches[-1][0]
+        truncated = self._truncated_prefix(last)
+        if not (self._is_ordered and (truncated or part.backwards)):
+            return matches, [(part.after(last), False)]
+        tie = truncated or index_key_of(last)
+        low, high = max(part.low, tie), min(part.high, successor(tie))
+        settled = [match for match in matches if not match[0].startswith(tie)]
+        if part.backwards and len(settled) == len(matches) - 1:
+            return settled, [(part._replace(high=high), False)]
+        beyond = part._replace(high=low) if part.backwards else part._replace(low=high)
+        ties = part._replace(low=low, high=high, backwards=False)
+        return settled, [(beyond, False), (ties, bool(truncated))]
+
+    def _truncated_prefix(self, entry: bytes) -> bytes:
+        """Return an entry up to its first hash that affects the order, or nothing."""
+        index = self._wanted.index
+        parts = index.parts(entry) if len(entry) > index.room else []
+        for n in range(self._wanted.fixed, len(parts)):
+            if len(parts[n]) > index.columns[n].room:
+                return b"".join(parts[:n]) + parts[n][: index.room]
+        return b""
+
+    def _sorted(self, matches: list[Match]) -> list[tuple[bytes, Key, Any]]:
+        if self._columns:
+            rows = gather([partial(self._with_sort_key, *match) for match in matches])
+        else:
+            rows = [(b"", key_of(entry), row) for entry, row in matches]
+        if not self._is_ordered:
+            return rows
+        if self._wanted.index.has_items:
+            rows = list({row[:2]: row for row in rows}.values())
+        return sorted(rows, key=itemgetter(0, 1))
+
+    def _with_sort_key(self, entry: bytes, row: Any) -> tuple[bytes, Key, Any]:
+        key, found = key_of(entry), b""
+        parts = self._wanted.index.parts(entry)[self._first :]
+        for column, part in zip(self._columns, parts, strict=True):
+            if len(part) > column.room:
+                value = _value(column, part, key, row or self._reader.get(self._table, key))
+                part = column.directed(encode_value(value)[0])
+            found += part
+        return found.translate(INVERTED) if self._wanted.backwards else found, key, row
+
+
+def _page(reader: Reader, table: TableHandle, wanted: IndexRange) -> IndexPage:
+    page = reader.read_index(table, wanted)
+    if page.flags & wanted.forbidden:
+        raise IndexUnusable
+    return page
+
+
+def _value(column: IndexColumn, part: bytes, key: Key, row: TableEntry | None) -> Value:
+    """Return the value of a row that a part of its entry stands for."""
+    for value in () if row is None else column.values(key, row, None):
+        if column.encode(value)[0] == part:
+            return value
+    raise IndexUnusable  # the row has changed since its entry was read
+
+
+def count(reader: Reader, table: TableHandle, wanted: IndexRange) -> int:
+    """Return the number of entries in a range."""
+    return int(_page(reader, table, wanted.reading("count")).matches[0][1])
+
+
+def exists(reader: Reader, table: TableHandle, wanted: IndexRange) -> bool:
+    """Return whether a range has an entry."""
+    return bool(_page(reader, table, wanted.reading("keys", 1)).matches)
+
+
+class Group(NamedTuple):
+    """The `values` of the columns that a range does not fix, their first row's key and their
+    number of rows. A `Variant` column gives names.
+    """
+
+    values: tuple[Value, ...]
+    first: Key
+    size: int
+
+
+def groups(
+    reader: Reader,
+    table: TableHandle,
+    wanted: IndexRange,
+    counted: bool = True,
+    most: int | None = None,
+) -> list[Group]:
+    """Return the first `most` distinct index keys of a range, in index order.
+
+    Unless they are `counted`, sizes are meaningless and each takes one seek. The first row is
+    read for a value that its encoding does not determine, such as a Decimal or a long String.
+    """
+    matches, flags = _page(reader, table, wanted.reading("groups" if counted else "distinct", most))
+    columns = wanted.index.columns[wanted.fixed :]
+    if any(column.flags(flags) & (OTHER | VARIANT) for column in columns):
+        raise IndexUnusable
+
+    def value(column: IndexColumn, part: bytes, key: Key) -> Value:
+        if len(part) <= column.room:
+            with suppress(KeyError):
+                return decode_value(column.directed(part), column.declared | column.flags(flags))
+        return _value(column, part, key, reader.get(table, key))
+
+    def group(entry: bytes, size: int) -> Group:
+        parts = zip(columns, wanted.index.parts(entry)[wanted.fixed :], strict=True)
+        return Group(tuple(value(*one, key_of(entry)) for one in parts), key_of(entry), size)
+
+    return gather([partial(group, *match) for match in matches])

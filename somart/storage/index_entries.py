@@ -1,0 +1,83 @@
+"""Index entries in memory: those of a whole table, and those of rows that hide stored ones."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from functools import partial, reduce
+from itertools import islice
+from operator import or_
+
+from sortedcontainers import SortedList  # type: ignore[import-untyped]
+
+from .fetching import gather
+from .index_ranges import IndexPage, IndexRange, Match
+from .indexes import FIRST, flags_of, key_of
+from .rows import Key
+
+
+class SortedEntries:
+    """A set of entries. Markers are only counted."""
+
+    def __init__(self) -> None:
+        self._sorted = SortedList()
+        self._markers: Counter[int] = Counter()
+
+    def replace(self, old: list[bytes], new: list[bytes]) -> None:
+        """Replace the entries of one row."""
+        for entry in old:
+            if entry >= FIRST:
+                self._sorted.remove(entry)
+            else:
+                self._markers[flags_of(entry)] -= 1
+        for entry in new:
+            if entry >= FIRST:
+                self._sorted.add(entry)
+            else:
+                self._markers[flags_of(entry)] += 1
+
+    def flags(self) -> int:
+        return reduce(or_, [flags for flags, rows in self._markers.items() if rows], 0)
+
+    def entries(self, wanted: IndexRange) -> list[bytes]:
+        found = self._sorted.irange(wanted.low, wanted.high, (True, False), wanted.backwards)
+        return list(islice(found, wanted.limit))
+
+    def count(self, wanted: IndexRange) -> int:
+        find = self._sorted.bisect_left
+        return max(0, int(find(wanted.high) - find(wanted.low)))
+
+
+class ChangedEntries(SortedEntries):
+    """The entries of changed rows, `by_key`. Those of `stale` keys are computed on demand."""
+
+    def __init__(self, keys: Iterable[Key]) -> None:
+        super().__init__()
+        self.by_key: dict[Key, list[bytes]] = {}
+        self.stale = dict.fromkeys(keys)
+
+    def update(self, entries_of: Callable[[Key], list[bytes] | None]) -> None:
+        """Index the stale keys. `entries_of` returns None for a row that is no longer changed."""
+        found = gather([partial(entries_of, key) for key in self.stale])
+        for key, entries in zip(self.stale, found, strict=True):
+            self.replace(self.by_key.pop(key, []), entries or [])
+            if entries is not None:
+                self.by_key[key] = entries
+        self.stale.clear()
+
+    def over(
+        self,
+        read: Callable[[IndexRange], IndexPage],
+        wanted: IndexRange,
+        row_of: Callable[[Key], object],
+    ) -> IndexPage:
+        """Return the rows or keys of a range, with these rows in place of those from `read`."""
+        own = [wanted.match(one, row_of(key_of(one))) for one in self.entries(wanted)]
+        rest = wanted.through(own[-1][0]) if len(own) == wanted.limit else wanted
+        others: list[Match] = []
+        while True:
+            matches, flags = read(rest)
+            others += [match for match in matches if key_of(match[0]) not in self.by_key]
+            if len(matches) != rest.limit or len(others) >= (wanted.limit or 0):
+                return wanted.page(own + others, flags | self.flags())
+            rest = rest.after(matches[-1][0])._replace(limit=4 * len(matches))

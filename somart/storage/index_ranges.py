@@ -1,0 +1,187 @@
+"""Ranges of an index: how conditions become bounds, and what a read of a range returns."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, Literal, NamedTuple
+
+from ..values import Value
+from .index_keys import (
+    ANY_VALUE,
+    BYTES,
+    DECIMAL,
+    FAILED,
+    FLOAT,
+    INFINITY,
+    INT,
+    MINUS_INFINITY,
+    NUMBER,
+    NUMERAL,
+    OTHER,
+    TEXT,
+    UNIT,
+    VARIANT,
+    encode_value,
+    successor,
+)
+from .indexes import FIRST, Index, IndexColumn, index_key_of
+
+Form = Literal["rows", "keys", "count", "groups", "distinct"]
+Comparison = tuple[str, Value]
+"""An operator and its right operand: ==, <, <=, >, >=, `starts_with`, or != with `()`."""
+
+Match = tuple[bytes, Any]
+"""An entry with its row (`rows`) or None (`keys`), or the first entry of an index key with the
+number of its entries (`groups`) or any positive number (`distinct`). `count` gives a single match,
+an empty entry with the number.
+"""
+
+_COMPARABLE = {
+    UNIT: ANY_VALUE,
+    INT: NUMBER,
+    FLOAT: INT | FLOAT,
+    DECIMAL: INT | DECIMAL,
+    TEXT: TEXT | NUMERAL,
+}
+_SORTABLE = (INT | FLOAT, INT | DECIMAL, TEXT | UNIT)
+"""The mixtures of types that an untyped `sort_by` orders as an index does."""
+
+
+class IndexRange(NamedTuple):
+    """The entries from `low` up to but excluding `high`, or the first `limit` matches among them.
+
+    * `fixed`: how many leading columns have the same value in all of them.
+    * `conditions`: the comparisons that it stands for, each with the number of its column.
+    * `forbidden`: the type flags with which one of those could fail.
+    * `exact`: whether the rows of all entries satisfy the conditions on the index key.
+    * `machine`: the table of the states, if the index has any.
+    * `backwards`: reverses the order of `rows` and `keys`, including that of ties.
+    """
+
+    index: Index  # type: ignore[assignment]
+    low: bytes = FIRST
+    high: bytes = b"\xff"
+    fixed: int = 0
+    conditions: tuple[tuple[int, str, Value], ...] = ()
+    forbidden: int = FAILED
+    exact: bool = True
+    machine: Any = None
+    form: Form = "rows"
+    limit: int | None = None
+    backwards: bool = False
+
+    @property
+    def lists_entries(self) -> bool:
+        return self.form in ("rows", "keys")
+
+    def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
+        """Return a request for this range."""
+        return IndexRange(*self[:8], form, limit and min(limit, 1 << 62), backwards)
+
+    def after(self, entry: bytes) -> IndexRange:
+        """Return what follows an entry in its direction."""
+        return self._replace(high=entry) if self.backwards else self._replace(low=entry + b"\0")
+
+    def through(self, entry: bytes) -> IndexRange:
+        """Return the part up to and including an entry in its direction."""
+        return self._replace(low=entry) if self.backwards else self._replace(high=entry + b"\0")
+
+    def page(self, matches: Iterable[Match], flags: int) -> IndexPage:
+        """Return the result for the matches of disjoint sets of rows."""
+        if self.form == "count":
+            return IndexPage([(b"", sum(number for _, number in matches))], flags)
+        found = sorted(matches, key=itemgetter(0), reverse=self.backwards)
+        if not self.lists_entries:
+            groups = (list(one) for _, one in groupby(found, lambda match: index_key_of(match[0])))
+            found = [(group[0][0], sum(number for _, number in group)) for group in groups]
+        return IndexPage(found[: self.limit], flags)
+
+    def match(self, entry: bytes, row: Any) -> Match:
+        """Return what one entry contributes to `page`."""
+        return entry, row if self.form == "rows" else None if self.form == "keys" else 1
+
+
+class IndexPage(NamedTuple):
+    """The result of a read, and the type flags of the whole index. Only the last page is short."""
+
+    matches: list[Match]
+    flags: int
+
+
+class IndexUnusable(Exception):
+    """Only a scan gives the query's result or error.
+
+    The index is incomplete, or a column holds values that the query cannot compare or sort.
+    """
+
+
+def select(
+    index: Index,
+    equal: Sequence[Value] = (),
+    bounds: Sequence[Comparison] = (),
+    checked: Sequence[Comparison] = (),
+    machine: Any = None,
+) -> IndexRange:
+    """Return the range with the values `equal` in the first columns and `bounds` on the next one.
+
+    `checked` has a comparison for each checked column. Raises IndexUnusable.
+    """
+    conditions = [(n, "==", value) for n, value in enumerate(equal)]
+    conditions += [(len(equal), *bound) for bound in bounds]
+    conditions += [(n, *one) for n, one in enumerate(checked, len(index.columns))]
+    prefix, low, high, forbidden, exact = b"", FIRST, b"\xff", FAILED, True
+    for number, op, value in conditions:
+        column, (encoded, kind) = index.all_columns[number], encode_value(value)
+        forbidden |= _forbidden(column, op, kind) << column.shift
+        if kind == OTHER or (kind == VARIANT and (value.items or value.fields or not column.declared)):
+            exact = False
+        if number < len(equal):
+            prefix += column.encode(value)[0]
+        elif number < len(index.columns):
+            first, end = _interval(column, op, encoded, kind)
+            low, high = max(low, first), min(high, end)
+            exact = exact and len(encoded) <= column.room
+        if kind == FLOAT and value != value:
+            high = FIRST  # no comparison with NaN holds
+    low, high = prefix + low, prefix + max(low, high)
+    return IndexRange(index, low, high, len(equal), tuple(conditions), forbidden, exact, machine)
+
+
+def _forbidden(column: IndexColumn, op: str, kind: int) -> int:
+    """Return the type flags for which a comparison may fail. Raises IndexUnusable for all."""
+    if column.declared == ANY_VALUE:
+        return 0
+    operands = {"==": ANY_VALUE - OTHER, "!=": UNIT, "starts_with": TEXT}
+    allowed = _COMPARABLE.get(kind, kind) | (0 if op == "starts_with" else UNIT)
+    declared = VARIANT if column.declared & VARIANT else column.declared & ~UNIT
+    if not kind & operands.get(op, UNIT | NUMBER | TEXT | BYTES) or declared & ~allowed:
+        raise IndexUnusable
+    if column.has_items and op == "==":  # `contains` never fails, but encodings may coincide
+        return (NUMBER if kind & NUMBER else TEXT | VARIANT if kind & (TEXT | VARIANT) else 0) & ~allowed
+    return ANY_VALUE & ~allowed
+
+
+def _interval(column: IndexColumn, op: str, encoded: bytes, kind: int) -> tuple[bytes, bytes]:
+    """Return the bounds of a column's parts that may satisfy a comparison."""
+    if kind == UNIT and op not in ("==", "!="):
+        return FIRST, FIRST
+    # Each end is a prefix, and whether the parts that start with it are included.
+    own = encoded[: column.room], op in ("==", "<=", ">=") or len(encoded) > column.room
+    least, most = (MINUS_INFINITY, INFINITY) if kind & NUMBER else (encoded[:1], encoded[:1])
+    if op == "starts_with":
+        ends = [(encoded[:-1][: column.room], True)] * 2
+    elif op == "!=":
+        ends = [own, (b"", True)]
+    else:
+        ends = [(least, True) if op[0] == "<" else own, (most, True) if op[0] == ">" else own]
+    (first, has_first), (last, has_last) = ends[::-1] if column.descending else ends
+    first, last = column.directed(first), column.directed(last)
+    return first if has_first else successor(first), successor(last) if has_last else last
+
+
+def is_sortable(column: IndexColumn, flags: int) -> bool:
+    """Return whether a column is in `sort_by` order in an index with these type flags."""
+    own = column.flags(flags)
+    return not own if column.declared else any(not own & ~mixture for mixture in _SORTABLE)

@@ -1,0 +1,250 @@
+"""An index: a pure function from a row to its entries (decision 028).
+
+An entry is an index key, `SEPARATOR` and the row's key, so ties are in key order. An index key is
+the encodings of its columns. An encoding that is too long is truncated and followed by its hash:
+equality stays exact, and the cursor restores the order.
+
+A row that has values outside the declared types also has a *marker*, an entry that holds their
+type flags. From the markers a query knows whether the index would hide an error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+from hashlib import blake2b
+from typing import Any
+
+from ..base import limits
+from ..model.index_spec import (
+    FIELD,
+    ITEMS,
+    OPTIONAL_FIELD,
+    STATE,
+    UNCHECKED,
+    UNTYPED,
+    Column,
+    parse_index,
+)
+from ..values import Value, Variant, text
+from ..values.slot_keys import ESCAPE, unescaped
+from ..values.tuple_keys import decode_key
+from . import index_keys as keys
+from .index_keys import FAILED, INVERTED, TEXT, encode_value
+from .rows import Key, TableEntry, is_reserved_key
+from .value_codec import decode
+
+FORMAT = 1
+"""The version of the entries' encoding. Stored indexes of another format are rebuilt."""
+
+MARKER, FIRST = b"\x01", b"\x02"
+"""Markers start with `MARKER`, and all other entries follow `FIRST`."""
+SEPARATOR = b"\xfe"
+"""UTF-8 does not use this byte, so the last one in an entry precedes the key."""
+FLAG_BITS = 16
+"""The type flags of an index are an integer with this many bits for each column."""
+
+_HASH_BYTES = 16
+_TYPES = {
+    "String": TEXT,
+    "Int": keys.INT,
+    "Float": keys.INT | keys.FLOAT,
+    "Decimal": keys.INT | keys.DECIMAL,
+    "Bool": keys.BOOL,
+    "Bytes": keys.BYTES,
+    "Variant": keys.VARIANT | TEXT,
+    UNCHECKED: keys.ANY_VALUE,
+}
+_INAPPLICABLE = (AttributeError, LookupError, TypeError, ValueError)
+_ABSENT: Any = object()
+
+
+def _field(value: Value, name: str, tag: str = "", default: str = "", required: int = 0) -> Value:
+    found = value.get(name)
+    return decode(tag, default) if found is None and tag and (required or name not in value) else found
+
+
+def _renamed(value: Value, *pairs: str) -> Value:
+    if type(value) is Variant:
+        return Variant(value.type_name, _renamed(value.name, *pairs))
+    return pairs[2 * pairs[::2].index(value) + 1] if value in pairs[::2] else value
+
+
+_STEPS: dict[str, Callable[..., Value]] = {
+    FIELD: _field,
+    OPTIONAL_FIELD: lambda value, *args: None if value is None else _field(value, *args),
+    "default": lambda value, *default: decode(*default) if value is None else value,
+    "int": int,
+    "lowercase": lambda value: text(value) if value is None else str.lower(value),
+    "uppercase": lambda value: text(value) if value is None else str.upper(value),
+    "split": str.split,
+    "rename": _renamed,
+}
+_ROW_STEPS = (ITEMS, STATE, "key", "written")
+
+
+class IndexColumn:
+    """Evaluates and encodes one column. Encodings are truncated to `room` bytes.
+
+    `declared` has the type flags of its type. `field` is set if it is just a field of the row.
+    """
+
+    def __init__(self, spec: Column, number: int, room: int) -> None:
+        self.spec = spec
+        self.shift = number * FLAG_BITS
+        self.room = limits.INDEX_KEY_BYTES if spec.has(STATE) else room
+        self.descending = spec.descending
+        self.has_items = spec.has(ITEMS)
+        self.declared = 0 if spec.type == UNTYPED else _TYPES[spec.type] | keys.UNIT
+        is_field = [(step[0], len(step)) for step in spec.steps] == [(FIELD, 2)]
+        self.field: str = spec.steps[0][1] if is_field else ""
+
+    def values(self, key: Key, row: TableEntry, state: TableEntry | None) -> list[Value]:
+        """Return a row's values in this column. Raises one of `_INAPPLICABLE`."""
+        values = [row.value]
+        for name, *args in self.spec.steps:
+            if name in _STEPS:
+                values = [_STEPS[name](value, *args) for value in values]
+            elif name == ITEMS:
+                values = [] if values[0] is None else list.copy(values[0])
+            elif name == "key":
+                values = [(decode_key(key) or [])[args[0]] if args else unescaped(key)]
+            elif name == "written":
+                values = [row.written]
+            elif text(values[0]) == key and not key.startswith(ESCAPE):
+                values = [args[1] if state is None else str(state.value)]
+            else:
+                raise ValueError("the state is not stored under the row's key")
+        return values
+
+    def encode(self, value: Value) -> tuple[bytes, int]:
+        """Return a value's part of an index key, and its type flags unless they are declared."""
+        part, flags = encode_value(value)
+        if flags & self.declared:
+            flags = 0
+        elif flags == TEXT and keys.is_numeral(value):
+            flags |= keys.NUMERAL
+        if len(part) > self.room:
+            part = part[: self.room] + blake2b(part, digest_size=_HASH_BYTES).digest()
+        return part.translate(INVERTED) if self.descending else part, flags << self.shift
+
+    def directed(self, encoded: bytes) -> bytes:
+        """Convert between an encoding and its form in this column's direction."""
+        return encoded.translate(INVERTED) if self.descending else encoded
+
+    def flags(self, of_index: int) -> int:
+        """Return this column's share of an index's type flags."""
+        return of_index >> self.shift & (1 << FLAG_BITS) - 1
+
+
+class Index:
+    """The function that a text declares. Use `index_of`, so that equal indexes are identical.
+
+    `machine` names the table of the states in its first column, if it has them, and `initial` is the
+    state of an entity without a row there.
+    `fields` are the fields of a row that it reads, or None if it reads more of a row.
+    """
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+        self.spec = spec = parse_index(text)
+        every = (*spec.columns, *spec.checked)
+        names = [step[0] for column in every for step in column.steps]
+        first = spec.columns[0]
+        states = first.steps[-1][1:] if first.has(STATE) and not first.descending else ("", "")
+        self.machine, self.initial = map(str, states)
+        if (
+            not {*names} <= {*_STEPS, *_ROW_STEPS}
+            or not {column.type for column in every} <= {*_TYPES, UNTYPED}
+            or names.count(ITEMS) > 1
+            or names.count(STATE) != bool(self.machine)
+        ):
+            raise ValueError(f"invalid index {text!r}")
+        share = limits.INDEX_KEY_BYTES // len(spec.columns) - _HASH_BYTES
+        self.room = max(_HASH_BYTES, min(limits.INDEX_VALUE_BYTES, share))
+        self.all_columns = [IndexColumn(one, n, self.room) for n, one in enumerate(every)]
+        self.columns = self.all_columns[: len(spec.columns)]
+        self.has_items = ITEMS in names
+        starts = [column.steps[0] if column.steps else ("",) for column in every]
+        self.fields: list[str] | None = None
+        if all(step[0] in (FIELD, OPTIONAL_FIELD, "key") for step in starts):
+            self.fields = [step[1] for step in starts if step[0] != "key"]
+
+    def __repr__(self) -> str:
+        return f"index_of({self.text!r})"
+
+    def entries(
+        self, key: Key, row: TableEntry | None, state: TableEntry | None = None
+    ) -> list[bytes]:
+        """Return the entries of a row, whose entity has the row `state`. A marker comes last."""
+        if row is None or is_reserved_key(key):
+            return []
+        try:
+            found, flags = self._index_keys(key, row, state)
+        except _INAPPLICABLE:
+            found, flags = [], FAILED
+        if flags:
+            found.append(MARKER + flags.to_bytes(len(self.all_columns) * FLAG_BITS // 8))
+        end = SEPARATOR + str(key).encode("utf-8", "surrogatepass")
+        return [one + end for one in found]
+
+    def _index_keys(
+        self, key: Key, row: TableEntry, state: TableEntry | None
+    ) -> tuple[list[bytes], int]:
+        heads, tail, flags = [b""], b"", 0
+        for column in self.columns:
+            if column.has_items:
+                parts = list(map(column.encode, column.values(key, row, state)))
+                heads, tail = [tail + part for part in dict(parts)], b""
+                for _, flag in parts:
+                    flags |= flag
+            else:
+                name = column.field
+                value = row.value.get(name) if name else column.values(key, row, state)[0]
+                part, flag = column.encode(value)
+                tail += part
+                flags |= flag
+        for column in self.all_columns[len(self.columns) :]:
+            for value in column.values(key, row, state):
+                flags |= column.encode(value)[1]
+        return [head + tail for head in heads], flags
+
+    def is_unaffected(self, old: TableEntry | None, new: TableEntry | None) -> bool:
+        """Return True if it is obvious that replacing a row leaves its entries as they are."""
+        if old is None or new is None or self.fields is None:
+            return False
+        before, after = old.value, new.value
+        if before.__class__ is not dict or after.__class__ is not dict:
+            return not self.fields
+        for name in self.fields:
+            a, b = before.get(name, _ABSENT), after.get(name, _ABSENT)
+            if a is not b and not (type(a) is type(b) and type(a) in (int, str) and a == b):
+                return False
+        return True
+
+    def parts(self, entry: bytes) -> list[bytes]:
+        """Split an entry by column. A part longer than its column's `room` is truncated."""
+        found, at = [], 0
+        for column in self.columns:
+            end = entry.find(0xFF if column.descending else 0, at, at + column.room) + 1
+            found.append(entry[at : (at := end or at + column.room + _HASH_BYTES)])
+        return found
+
+
+@cache
+def index_of(text: str) -> Index:
+    """Return the index with this canonical text. Raises ValueError if this version has none."""
+    return Index(text)
+
+
+def key_of(entry: bytes) -> str:
+    """Return the key of an entry's row."""
+    return entry.rpartition(SEPARATOR)[2].decode("utf-8", "surrogatepass")
+
+
+def index_key_of(entry: bytes) -> bytes:
+    return entry.rpartition(SEPARATOR)[0]
+
+
+def flags_of(marker: bytes) -> int:
+    return int.from_bytes(index_key_of(marker)[1:])

@@ -1,0 +1,67 @@
+"""An index of a slot, in terms of the rows and states that the program sees."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ..model.index_spec import STATE, IndexSpec
+from ..storage.index_ranges import Comparison, IndexRange, IndexUnusable, select
+from ..storage.indexes import index_of
+from ..storage.interface import Store, TableHandle
+from ..values import Value
+
+if TYPE_CHECKING:
+    from .entity_state_machine import Machine
+    from .translation import RowTranslation
+
+
+class SlotIndex:
+    """Declares the stored form of `spec`, in which a `|state` step has no arguments."""
+
+    def __init__(
+        self,
+        spec: IndexSpec,
+        store: Store,
+        table: TableHandle,
+        machine: Machine | None,
+        translation: RowTranslation | None,
+    ) -> None:
+        self.spec = spec
+        if translation is not None:
+            spec = IndexSpec(*(tuple(map(translation.column, part)) for part in spec))
+        first, *rest = spec.columns
+        self._machine = machine if first.has(STATE) and _can_join(table, machine) else None
+        self._omits_state = first.has(STATE) and self._machine is None
+        if self._machine is not None:
+            decl = self._machine.decl
+            step = STATE, self._machine.table.name, decl.stored(decl.initial)
+            first = first._replace(steps=(*first.steps[:-1], step))
+        spec = spec._replace(columns=(*rest,) if self._omits_state else (first, *rest))
+        self.index = index_of(str(spec)) if spec.columns else None
+        if self.index is not None:
+            store.index(table, [self.index])
+
+    def select(
+        self,
+        equal: Sequence[Value] = (),
+        bounds: Sequence[Comparison] = (),
+        checked: Sequence[Comparison] = (),
+    ) -> IndexRange:
+        """See `index_ranges.select`. A state must be among `equal`. Raises IndexUnusable."""
+        index, machine = self.index, self._machine
+        if index is None or ((machine or self._omits_state) and type(equal[0]) is not str):
+            raise IndexUnusable
+        if self._omits_state:
+            return select(index, equal[1:], bounds, checked)._replace(exact=False)
+        if machine is None:
+            return select(index, equal, bounds, checked)
+        state, renamed = equal[0], machine.decl.stored_states
+        stored = renamed.get(state, "" if state in renamed.values() else state)
+        return select(index, [stored, *equal[1:]], bounds, checked, machine.table)
+
+
+def _can_join(table: TableHandle, machine: Machine | None) -> bool:
+    """Return whether states are stored with the rows. The owners of an eventual shard may lag."""
+    is_beside = machine is not None and machine.table.remote == table.remote
+    return is_beside and (table.strong or not table.remote)
