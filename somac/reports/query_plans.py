@@ -32,7 +32,7 @@ from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scale_settings import consistency_of, is_replicated, shards_of
 
 _ALL = frozenset({"values", "keys", "list", "all", "entries"})
-_INDEXES = f"""\
+_INDEXES = """\
 A query scans if a field has values that it cannot
 compare, such as strings among numbers, or if a large part of the rows matches.
 Indexes on disk survive a restart, also in a cluster. Queries scan while an index is rebuilt:

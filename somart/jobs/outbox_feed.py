@@ -165,7 +165,9 @@ class OutboxFeed:
         """Return whether the index is complete and all jobs have ranks."""
         unranked = select(BY_RANK, [None])
         try:
-            return not await hinted(self._store, lambda r: indexed_rows(r, self._table, unranked, 1))
+            return not await hinted(
+                self._store, lambda r: indexed_rows(r, self._table, unranked, 1)
+            )
         except IndexUnusable:
             return False
 

@@ -135,7 +135,9 @@ def select(
     for number, op, value in conditions:
         column, (encoded, kind) = index.all_columns[number], encode_value(value)
         forbidden |= _forbidden(column, op, kind) << column.shift
-        if kind == OTHER or (kind == VARIANT and (value.items or value.fields or not column.declared)):
+        if kind == OTHER or (
+            kind == VARIANT and (value.items or value.fields or not column.declared)
+        ):
             exact = False
         if number < len(equal):
             prefix += column.encode(value)[0]
@@ -159,7 +161,9 @@ def _forbidden(column: IndexColumn, op: str, kind: int) -> int:
     if not kind & operands.get(op, UNIT | NUMBER | TEXT | BYTES) or declared & ~allowed:
         raise IndexUnusable
     if column.has_items and op == "==":  # `contains` never fails, but encodings may coincide
-        return (NUMBER if kind & NUMBER else TEXT | VARIANT if kind & (TEXT | VARIANT) else 0) & ~allowed
+        return (
+            NUMBER if kind & NUMBER else TEXT | VARIANT if kind & (TEXT | VARIANT) else 0
+        ) & ~allowed
     return ANY_VALUE & ~allowed
 
 

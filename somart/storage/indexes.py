@@ -61,7 +61,9 @@ _ABSENT: Any = object()
 
 def _field(value: Value, name: str, tag: str = "", default: str = "", required: int = 0) -> Value:
     found = value.get(name)
-    return decode(tag, default) if found is None and tag and (required or name not in value) else found
+    return (
+        decode(tag, default) if found is None and tag and (required or name not in value) else found
+    )
 
 
 def _renamed(value: Value, *pairs: str) -> Value:

@@ -39,7 +39,9 @@ def unique_values(fields: Sequence[str], row: Value) -> list[Value]:
             value = looks_like_json(value) if type(value) is str else value
             value = value.fields if type(value) is Variant else value
             value = value.get(name) if type(value) is dict else None
-        found.append(value.lower() if type(value) is str and field.startswith(_LOWERCASE) else value)
+        found.append(
+            value.lower() if type(value) is str and field.startswith(_LOWERCASE) else value
+        )
     return found
 
 
@@ -105,6 +107,8 @@ class UniqueFields:
         pending = transaction.writes.get(table)
         if pending is None or (own := pending.entries(wanted.index)).flags() & FAILED:
             return transaction.stream(table)
-        keys = [int(key) if key not in pending.data else key for key in map(key_of, own.entries(wanted))]
+        keys = [
+            int(key) if key not in pending.data else key for key in map(key_of, own.entries(wanted))
+        ]
         committed = (one for one in transaction.base.stream(table) if one[0] not in pending.data)
         return chain(committed, ((key, row) for key in keys if (row := pending.data[key])))

@@ -177,9 +177,7 @@ def test_expired_rows_are_deleted_in_the_background(
 
 
 @pytest.mark.parametrize("clock_is", ["steady", "set back"])
-def test_replacing_an_expired_row_indexes_the_new_one(
-    tmp_path: Path, clock_is: str
-) -> None:
+def test_replacing_an_expired_row_indexes_the_new_one(tmp_path: Path, clock_is: str) -> None:
     """The indexes were made when its time was over. The new one has the very same fields."""
     clock = Clock()
     with started(tmp_path, clock) as app:

@@ -201,7 +201,9 @@ class Batch:
     def call(self, committer: int, number: int, locks: Mapping[int, bool]) -> Statement:
         """Return the call of `soma.commit`."""
         arguments = *lock_arguments(locks), *self.reads.arguments(), *self._effects()
-        return Statement(_CALL, (committer, number, *arguments, *_encode_feed(self), *self._entries()))
+        return Statement(
+            _CALL, (committer, number, *arguments, *_encode_feed(self), *self._entries())
+        )
 
     def _entries(self) -> list[Array]:
         """Return the indexes that it maintains, and the arguments of `soma.write_entries`."""

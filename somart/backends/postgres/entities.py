@@ -175,7 +175,9 @@ def _entities(
     """Return the SQL for the first entities in a state, by the time at which they entered."""
     wanted = select(_BY_STATE, [state], [("<", before)] if before else [])
     low, high = ((table.index_id(_BY_STATE.text) + end).hex() for end in (wanted.low, wanted.high))
-    written = f"select written from soma.rows where table_id = {table.id} and key = substr(owner, 9)"
+    written = (
+        f"select written from soma.rows where table_id = {table.id} and key = substr(owner, 9)"
+    )
     return (
         f"(select substr(owner, 9) as key, ({written}) from soma.entries where entry >= '\\x{low}' "
         f"and entry < '\\x{high}' order by entry {'desc' * newest} limit {limit}) e"

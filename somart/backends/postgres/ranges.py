@@ -194,7 +194,9 @@ class IndexRead(PageRead):
                 flags |= flags_of(entry)
             elif entry[:1] not in (_PENDING, _STATE):
                 row = self.entries.get((self.tables[0], key_of(entry)))
-                matches.append(wanted.match(entry, row) if wanted.lists_entries else (entry, number))
+                matches.append(
+                    wanted.match(entry, row) if wanted.lists_entries else (entry, number)
+                )
         return wanted.page(matches, flags)
 
     def _trim(self) -> None:
@@ -259,5 +261,3 @@ class VictimRead(RangeRead):
             f"{ranked} and {VISIBLE} order by {order} offset {skip} limit {limit}"
         )
         super().__init__((table,), sql)
-
-

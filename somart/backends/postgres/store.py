@@ -262,7 +262,9 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
 
     def health_problem(self) -> str:
         """Return why the node cannot serve requests, or ""."""
-        return self.first.feed.problem or self.first.upgrade_problem() or self.local.health_problem()
+        return (
+            self.first.feed.problem or self.first.upgrade_problem() or self.local.health_problem()
+        )
 
     def status(self) -> dict[str, object]:
         """Return what the store adds to a node's status."""

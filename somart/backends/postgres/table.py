@@ -138,7 +138,17 @@ class Write:
     Raises SomaError if the row cannot be stored.
     """
 
-    __slots__ = ("_entries", "content", "entry", "existed", "has_read", "key", "kind", "replaced", "table")
+    __slots__ = (
+        "_entries",
+        "content",
+        "entry",
+        "existed",
+        "has_read",
+        "key",
+        "kind",
+        "replaced",
+        "table",
+    )
 
     def __init__(
         self, table: PostgresTable, key: Key, entry: TableEntry | None, existed: bool | None

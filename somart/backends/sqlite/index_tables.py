@@ -99,7 +99,9 @@ class IndexTables:
     apsw.Error.
     """
 
-    def __init__(self, connection: apsw.Connection, lock: threading.Lock, file: IndexedFile) -> None:
+    def __init__(
+        self, connection: apsw.Connection, lock: threading.Lock, file: IndexedFile
+    ) -> None:
         self._connection, self._lock, self._file = connection, lock, file
         self.run: Callable[..., Any] = connection.execute
         self.tables: dict[SqlIndex, int] = {}

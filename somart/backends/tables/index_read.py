@@ -108,8 +108,13 @@ class IndexRead:
             if page is None or len(seen := page.matches) > limits.SPAN_KEYS:
                 return None
         index, keys = wanted.index, tuple(key_of(entry) for entry, _ in seen)
-        span = RangeRead(self.tables[0].name, keys, None, machine=index.machine, initial=index.initial)
-        bounds = [(index.all_columns[n], _bound(index.all_columns[n], op, v)) for n, op, v in wanted.conditions]
+        span = RangeRead(
+            self.tables[0].name, keys, None, machine=index.machine, initial=index.initial
+        )
+        bounds = [
+            (index.all_columns[n], _bound(index.all_columns[n], op, v))
+            for n, op, v in wanted.conditions
+        ]
         if not all(bound or column.declared for column, bound in bounds) or not all(
             column.declared or _name(column) for column in index.all_columns
         ):
@@ -125,7 +130,11 @@ class IndexRead:
         if not free:
             return span._replace(last=key, backwards=wanted.backwards) if is_full else span
         column, tie = free[0], index_key_of(last)
-        if row is None or not (column.field and _name(column)) or not all(c.declared for c in free[1:]):
+        if (
+            row is None
+            or not (column.field and _name(column))
+            or not all(c.declared for c in free[1:])
+        ):
             return span
         at, sort = legacy.column_index_key(column.field, key, row.value, "")
         if sort & (legacy.ROUGH | legacy.OTHER):

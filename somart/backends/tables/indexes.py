@@ -150,7 +150,9 @@ class TableIndex:
             one.stored_rows is not None and not one.rules.encrypted for one in self._sources
         ):
             storage, states = self._host.index_storage(), machine and machine.stored_rows
-            self._stored = None if storage is None else storage.index(self.index, table.stored_rows, states)
+            self._stored = (
+                None if storage is None else storage.index(self.index, table.stored_rows, states)
+            )
         return self._stored
 
     @property

@@ -238,7 +238,9 @@ class TableSearch:
             owned = context.segments_of(peer, context.replica.copies(self._table) or 0)
             served = int.from_bytes(found.served) & _bitmap(owned)
             writes = {w.key: w for w in message.writes if served >> segment_of(w.key) & 1}
-            self._pages[peer] = _Page(writes, served, found.through, int.from_bytes(found.flags or b""))
+            self._pages[peer] = _Page(
+                writes, served, found.through, int.from_bytes(found.flags or b"")
+            )
             self._seen = join_vectors(self._seen, message.seen)
             del self._waiting[peer]
             self._continue()
