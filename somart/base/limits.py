@@ -582,7 +582,7 @@ INDEX_PAUSE_SECONDS = 1.0
 
 INDEX_KEY_BYTES = 1_280
 INDEX_VALUE_BYTES = 256
-"""The longest index key, and the indexed prefix of one value. Both are part of the stored format."""
+"""The longest index key, and the indexed prefix of one value. The stored format has both."""
 
 INDEX_SHARE = 8
 """A query that may match more than one row in this many uses a full scan instead of an index."""

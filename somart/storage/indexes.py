@@ -142,8 +142,8 @@ class IndexColumn:
 class Index:
     """The function that a text declares. Use `index_of`, so that equal indexes are identical.
 
-    `machine` names the table of the states in its first column, if it has them, and `initial` is the
-    state of an entity without a row there.
+    `machine` names the table of the states in its first column, if it has them, and `initial` is
+    the state of an entity without a row there.
     `fields` are the fields of a row that it reads, or None if it reads more of a row.
     """
 

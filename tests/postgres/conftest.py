@@ -18,7 +18,7 @@ def statements(monkeypatch):
     """Counts by database the statements that are not a node's periodic work."""
     from somart.backends.postgres.connection import Connection
 
-    async def idle(_self):
+    async def idle(*_):
         await trio.sleep_forever()
 
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)

@@ -251,7 +251,7 @@ def test_a_row_that_is_too_large_for_an_index_is_stored_and_found(database_url):
 
     async def test():
         async with node(database_url, source) as bank:
-            assert bank.store.tables["Bank.m"].declared == [tuple("abcdef")]
+            assert [len(one.columns) for one in bank.store.tables["Bank.m"].declared] == [6]
             await bank("put", key, large)
             await bank("put", "small", small)
             assert [await bank("like", one) for one in (large, small)] == [[large], [small]]

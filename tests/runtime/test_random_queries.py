@@ -171,9 +171,8 @@ def test_random_pipelines_give_the_same_results_with_indexes(
 ) -> None:
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
     spec = compiled(PROGRAM.format(handlers="".join(pairs)))
-    with TemporaryDirectory() as folder:
-        with App(spec, StandaloneEngine(folder, cache=cache)) as app:
-            for key, row in rows.items():
-                app.call("Shop", "put", (key, row))
-            for turn in played:
-                take_turn(app, len(asked), *turn)
+    with TemporaryDirectory() as folder, App(spec, StandaloneEngine(folder, cache=cache)) as app:
+        for key, row in rows.items():
+            app.call("Shop", "put", (key, row))
+        for turn in played:
+            take_turn(app, len(asked), *turn)

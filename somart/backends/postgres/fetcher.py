@@ -145,9 +145,23 @@ class Fetcher:
                     request.entries[row] = self._entry(row, stored.get(row), tick)
                 for read in request.ranges:
                     read.receive(results[read.query])
+                    self._forget_older(read, tick)
             except SomaError as error:
                 request.failure = error
             request.done()
+
+    def _forget_older(self, read: RangeRead, tick: int) -> None:
+        """Remove the cached rows that a range has found to be outdated.
+
+        The commit of a run that uses the range's rows would take the cached ones for newer.
+        """
+        if (cache := self._cache) is None:
+            return
+        for row, entry in read.entries.items():
+            known = cache.rows.get(row)
+            if known and known.tick < tick and version_of(known.entry) != version_of(entry):
+                cache.forget(row)
+                observe(row[0], True)
 
     def _entry(self, row: RowId, stored: tuple[Any, ...] | None, tick: int) -> TableEntry | None:
         """Decode a row, unless the cache has this version of it."""

@@ -105,8 +105,9 @@ begin
             );
             delete from soma.entries where owner = any(owners);
             insert into soma.entries select i.id || '\x00fe'::bytea || substr(o, 9), o
-                from unnest(owners) o
-                where (select true from soma.rows where table_id = i.table_id and key = substr(o, 9));
+                from unnest(owners) o where (
+                    select true from soma.rows where table_id = i.table_id and key = substr(o, 9)
+                );
         end if;
         update soma.entries set entry = soma.with_state(i, entry, owner) where owner = any(array(
             select i.id || k from unnest(table_ids, keys) w(t, k) where t = i.machine_id

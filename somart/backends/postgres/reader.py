@@ -161,6 +161,8 @@ class PostgresReader:
     def inherit(self, earlier: PostgresReader) -> None:
         """Reuse the ranges that an earlier run has fetched."""
         self.fetched_ranges, self._now = earlier.fetched_ranges, earlier._now
+        for read in self.fetched_ranges.values():
+            self._fetched.update(read.entries)
         self.sources.add(self.EARLIER)
 
     # --- single rows ------------------------------------------------------------------------------

@@ -213,7 +213,7 @@ class ShardedReader:
     # --- ranges -----------------------------------------------------------------------------------
 
     def _record(self, names: Names, reads: Sequence[PageRead], last: bytes | None) -> None:
-        """Record a read of each database. Changes beyond the `last` row of a page are no conflict."""
+        """Record a read of each database. Changes beyond a page's `last` row are no conflict."""
         for name, read in zip(names, reads, strict=True):
             self.part(name).record(read if last is None or len(names) == 1 else read.through(last))
 
