@@ -54,6 +54,11 @@ def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | No
     of = f" of node '{found.node}'" if found.node else ""
     print_stdout(f"backup of '{found.program}'{of}{_revision(found)}")
     print_stdout(f"{found.rows} rows, {size} bytes: {target}")
+    if found.lacks_strong:
+        print_stderr(
+            "warning: the backup lacks all strong memory, which is in etcd: save that with "
+            "`etcdctl snapshot save`"
+        )
     if found.stale:
         print_stderr(
             "warning: this node has no quorum, so the backup may lack the latest writes to "

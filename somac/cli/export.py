@@ -107,6 +107,8 @@ def _convert(
     if decoder.sealed:
         names = ", ".join(sorted(decoder.sealed))
         print_stderr(f"warning: without --key-file, encrypted slots have only their keys: {names}")
+    if summary.lacks_strong:
+        print_stderr("warning: the export lacks all strong memory, which is in etcd")
     if summary.stale:
         print_stderr("warning: the node had no quorum, so the latest writes may be missing")
     return 0

@@ -72,6 +72,9 @@ class BackupSnapshot:
             "time": engine.clock(),
             "revision": self.revision,
             **facts_of(spec),
+            "in_etcd": [
+                t.name for t in engine.tables if t.strong and spec.manifest.etcd is not None
+            ],
             "digests": digests_of(spec),
             "counters": sorted(t.name for t in engine.tables if t.name.endswith(COUNTER)),
             "proof": _to_base64(engine.proof()),

@@ -52,6 +52,8 @@ class RestoreSummary:
     """Whether some values are encrypted with the key of the source node."""
     stale: bool = False
     """True if no quorum confirmed that the node had all acknowledged writes to strong memory."""
+    lacks_strong: bool = False
+    """True if the node had strong memory in etcd, which a backup does not contain."""
 
 
 class BackupReader:
@@ -127,6 +129,7 @@ def verify(file: Path, meter: Meter = iter) -> RestoreSummary:
         reader.rows,
         sealed,
         header.get("stale", False),
+        bool(header.get("in_etcd")),
     )
 
 
