@@ -346,6 +346,7 @@ Pattern = (
 class Let(Node):
     name: str
     value: Expr
+    type: TypeRef | None = None
 
 
 class Assign(Node):

@@ -624,8 +624,8 @@ class AstBuilder:
         return statements
 
     def visit_let(self, tree: ParseTree) -> n.Let:
-        name, value = tree.kids
-        return n.Let(word(name), self.build(value), span=self.span(tree))
+        name, *declared, value = tree.kids
+        return n.Let(word(name), self.build(value), *self.all(declared), span=self.span(tree))
 
     def visit_assign(self, tree: ParseTree) -> n.Assign:
         name, op, value = tree.kids
