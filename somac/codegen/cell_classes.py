@@ -12,6 +12,7 @@ from somart.values.string_format import float_text
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.operators import COMPARISONS
+from ..frontend.builtin_types import has_int_keys
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
@@ -56,6 +57,7 @@ class Slot(NamedTuple):
     indexes: Sequence[Sequence[str]]
     unique: Sequence[Sequence[str]]
     tuple_key: Sequence[str]
+    int_keys: bool
     table: str | None  # if it has a former name
     fully_listed: bool
     any_key: bool
@@ -319,6 +321,7 @@ class CellLowering:
                     with_unique(analyze_queries(program).indexes(slot), unique),
                     unique,
                     tuple_key(slot),
+                    has_int_keys(self._routines.program, slot.type),
                     self._former(slot),
                     slot.name in self._module.fully_listed,
                     slot.name in self._module.any_key,

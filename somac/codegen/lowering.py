@@ -16,7 +16,7 @@ from somart.errors import several_transactions
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, PROGRESS, suggest
+from ..frontend.builtins import ROUND_PLACES, HIGHER_ORDER, PROGRESS, suggest
 from ..frontend.operators import COMPARISONS
 from ..frontend.printer import type_text
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
@@ -1354,6 +1354,7 @@ class RoutineLowering:
             return PyExpr(self.string_of(values[0]), k.STRING)
         kind = self.kinds.builtin(self.routine, target, name, args)
         listed = ", ".join(v.text for v in values)
+        name = "round_places" if target.builtin is ROUND_PLACES else name
         return self.awaited(
             f"{self.use('std')}.{std_name(name)}({listed})",
             target.builtin.convention == "async",

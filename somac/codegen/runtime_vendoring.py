@@ -277,6 +277,11 @@ FEATURES = (
         error="this package has no indexes because no query of its program uses one",
     ),
     Feature(
+        markers=("int_keys",),
+        boundary={"txn.int_slot": ("IntSlot",)},
+        error="this package has no Int keys because its program uses none",
+    ),
+    Feature(
         markers=("keys_among", "first_keys", "tuple_key"),
         boundary={
             "txn.key_ranges": ("KeyBounds", "first_keys", "string_bounds"),

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from . import nodes as n
 from .program import Program
 
-ALWAYS = frozenset({"String", "Int", "BigInt", "Float", "Bool", "List", "Map"})
 FORMATTED = ("UUID", "Date", "DateTime")
 """The types whose values are Strings in a canonical form (`somart/values/dates.py`)."""
 
@@ -13,3 +13,9 @@ def formatted_types(program: Program) -> frozenset[str]:
     """Return those of `FORMATTED` that the program has, and does not declare itself."""
     declared = {*program.records, *program.sums}
     return frozenset(FORMATTED).difference(declared) if program.since("2028") else frozenset()
+
+
+def has_int_keys(program: Program, declared: n.TypeRef) -> bool:
+    """Return whether a type is a Map with Int keys. Before edition 2028, all keys are Strings."""
+    is_keyed = declared.name == "Map" and len(declared.args) == 2
+    return is_keyed and declared.args[0].name in ("Int", "BigInt") and program.since("2028")

@@ -105,7 +105,7 @@ _PURE: dict[str, str] = {
         is_type 0 Bool, is_a 0 Bool, decimal 1""",
     "numbers": """
         abs 1, round 1 Int, floor 1 Int, ceil 1 Int, sqrt 1 Float, log 1 Float, ln 1 Float,
-        log10 1 Float, exp 1 Float, pow 0 Float, min 1, max 1, clamp 0, idiv 0 Int""",
+        log10 1 Float, exp 1 Float, pow 0 Float, min 1, max 1, clamp 0, idiv 0 Int, sum 1""",
     "bits": """
         band 2 Int, bor 2 Int, bxor 2 Int, bnot 1 Int, shl 2 Int, shr 2 Int, bit_test 2 Int,
         bit_set 2 Int, bit_clr 2 Int, bit_next 2 Int, bit_len 1 Int, gcd 2 Int, sqrt_int 1 Int,
@@ -128,10 +128,13 @@ _PURE: dict[str, str] = {
         max_by 0, count_by 0 Int, pluck 0 List, select 0 List, inner_join 0 List,
         left_join 0 List""",
     "time": "format_date 0 String, format_time 1 String, parse_time 1 Int",
+    "dates": """
+        date 1 String, datetime 1 String, date_parts 1 Map, add_days 2 String, add_months 2 String,
+        days_between 2 Int""",
     "encodings": """
         sha256 1 String, sha512 1 String, sha1 1 String, md5 1 String, hmac 2 String,
         base64_encode 1 String, base64_decode 1 String, bytes 1, from_csv 1 List,
-        to_csv 1 String""",
+        to_csv 1 String, url_encode 1 String, url_decode 1 String, to_uuid 1""",
     "text in bulk": "word_count 0 Map, par_word_count 0 Map",
     "responses": "response 0 Map, html 0 Map, redirect 0 Map, sse 0 Map, markup 1",
     "templates": "render 0 String, render_each 0 String",
@@ -141,6 +144,7 @@ _PURE: dict[str, str] = {
 _IMPURE = (
     ("core", "plain", Effect.PRINT, "print 0 Unit"),
     ("time", "plain", Effect.CLOCK, "now 0 Int, now_ms 0 Int, today 0 String"),
+    ("dates", "plain", Effect.CLOCK, "utc_now 0 String"),
     ("randomness", "plain", Effect.RANDOM, "random 0, uuid 0 String"),
     ("surroundings", "plain", Effect.ENVIRONMENT, "env 1"),
     ("files", "plain", Effect.READ_FILE, "read_file 0, read_csv 0"),
@@ -174,7 +178,8 @@ _IMPURE = (
 _NATIVE_EFFECTS = {"read_stdin": Effect.READ_FILE, "write_str": Effect.PRINT}
 
 _LATE = """
-    issue_token
+    issue_token sum url_encode url_decode to_uuid
+    utc_now date datetime date_parts add_days add_months days_between
     sign_in sign_out hash_password check_password format_time parse_time sha256 sha512 sha1 md5 hmac
     base64_encode base64_decode uuid env http_request call_key markup from_csv to_csv bytes take
     drop slice first last progress sse_progress regex_test regex_find regex_find_all regex_split
@@ -203,14 +208,15 @@ _NATIVE = """
 # The maximum number of arguments that each builtin uses, including a piped value. Builtins that are
 # not listed are variadic.
 _MOST: dict[int, str] = {
-    0: "now now_ms today next_id call_key uuid",
+    0: "now now_ms today next_id call_key uuid utc_now",
     1: """
         to_string to_int to_float to_json from_json type_of abs round floor ceil sqrt log ln log10
         exp bnot bit_len sqrt_int len lowercase uppercase trim escape_html str_len reverse flatten
         enumerate format_date sleep word_count par_word_count redirect get_status
         valid_transitions link subscribe ws_connect ws_send hash_password markup base64_decode
-        env first last sign_out sse_progress job_status forget""",
+        sum url_encode url_decode to_uuid env first last sign_out sse_progress job_status forget""",
     2: """
+        datetime date_parts
         is_type is_a pow min max idiv band bor bxor shl shr bit_test bit_set bit_clr bit_next
         gcd concat split contains starts_with ends_with index_of str_at str_eq nth range sort
         zip distinct top take drop bottom merge group_by sum_by avg_by min_by max_by pluck
@@ -221,7 +227,7 @@ _MOST: dict[int, str] = {
     3: """
         clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce
         format_time parse_time http_request slice regex_replace format_number decimal
-        from_csv""",
+        date add_days add_months days_between from_csv""",
     4: "filter_by hmac",
 }
 _PAIRS = {
@@ -277,6 +283,9 @@ def _catalogue() -> Iterable[Builtin]:
 
 BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
 """The builtins of ordinary (not `[native]`) handlers, by name."""
+
+ROUND_PLACES = Builtin("round", 2, family="numbers", max_args=2)
+"""`round(x, places)`. Without an edition, `round` ignores its second argument."""
 
 NATIVE: dict[str, Builtin] = {
     name: Builtin(

@@ -286,7 +286,7 @@ _RESULTS: dict[str, v.Types] = {
     "random": (INT, v.FLOAT),
 }
 """The result types that the catalogue of builtins does not state."""
-_NEVER_FAIL = frozenset({"now", "now_ms", "today", "print", "uuid"})
+_NEVER_FAIL = frozenset({"now", "now_ms", "today", "utc_now", "print", "uuid"})
 _COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
 """The builtins that take a List and an Int."""
 

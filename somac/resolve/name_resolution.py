@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, HIGHER_ORDER, IN_TESTS, NATIVE, NATIVE_SHARED, Builtin
+from ..frontend.builtins import BUILTINS, ROUND_PLACES, HIGHER_ORDER, IN_TESTS, NATIVE, NATIVE_SHARED, Builtin
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, VariantInfo, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies
@@ -238,6 +238,8 @@ class Resolution:
         The name is left to handlers if there are too few arguments, or if the builtin needs a
         lambda and gets none. Unsupported and late builtins do not shadow handlers.
         """
+        if name == "round" and len(args) > 1 and self.program.edition is not None:
+            return ROUND_PLACES
         found = BUILTINS.get(name)
         if found is None or len(args) < found.min_args:
             return None

@@ -5,13 +5,15 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from decimal import Decimal
+from functools import reduce
 
 from ..errors import invalid_value, type_error
+from ..ops import add
 from ..values.arithmetic import truncated_quotient
 from ..values.decimals import is_exact_pair, mixed_with_float, rounded
 from ..values.number_coercion import as_float, as_int, read_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float
-from ..values.string_format import number_text, text
+from ..values.string_format import excerpt, number_text, text
 from ..values.value_types import Value
 from .argument_checks import require_args
 
@@ -53,6 +55,23 @@ def round_(v: Value, *digits: Value) -> int:
     if digits and type(v) is Decimal:
         raise type_error("round returns an Int: write decimal(x, places) to keep decimal places")
     return _to_integer("round", v, _half_away)
+
+
+def round_places(v: Value, places: Value, *_: Value) -> Value:
+    """Round half away from zero to decimal places, keeping the type. A Float rounds as it prints."""
+    v = v if type(v) is float else read_number(v, "round")
+    is_finite = type(v) is not float or math.isfinite(v)
+    return type(v)(rounded("round", Decimal(text(v)), places)) if is_finite else v
+
+
+def sum_(items: Value, *_: Value) -> Value:
+    """Add up a List of numbers."""
+    if type(items) is not list:
+        raise type_error(f"sum expects a List, got {excerpt(items)}")
+    for position, item in enumerate(items, 1):
+        if type(item) not in (int, float, Decimal):
+            raise invalid_value(f"sum: item {position} is not a number: {excerpt(item)}")
+    return reduce(add, items, 0)
 
 
 def floor(v: Value, *_: Value) -> int:

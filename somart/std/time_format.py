@@ -6,6 +6,7 @@ from datetime import UTC, tzinfo
 
 from ..errors import invalid_value, type_error
 from ..model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
+from ..values.dates import parse_date, parse_datetime
 from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .time_parser import AmbiguousTime, read_time, read_time_with_format
@@ -16,6 +17,8 @@ def format_time(*args: Value) -> str:
     format)`.
     """
     ms, zone, pattern = _arguments(args, "format_time(ms, zone, format)")
+    if type(ms) is str and (parse_datetime(ms) or parse_date(ms)):
+        ms = parse_time(*args[:2])
     if type(ms) is not int:
         raise type_error("format_time(ms, zone, format) takes milliseconds, as `now_ms` gives them")
     try:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from ..base import limits
 from ..errors import type_error
 from ..values import Value, text
+from ..values.dates import parse_datetime
 
 _YEAR_MS = 31_556_952_000
 
@@ -18,6 +21,10 @@ def due_at(now: int, delay: Value, instant: Value) -> int:
 
     With neither option, the result is 0 rather than `now`, because other nodes' clocks may differ.
     """
+    if type(instant) is str and (moment := parse_datetime(instant)):
+        exact = round(datetime.fromisoformat(moment).timestamp() * 1000)
+        _check_distance(exact - now, "at", instant, "a DateTime or an instant")
+        return max(0, exact)
     for value, option in ((delay, "in"), (instant, "at")):
         if value is not None and (type(value) not in (int, float) or value != value):
             raise type_error(f"later: `{option}` takes a number, got {text(value)}")

@@ -26,6 +26,7 @@ class SlotSpec:
         table: str = "",
         fully_listed: bool = False,
         any_key: bool = False,
+        int_keys: bool = False,
     ) -> None:
         self.name = name
         self.type_text = type_text
@@ -40,6 +41,7 @@ class SlotSpec:
         """Whether reserved keys are rejected, so that scans and indexes see every row."""
         self.any_key = any_key
         """Whether keys that begin with `__` are ordinary keys."""
+        self.int_keys = int_keys
         self.attribute = name
 
 

@@ -32,6 +32,7 @@ class SlotDecl(SlotSpec, Generic[S]):
         table: str = "",
         fully_listed: bool = False,
         any_key: bool = False,
+        int_keys: bool = False,
     ) -> None: ...
 
     @overload
@@ -48,6 +49,7 @@ class SlotDecl(SlotSpec, Generic[S]):
         table: str = "",
         fully_listed: bool = False,
         any_key: bool = False,
+        int_keys: bool = False,
     ) -> None: ...
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -55,6 +57,10 @@ class SlotDecl(SlotSpec, Generic[S]):
 
     def bind(self, cell: Owner) -> Slot:
         """Return the slot of a cell instance, with synchronous operations."""
+        if self.int_keys:
+            from .int_slot import IntSlot
+
+            return IntSlot(self, cell)
         if not self.tuple_key:
             return Slot(self, cell)
         from .tuple_slot import TupleSlot

@@ -14,7 +14,7 @@ from ..model.query import EQUAL, FieldFilter, QueryCondition
 from ..model.row_fields import sort_rows, top_rows
 from ..ops import truthy
 from ..storage.interface import KeyRange, Query, TableHandle
-from ..storage.rows import Key
+from ..storage.rows import Item, Key
 from ..values import Value
 from . import replay_recording
 from .transaction import Transaction
@@ -54,6 +54,12 @@ class SlotQueries:
         if isinstance(rows, list):
             return [entry.value for _, entry in rows]
         return (entry.value for _, entry in rows)
+
+    def candidates(self, transaction: Transaction, filters: Sequence[FieldFilter]) -> list[Item] | None:
+        """Return the rows that may satisfy the conditions, or None if no index finds them."""
+        query = self._query(filters) if filters else None
+        found = None if query is None else transaction.query(self._table, query)
+        return None if found is None else found.rows
 
     def first(
         self,

@@ -1,0 +1,40 @@
+"""The builtins `url_encode` and `url_decode`."""
+
+from __future__ import annotations
+
+from urllib.parse import quote, unquote
+
+from ..errors import invalid_value
+from ..values.string_format import excerpt, text
+from ..values.value_types import Value
+
+
+def url_encode(value: Value, *_: Value) -> str:
+    """Percent-encode one component of a URL, or a Map as a query string."""
+    if type(value) is not dict:
+        return _component(value)
+    return "&".join(
+        f"{_component(name)}={_component(item)}"
+        for name, given in value.items()
+        for item in (given if type(given) is list else [given])
+        if item is not None
+    )
+
+
+def _component(value: Value) -> str:
+    if value is None or type(value) in (list, dict):
+        raise invalid_value(f"url_encode: cannot put {excerpt(value)} in a URL")
+    try:
+        return quote(value if type(value) is bytes else text(value), safe="")
+    except UnicodeEncodeError:
+        raise invalid_value("url_encode: the String is not valid Unicode") from None
+
+
+def url_decode(value: Value, *_: Value) -> str:
+    """Decode the percent escapes in one component of a URL."""
+    try:
+        if type(value) is str:
+            return unquote(value, errors="strict")
+    except UnicodeDecodeError:
+        pass
+    raise invalid_value(f"url_decode: {excerpt(value)} is not percent-encoded UTF-8")
