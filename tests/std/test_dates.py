@@ -67,7 +67,7 @@ def test_results(function, args, expected):
         (std.add_time, ("2028-01-01", 3), "whole days"),
         (std.sum, ([1, None],), "item 2 is not a number"),
         (std.sum, ([Decimal(1), 0.5],), "cannot mix"),
-        (std.url_encode, (None,), "cannot put null"),
+        (std.url_encode, (None,), "in a URL"),
         (std.url_decode, ("%ff",), "not percent-encoded"),
     ],
 )
