@@ -22,6 +22,7 @@ from .frontend.desugar import desugar
 from .frontend.diagnostics import CompileError, Diagnostic, Severity
 from .frontend.parser import parse
 from .frontend.program import LIVE_KINDS, Program, sections, slots_of
+from .frontend.shorthands import without_patterns
 from .frontend.source import Source
 from .manifest import Manifest
 from .resolve.bodies import Body, handler_bodies
@@ -45,7 +46,7 @@ class Rejected(Exception):
 
 def compile_code(request: dict[str, Any]) -> dict[str, str]:
     """Return the module of the cell with the new handler. Raises Rejected."""
-    handler = _handler(request["code"], request["variables"])
+    handler = _handler(request["code"], request["variables"], request["edition"])
     program, modules = _running_program(request)
     cell = _home(program, handler, request["cell"])
     program = program.with_cells(tuple(_with(one, cell, handler) for one in program.cells))
@@ -71,11 +72,11 @@ def _reject(diagnostics: Sequence[Diagnostic]) -> None:
             raise Rejected(f"{line}{found.message}" + (f" ({found.hint})" if found.hint else ""))
 
 
-def _parsed(code: str, params: Sequence[str]) -> n.Handler:
+def _parsed(code: str, params: Sequence[str], edition: str | None) -> n.Handler:
     """Parse code as the body of a handler. It must not close that body and declare more."""
     listed = ", ".join(f"{name}: Any" for name in params)
     source = Source(_FILE, f"cell Eval {{ on {HANDLER}({listed}) {{\n{code}\n}} }}")
-    parsed = parse(source)
+    parsed = parse(source, edition=edition)
     end = source.text.index("\n") + len(code) + 1
     if all(one.span and one.span.start > end for one in parsed.diagnostics) and not parsed.module:
         raise Rejected("unexpected end of input: a bracket, a quote or an operand is missing")
@@ -86,14 +87,14 @@ def _parsed(code: str, params: Sequence[str]) -> n.Handler:
     raise Rejected("the code must be statements, without declarations")
 
 
-def _handler(code: str, variables: Sequence[str]) -> n.Handler:
+def _handler(code: str, variables: Sequence[str], edition: str | None) -> n.Handler:
     """Return the handler that runs the code with these variables as its parameters."""
     if not all(re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII) for name in variables):
         raise Rejected("a variable has an invalid name")
-    statements = _parsed(code, ()).body.statements
+    statements = _parsed(code, (), edition).body.statements
     if not statements:
         raise Rejected("there is no code to run")
-    bound = [one.name for one in statements if isinstance(one, n.Let | n.Assign)]
+    bound = [one.name for one in without_patterns(statements) if isinstance(one, n.Let | n.Assign)]
     names = [name for name in dict.fromkeys([*variables, *bound]) if name.isidentifier()]
     last = statements[-1]
     if isinstance(last, n.Let | n.Assign):
@@ -102,13 +103,13 @@ def _handler(code: str, variables: Sequence[str]) -> n.Handler:
         at = last.span.start - last.span.source.text.index("\n") - 1
         code = f"{code[:at]}let {_RESULT} = match () {{ _ -> {{ {code[at:]}\n}} }}"
     pairs = ", ".join(f'"{name}", {name}' for name in names)
-    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables])
+    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables], edition)
 
 
 def _running_program(request: dict[str, Any]) -> tuple[Program, list[n.Module]]:
     """Parse the node's sources, which include all imports, and order the cells as it has them."""
     sources = tuple(Source(path, text) for path, text in request["sources"].items())
-    modules = [parse(source).module for source in sources]
+    modules = [parse(source, edition=request["edition"]).module for source in sources]
     parsed = [module for module in modules if module is not None]
     if not parsed or len(parsed) < len(modules):
         raise Rejected("the compiler cannot read the node's sources: rebuild its package")

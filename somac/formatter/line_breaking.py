@@ -221,7 +221,9 @@ class _LineBreaker:
         word = self.words[start]
         if word in _LEADING and not self.spacing.opens_arguments(start + 1):
             return start + 1
-        position = start + (2 if word in ("let", "const") else 1)
+        if word == "let":
+            return next(i for i in self.outside(start, end) if self.words[i] == "=") + 1
+        position = start + (2 if word == "const" else 1)
         return position + 1 if position < end and self.words[position] in _ASSIGNING else start
 
     # --- Expressions ------------------------------------------------------------------------------

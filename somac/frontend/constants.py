@@ -144,7 +144,8 @@ class ConstantScope:
         return self._values[name]
 
     def _expand(self, node: n.Node) -> n.Node:
-        if isinstance(node, n.Str):  # an unknown name must not refer to a variable at the use
+        if isinstance(node, n.Str) and not self.program.since("2028"):
+            # An unknown name must not refer to a variable at the use.
             parts = (f"{{{p.text}}}" if self._is_text(p) else p for p in node.parts)  # type: ignore[union-attr]
             return replace(node, parts=tuple(parts))
         return self.qualified(node) if isinstance(node, n.Field) else self.substitute(node)

@@ -13,18 +13,29 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from . import nodes as n
+from . import shorthands
 from .ast_walk import bound_names, rewrite, walk
-from .builtins import BUILTINS, TEST_REQUEST
+from .builtins import BUILTINS, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
 from .constants import Constants, ConstantScope
 from .derived_records import with_derived_records
 from .diagnostics import Diagnostic
 from .editions import bind_tightly
 from .migrations import with_conversion_handlers
-from .program import Program, handlers_of, slots_of
+from .program import Program, handlers_of, sections, slots_of
 from .source import Span
 from .variant_names import VariantNames
 
-_SUGAR = re.compile(r"\bconst\b|\btest\s*\"|\S\[|\bfrom_csv\b|\bregex_")
+_READS_TYPE = ("from_json", "from_csv", "read_csv")
+_READS_STATE = builtins_with(Effect.READ_STATE)
+_VALUE_TYPES = frozenset(("Int", "Float", "Decimal", "String", "Bool", "Bytes", "List", "Map"))
+_SUGAR = re.compile(
+    r'\bconst\b|\btest\s*"|\S\[|\bregex_|\.\.\.|\bfail\b|\b(?:let|for)\s*[(\[{/]|\beach\b|>\??\s*[,)]'
+    rf"|\b(?:{'|'.join((*_READS_TYPE, *_READS_STATE, *HIGHER_ORDER))})\b"
+)
+"""Matches every source that has sugar. Others skip the traversal."""
+
+LENIENT = "lenient"
+"""The option with which `from_json` returns invalid JSON unchanged, as before edition 2028."""
 
 
 def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, list[Diagnostic]]:
@@ -86,8 +97,12 @@ class _CellRewriter:
         self.cell = cell
         self.constants = constants
         self.slots = slots_of(cell)
+        self.handlers = handlers_of(cell)
         self.variables: dict[str, int] = {}  # the offset from which a name may be a variable
         self.native = False
+        self.piped: set[Span] = set()  # the calls that get their first argument from a pipe
+        self.unread_types: dict[Span, n.Str] = {}
+        self.report = constants.constants.report
 
     def section(self, section: n.Section) -> n.Section:
         nodes = list(walk(section))
@@ -98,12 +113,15 @@ class _CellRewriter:
                 self.variables[name] = min(start, self.variables.get(name, start))
         self.native = isinstance(section, n.Handler) and "native" in section.annotations
         self.constants.check_variables(nodes)
-        section = rewrite(section, self._node, nodes)
+        self.piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
+        self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
+        section = rewrite(section, lambda node: self._shorthand(self._node(node)), nodes)
+        for one in self.unread_types.values():
+            self.report("E052", f"the type {one.value} is not a value", one, "pass it to `from_json`")
         return self._with_requests(section) if isinstance(section, n.Test) else section
 
     def _with_requests(self, test: n.Test) -> n.Test:
         """Supply the `Request` arguments of the handlers that a test calls, as a node does."""
-        piped = {node.right.span for node in walk(test) if isinstance(node, n.Pipe)}
 
         def supply(node: n.Node) -> n.Node:
             handler = self._handler(node.name) if isinstance(node, n.Call) else None
@@ -111,7 +129,7 @@ class _CellRewriter:
             if not (isinstance(node, n.Call) and handler and missing):
                 return node
             args = list(node.args)
-            for index, param in enumerate(handler.params[node.span in piped :]):
+            for index, param in enumerate(handler.params[node.span in self.piped :]):
                 if param.name in missing:
                     missing.remove(param.name)
                     args.insert(index, n.Call(TEST_REQUEST, (), span=node.span))
@@ -126,7 +144,8 @@ class _CellRewriter:
         builtin = BUILTINS.get(name)
         if builtin is not None and not (builtin.late or builtin.lambda_only):
             return None
-        own = handlers_of(self.program.cells_by_name.get(qualifier, self.cell)).get(plain)
+        named = self.program.cells_by_name.get(qualifier)
+        own = (self.handlers if named is None else handlers_of(named)).get(plain)
         others = self.program.handlers.get(name)
         return own or (others[0][1] if others else None)
 
@@ -136,9 +155,9 @@ class _CellRewriter:
                 return self._index(node)
             return self._qualified(node, node.args)
         if isinstance(node, n.Call) and self._may_be_builtin(node):
-            if node.name == "from_csv":
-                return replace(node, args=tuple(map(self._row_type, node.args)))
             node = with_literal_pattern(node)
+        if isinstance(node, n.Pipe) and node.right == n.Name("from_json"):
+            return replace(node, right=self._call(n.Call("from_json", (), span=node.right.span)))
         if isinstance(node, n.Pipe) and isinstance(node.right, n.Field):
             return replace(node, right=self._qualified(node.right, ()))
         if isinstance(node, n.Field) and self._is_cell(node.target):
@@ -154,13 +173,85 @@ class _CellRewriter:
     def _may_be_builtin(self, call: n.Call) -> bool:
         return not (self.native or call.name in self.program.handlers)
 
-    def _row_type(self, arg: n.Expr) -> n.Expr:
-        """Return the `Row` of `from_csv(file, Row)` as a string, and other arguments unchanged."""
-        if not isinstance(arg, n.Name) or arg.name not in self.program.records:
-            return arg
-        if self._is_variable(arg) or arg.name in self.program.variants:
-            return arg
-        return n.Str(arg.name, (arg.name,), names_record=True, span=arg.span)
+    def _shorthand(self, node: n.Node) -> n.Node:
+        match node:
+            case n.Block(statements) if any(getattr(one, "pattern", None) for one in statements):
+                node = replace(node, statements=tuple(shorthands.without_patterns(statements)))
+            case n.Field() | n.Method() if self.program.since("2028"):
+                return shorthands.optional_chain(node)
+            case n.Record(name, fields) if n.SHARED in dict(fields):
+                if name not in self.program.records:
+                    message = f"cannot spread into '{name}', which is not a record type"
+                    self.report("E052", message, node, "list the fields, or remove the name")
+                return shorthands.record_with_spread(node)
+            case n.Let(value=n.Name() | n.Field() as value) if self.program.edition:
+                return replace(node, value=self._function(value))
+            case n.Call() if not self.native:
+                node = self._call(node)
+        is_shadowed = "fail" in self.program.handlers or "fail" in self.variables
+        return node if is_shadowed or "fail" in self.handlers else shorthands.with_failures(node)
+
+    def _call(self, call: n.Call) -> n.Call:
+        """Resolve the arguments that name a function, a type or a state machine."""
+        name, args, piped = call.name, list(call.args), call.span in self.piped
+        second, handler = 1 - piped, self._handler(name)
+        if name in HIGHER_ORDER and len(args) + piped == 2 + (name == "reduce"):
+            if piped or not isinstance(args[0], n.Str):
+                args[-1] = self._function(args[-1], 1 + (name == "reduce"))
+        elif handler is not None:
+            for at, param in enumerate(handler.params[piped:][: len(args)]):
+                is_data = param.type.name in _VALUE_TYPES or param.type.name in self.program.records
+                if self.program.edition and not is_data:
+                    args[at] = self._function(args[at])
+        elif name in _READS_TYPE and len(args) >= second:
+            args[second : second + 1] = self._type_argument(call, args[second : second + 1])
+        elif name in _READS_STATE and len(args) == second + 1:
+            # Indexes and the verifier know the first machine's states by the short form.
+            if any(_is_text(args[-1], one.name) for one in sections(self.cell, n.Machine)[:1]):
+                args.pop()
+        return call if tuple(args) == call.args else replace(call, args=tuple(args))
+
+    def _function(self, node: n.Expr, passed: int = 1) -> n.Expr:
+        """Return a lambda if `node` names a function that gets `passed` values, or else `node`."""
+        match node:
+            case n.Field(n.Name(cell) as owner, plain) if self._is_cell(owner):
+                name = f"{cell}.{plain}"
+            case n.Name(name) if not self._is_variable(node) and self._slot(node) is None:
+                pass
+            case _:
+                return node
+        variant = self.program.variants.get(name)
+        if variant is not None:
+            count = len(variant.decl.types)
+        elif handler := self._handler(name):
+            count = max(handler.least, passed)
+        else:
+            count = max(BUILTINS[name].min_args, passed) if name in BUILTINS else 0
+        if not count:
+            return node
+        return rewrite(shorthands.function_value(name, count, node.span), self._shorthand)
+
+    def _type_argument(self, call: n.Call, given: list[n.Expr]) -> list[n.Expr]:
+        """Return the second argument of a builtin that can read typed values, if it has one."""
+        is_json = call.name == "from_json"
+        match given:
+            case [] if is_json and self.program.since("2028"):
+                end = Span(call.span.source, call.span.end, call.span.end)
+                return [shorthands.type_value(n.TypeRef("Any", span=end))]
+            case [option] if is_json and _is_text(option, LENIENT):
+                return []
+            case [n.Str() as written] if is_json:
+                self.unread_types.pop(written.span, None)
+            case [n.Name(name) as named] | [n.Propagate(n.Name(name) as named)]:
+                is_type = name in self.program.records or (is_json and self._is_type(name))
+                if is_type and not (self._is_variable(named) or name in self.program.variants):
+                    ref = n.TypeRef(name, optional=named is not given[0], span=given[0].span)
+                    return [replace(shorthands.type_value(ref), names_record=not is_json)]
+        return given
+
+    def _is_type(self, name: str) -> bool:
+        is_known = name in (*_VALUE_TYPES, "Any") or name in self.program.sums
+        return is_known or (self.program.since("2028") and name[0].isupper())
 
     def _is_variable(self, node: n.Name) -> bool:
         return self.variables.get(node.name, node.span.end) <= node.span.start
@@ -194,6 +285,10 @@ class _CellRewriter:
         if self.native:
             return n.Call("nth", (node.target, *node.args), span=node.span)
         return node
+
+
+def _is_text(node: n.Node, text: str) -> bool:
+    return isinstance(node, n.Str) and node.parts == (text,)
 
 
 # --- Defaults of record fields --------------------------------------------------------------------

@@ -10,6 +10,7 @@ from enum import Enum
 
 from .lazy_dataclass import Frozen
 from .source import Span
+from .text_edits import Edit
 
 
 class Severity(Enum):
@@ -36,6 +37,7 @@ class Diagnostic(Frozen):
     notes: tuple[str, ...] = ()
     counted: bool = True
     foreign: bool = False  # it explains an idiom of another language
+    edits: tuple[Edit, ...] = ()  # what `soma fix` changes in the file to keep the meaning in 2028
 
 
 class CompileError(Exception):

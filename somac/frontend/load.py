@@ -60,7 +60,7 @@ def load_text(
     `unsaved` maps absolute paths to contents that override those on disk, and `edition` overrides
     the one in the manifest.
     """
-    return _Loader(unsaved).run(Source(path, text), edition or edition_of(path))
+    return _Loader(unsaved, edition or edition_of(path)).run(Source(path, text))
 
 
 def read_source(path: Path) -> str:
@@ -82,7 +82,7 @@ def decode_source(data: bytes) -> str:
         text = decode_text(data, keep_line_ends=True)
     except TextDecodingError as error:
         raise OSError(None, f"stream did not contain valid UTF-8 ({error})") from error
-    # Strings have no escape for CR, so a lone one stays unless the file ends its lines with it.
+    # Older editions have no escape for CR, so a lone one stays unless it ends the lines.
     return text.replace("\r\n", "\n") if "\n" in text else normalize_line_ends(text)
 
 
@@ -94,7 +94,8 @@ def os_message(error: OSError) -> str:
 
 
 class _Loader:
-    def __init__(self, unsaved: Mapping[Path, str]) -> None:
+    def __init__(self, unsaved: Mapping[Path, str], edition: str | None) -> None:
+        self.edition = edition
         self.unsaved = unsaved
         self.sources: list[Source] = []
         self.modules: list[n.Module] = []
@@ -102,7 +103,7 @@ class _Loader:
         self.seen: set[Path] = set()
         self.files: list[str] = []
 
-    def run(self, main: Source, edition: str | None) -> LoadResult:
+    def run(self, main: Source) -> LoadResult:
         """Load the main file and its imports, depth first in source order."""
         self.seen.add(Path(main.path).resolve())
         self.files.append(main.path)
@@ -116,7 +117,8 @@ class _Loader:
             tuple(self.sources),
             tuple(c for m in self.modules for c in m.cells),
             tuple(p for m in self.modules for p in m.protocols),
-            edition,
+            self.edition,
+            tuple(self.modules),
         )
         program, invalid = desugar(program, self.modules)
         return LoadResult(None if invalid else program, (*found, *invalid), tuple(self.files))
@@ -129,7 +131,7 @@ class _Loader:
             source = entry if isinstance(entry, Source) else self.read(*entry)
             if source is None:
                 continue
-            parsed = parse(source)
+            parsed = parse(source, edition=self.edition)
             self.sources.append(source)
             self.diagnostics += parsed.diagnostics
             if parsed.module is None:

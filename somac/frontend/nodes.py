@@ -42,6 +42,7 @@ class Str(Node):
     parts: tuple[str | Hole, ...] = ()  # literal text and interpolations; adjacent text is merged
     triple: bool = False
     names_record: bool = field(default=False, repr=False)  # the `Row` of `from_csv(file, Row)`
+    type: TypeRef | None = None  # set if this stands for a type: `from_json(text, List<Row>)`
 
 
 class Duration(Node):
@@ -216,6 +217,7 @@ class Arm(Node):
 class Match(Node):
     subject: Expr
     arms: tuple[Arm, ...]
+    sugar: bool = field(default=False, repr=False)  # an expansion by `shorthands.py`
 
 
 class Try(Node):
@@ -312,6 +314,7 @@ class ListPattern(Node):
 
     items: tuple[Pattern, ...]
     rest: Binding | Wildcard | None = None
+    is_tuple: bool = False
 
 
 class VariantPattern(Node):
@@ -343,10 +346,17 @@ Pattern = (
 # --- statements ----------------------------------------------------------------------------------
 
 
+PARTS = "in parts"
+"""The end of the name of a variable whose value a pattern takes apart."""
+
+
 class Let(Node):
+    """A declaration. Loading expands its `pattern`, and that of a `For`, into more of them."""
+
     name: str
     value: Expr
     type: TypeRef | None = None
+    pattern: Pattern | None = None
 
 
 class Assign(Node):
@@ -380,6 +390,7 @@ class For(Node):
     iterable: Expr
     body: Block
     loop_bound: int | None = None
+    pattern: Pattern | None = None
 
 
 class While(Node):
@@ -759,7 +770,7 @@ class Variants(Node):
 
 
 SHARED = "..."
-"""The name of the field `...Base`, which loading replaces with the fields of that record."""
+"""The name of the field `...x` in a record type, literal or pattern. Loading expands it."""
 
 
 class RecordFields(Node):

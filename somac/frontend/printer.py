@@ -67,6 +67,10 @@ class ExpressionPrinter:
                 return text, 0
             case n.Unary(op, operand):
                 return op + self._prefixed(op, operand), PREFIX
+            case n.Match(sugar=True):
+                return " ".join(expr.span.text.split()), PREFIX
+            case n.Lambda(param) if " " in expr.params[0]:  # a function as a value
+                return expr.span.text, POSTFIX
             case n.Lambda(param):
                 head = f"({param})" if len(expr.params) > 1 else param
                 return f"{head} => {self.body(expr.written)}", -1
@@ -130,6 +134,8 @@ class ExpressionPrinter:
                         return "".join(reversed(trailers))
                 case _:
                     break
+            if isinstance(target, n.Propagate) and target.span.start != expr.span.start:
+                return f"({self.expr(target)})" + "".join(reversed(trailers))  # not `x?.name`
             expr = target
         start = self.expr(expr, POSTFIX) if trailers else self._primary(expr)
         return start + "".join(reversed(trailers))
@@ -137,7 +143,7 @@ class ExpressionPrinter:
     def _primary(self, expr: n.Expr) -> str:
         match expr:
             case n.Name(name):
-                return name
+                return (expr.span.text or name) if " " in name else name
             case n.Call() if expr.sugar:
                 inside = ", ".join(self._entries(expr))
                 return f"{{ {inside} }}" if inside else "{}"
@@ -158,7 +164,7 @@ class ExpressionPrinter:
             case n.ListLit(items, is_tuple):
                 return f"({self.args(items)})" if is_tuple else f"[{self.args(items)}]"
             case n.Record(name, fields):
-                inside = ", ".join(f"{key}: {self.expr(value)}" for key, value in fields)
+                inside = ", ".join(_label(key) + self.expr(value) for key, value in fields)
                 return f"{name} {{ {inside} }}" if inside else f"{name} {{}}"
             case n.Try(body):
                 return f"try {{ {self.expr(body)} }}"
@@ -261,8 +267,9 @@ class ExpressionPrinter:
             return f"({text})" if closed else text
 
         match stmt:
-            case n.Let(name, expr):
-                return f"let {name} = {value(expr)}"
+            case n.Let(_, expr, declared):
+                annotation = "" if declared is None else f": {type_text(declared, True)}"
+                return f"let {_binder(stmt)}{annotation} = {value(expr)}"
             case n.Assign(name, op, expr):
                 return f"{name} {op} {value(expr)}"
             case n.Return(expr):
@@ -287,10 +294,11 @@ class ExpressionPrinter:
         match stmt:
             case n.If():
                 return self._if(stmt)
-            case n.For(name, iterable, body, bound):
-                return f"for {_bound(bound)}{name} in {self.header(iterable)} {self.block(body)}"
+            case n.For(_, iterable, body, bound):
+                head = f"for {_bound(bound)}{_binder(stmt)} in {self.header(iterable)}"
+                return f"{head} {self.block(body)}"
             case n.Each(size, iterable):
-                head = f"each {size} {stmt.loop.name} in {self.header(iterable)}"
+                head = f"each {size} {_binder(stmt.loop)} in {self.header(iterable)}"
                 return f"{head} {self.block(stmt.loop.body)}"
             case n.Cancel(name, args):
                 return f"cancel {name}({self.args(args)})"
@@ -350,6 +358,14 @@ def _as_written(statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
     return statements
 
 
+def _binder(node: n.Let | n.For) -> str:
+    return node.name if node.pattern is None else pattern_text(node.pattern)
+
+
+def _label(field: str) -> str:
+    return field if field == n.SHARED else f"{field}: "
+
+
 def _bound(bound: int | None) -> str:
     return "" if bound is None else f"[loop_bound({bound})] "
 
@@ -369,6 +385,8 @@ def number_text(value: float) -> str:
 
 def string_text(literal: n.Str) -> str:
     """Return a string literal in its original quote style. Triple-quoted text is not indented."""
+    if literal.type is not None:
+        return literal.value
     if literal.triple:
         return f'"""\n{literal.value}\n"""'
     return quoted(literal.value)
@@ -388,6 +406,8 @@ def pattern_text(pattern: n.Pattern) -> str:
             return f"{quoted(prefix)} + {rest}"
         case n.MapPattern(fields):
             return f"{{{_fields(fields)}}}"
+        case n.ListPattern(items, is_tuple=True):
+            return f"({', '.join(map(pattern_text, items))})"
         case n.ListPattern(items, tail):
             more = [] if tail is None else [f"...{pattern_text(tail)}"]
             return f"[{', '.join([*map(pattern_text, items), *more])}]"
@@ -404,7 +424,7 @@ def pattern_text(pattern: n.Pattern) -> str:
 
 def _fields(fields: tuple[tuple[str, n.Pattern], ...]) -> str:
     return ", ".join(
-        name if pattern == n.Binding(name) else f"{name}: {pattern_text(pattern)}"
+        name if pattern == n.Binding(name) else _label(name) + pattern_text(pattern)
         for name, pattern in fields
     )
 

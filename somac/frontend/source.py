@@ -46,6 +46,10 @@ class Span:
         _set_end(self, end)
 
     @property
+    def text(self) -> str:
+        return self.source.text[self.start : self.end]
+
+    @property
     def line(self) -> int:
         return self.source.position(self.start)[0]
 

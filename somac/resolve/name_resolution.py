@@ -287,6 +287,14 @@ class Resolution:
             return cell
         return self._machine_owners[0] if len(self._machine_owners) == 1 else None
 
+    def named_machine(self, cell: n.Cell, args: Sequence[n.Node]) -> n.Machine | None:
+        """Return the machine that `get_status(id, "name")` or `valid_transitions` names, if any."""
+        owner = self.machine_cell(cell)
+        if owner is None or len(args) != 2:
+            return None
+        name = literal_string(args[1])
+        return next((one for one in sections(owner, n.Machine) if one.name == name), None)
+
     def peers(self, cell: n.Cell) -> tuple[n.Cell, ...]:
         """Return the cells in the signal scope of `cell`: its interior block or the top level."""
         parent = self._parents.get(id(cell))

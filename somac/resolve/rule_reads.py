@@ -137,7 +137,9 @@ class _BodyReads:
             rows = "key" if args and self._take_id(args[0]) else "any"
             owner = self._resolution.machine_cell(self._body.cell)
             if owner is not None:
-                self._found.reads.append(Read(owner, sections(owner, n.Machine)[0], node, rows))
+                named = self._resolution.named_machine(owner, args)
+                machine = named or sections(owner, n.Machine)[0]
+                self._found.reads.append(Read(owner, machine, node, rows))
         elif effects is Effect.READ_SLOT and slot is not None:
             is_lookup = name in ("get", "has") and bool(args) and not tuple_key(slot[1])
             rows = "key" if is_lookup and self._take_id(args[0]) else "any"

@@ -12,6 +12,8 @@ from ..frontend.builtins import Effect, builtins_with
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
+from ..frontend.ast_walk import rewrite
+from ..frontend.shorthands import optional_chain
 from ..frontend.source import Source, Span
 from ..manifest import DATA_KEYS, Manifest, span_of_key
 from ..resolve.rule_reads import RULE_HANDLER
@@ -42,6 +44,7 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
         if isinstance(rule, Diagnostic):
             wrong.append(rule)
             continue
+        rule = rewrite(rule, optional_chain) if program.since("2028") else rule
         cell = _owner(program, rule)
         if cell is not None:
             added.setdefault(id(cell), []).append(rule)

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import BUILTINS, NATIVE
+from ...frontend.builtins import BUILTINS, NATIVE, Builtin, Effect
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.foreign_syntax import Hint, library_hint, syntax_hint
 from ...frontend.program import handlers_of
@@ -201,8 +201,9 @@ class NameChecker:
         elif isinstance(target, BuiltinCall) and name == "delegate" and len(args) >= 2:
             yield from self._delegate(node, args)
         elif isinstance(target, BuiltinCall):
-            if found := argument_counts.builtin_arity_error(target.builtin, len(args), node):
-                yield _with_hint(found, library_hint(name) if name == "round" else None)
+            count = len(args) - self._has_selector(target.builtin, args)
+            if found := argument_counts.builtin_arity_error(target.builtin, count, node):
+                yield found
         elif isinstance(target, HandlerCall):
             yield from self._handler(node, target.body, len(args))
         elif (
@@ -215,6 +216,13 @@ class NameChecker:
             yield self._error("E202", f"undefined function: {name}", node, fix)
         elif isinstance(target, UnresolvedCall) and name not in self.handlers_below:
             yield self._unknown_function(node, name, len(args))
+
+    def _has_selector(self, builtin: Builtin, args: tuple[n.Node, ...]) -> bool:
+        """Return whether the second argument is a type or a machine, which `max_args` omits."""
+        if builtin.effects is Effect.READ_STATE:
+            return self.resolution.named_machine(self.body.cell, args) is not None
+        is_type = len(args) > 1 and isinstance(args[1], n.Str) and args[1].type is not None
+        return is_type and builtin.name != "from_csv"
 
     def _payload(self, node: n.Node, name: str, takes: int, got: int) -> Iterator[Diagnostic]:
         if takes != got:

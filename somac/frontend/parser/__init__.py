@@ -36,7 +36,7 @@ class ParseResult(Frozen):
     diagnostics: tuple[Diagnostic, ...]
 
 
-def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
+def parse(source: Source, scanned: ScanResult | None = None, edition: str | None = None) -> ParseResult:
     """Parse a source, reusing the lexer output `scanned` if it is given.
 
     Invalid input never raises. The first diagnostic is the one that a parser without error recovery
@@ -47,7 +47,7 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
         problem = SyntaxProblem("E021", message, 0, 0)
         return ParseResult(None, (diagnostic(source, problem),))
     with _raised_recursion_limit():
-        parser = _Parser(source, scanned)
+        parser = _Parser(source, scanned, legacy=(edition or "") < "2028")
         parser.run()
         if parser.problems:
             errors = explain_syntax_errors([diagnostic(source, p) for p in parser.problems])
@@ -94,7 +94,7 @@ def _raised_recursion_limit() -> Iterator[None]:
 
 
 class _Parser:
-    def __init__(self, source: Source, scanned: ScanResult | None = None) -> None:
+    def __init__(self, source: Source, scanned: ScanResult | None, legacy: bool) -> None:
         self.source = source
         self.uses: list[n.Use] = []
         self.items: list[n.Cell | n.Protocol | n.Const | n.Test] = []
@@ -102,7 +102,7 @@ class _Parser:
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
         self.tokens = token_stream(self.scan)
-        self.builder = AstBuilder(source, self.clean)
+        self.builder = AstBuilder(source, self.clean, legacy=legacy)
         self.failures = 0  # failures, including those whose diagnostic was suppressed
         self._brackets: Brackets | None = None
 
@@ -238,7 +238,7 @@ class _Parser:
 
         try:
             tree = packrat.match(rule, text, start)
-            AstBuilder(self.source, text).build(tree)
+            AstBuilder(self.source, text, legacy=self.builder.legacy).build(tree)
         except RuleMismatch as mismatch:
             if mismatch.position >= len(text.rstrip()):
                 return None

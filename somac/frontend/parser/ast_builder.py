@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Any, NoReturn
 
 from .. import limits
@@ -14,12 +14,15 @@ from ..ast_walk import walk
 from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..operators import PRECEDENCE
 from ..source import Source, Span
-from . import fast_matcher
+from ..shorthands import lambda_of, map_literal, type_value, whole_name
+from . import braces, fast_matcher
+from ..printer import type_text
 from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
 from .literals import (
     _AMOUNT,
+    InvalidEscape,
     duration_ms,
     string_value,
 )
@@ -35,6 +38,7 @@ class InvalidSyntax(Exception):
 
 
 Operand = tuple[n.Expr, int, int]  # with start and end offsets, including parentheses
+_CONFLICT = 409  # the status of a `require` that names none
 _BLOCK_LIKE = re.compile(r"\{\s*\w*\s*\}")
 
 
@@ -43,9 +47,11 @@ class AstBuilder:
 
     `text` is the text that was parsed. If its positions differ from those of the source, as in a
     string interpolation, `offsets` maps them; its last entry is the position after the text.
+    `legacy` selects the strings and the `return` of editions before 2028.
     """
 
-    def __init__(self, source: Source, text: str, offsets: Sequence[int] | None = None) -> None:
+    def __init__(self, source: Source, text: str, offsets: Sequence[int] | None = None, legacy: bool = True) -> None:
+        self.legacy = legacy
         self.source = source
         self.text = text
         self.offsets = offsets
@@ -624,15 +630,41 @@ class AstBuilder:
         return statements
 
     def visit_let(self, tree: ParseTree) -> n.Let:
-        name, *declared, value = tree.kids
-        return n.Let(word(name), self.build(value), *self.all(declared), span=self.span(tree))
+        binder, *declared, value = tree.kids
+        name, pattern = self._bound(binder)
+        type_ = self.build(declared[0]) if declared else None
+        return n.Let(name, self.build(value), type_, pattern, span=self.span(tree))
+
+    def _bound(self, binder: ParseTree) -> tuple[str, n.Pattern | None]:
+        """Return the variable of a `let` or a loop, and the pattern that takes it apart."""
+        if binder.kids[0].name == "name":
+            return word(binder), None
+        pattern, seen = self.build(binder), set()
+        for name in (one.name for one in walk(pattern) if isinstance(one, n.Binding)):
+            if name in seen:
+                raise self.reject("E024", f"variable '{name}' is given twice", binder)
+            seen.add(name)
+        return whole_name(pattern), pattern
+
+    def visit_binder(self, tree: ParseTree) -> Any:
+        if tree.kids[0].name != "name":
+            return self.only(tree)
+        return self.visit_wildcard(tree) if word(tree) == "_" else self.visit_plain_lower(tree)
+
+    def visit_tuple_binder(self, tree: ParseTree) -> n.ListPattern:
+        return n.ListPattern(self.all(tree.kids), is_tuple=True, span=self.span(tree))
+
+    def visit_map_binder(self, tree: ParseTree) -> n.MapPattern:
+        fields = (one if type(one) is tuple else (n.SHARED, one) for one in self.all(tree.kids))
+        return n.MapPattern(tuple(fields), span=self.span(tree))
 
     def visit_assign(self, tree: ParseTree) -> n.Assign:
         name, op, value = tree.kids
         return n.Assign(word(name), word(op), self.build(value), span=self.span(tree))
 
     def visit_return(self, tree: ParseTree) -> n.Return:
-        return n.Return(self.only(tree), span=self.span(tree))
+        span = self.span(tree)
+        return n.Return(self.only(tree) if tree.kids else n.Unit(span=span), span=span)
 
     def visit_if(self, tree: ParseTree) -> n.If:
         condition, then, *rest = tree.kids
@@ -647,12 +679,14 @@ class AstBuilder:
         return n.If(self.build(condition), self.build(then), otherwise, span=self.span(tree))
 
     def visit_for(self, tree: ParseTree) -> n.For:
-        *options, name, iterable, body = tree.kids
+        *options, binder, iterable, body = tree.kids
+        name, pattern = self._bound(binder)
         return n.For(
-            word(name),
+            name,
             self.build(iterable),
             self.build(body),
             self._loop_bound(options),
+            pattern,
             span=self.span(tree),
         )
 
@@ -662,10 +696,11 @@ class AstBuilder:
         return n.While(self.build(condition), self.build(body), bound, span=self.span(tree))
 
     def visit_each(self, tree: ParseTree) -> n.Each:
-        size, name, iterable, body = tree.kids
-        span, items = self.span(tree), f"{word(name)} items"
-        span_between = self.span(iterable)
-        loop = n.For(word(name), n.Name(items, span=span_between), self.build(body), span=span)
+        size, binder, iterable, body = tree.kids
+        name, pattern = self._bound(binder)
+        span, items = self.span(tree), f"{name} items"
+        batch = n.Name(items, span=self.span(iterable))
+        loop = n.For(name, batch, self.build(body), pattern=pattern, span=span)
         step = n.Lambda(items, n.Block((loop,), span=span), span=span)
         return n.Each(int(word(size)), self.build(iterable), step, span=span)
 
@@ -709,8 +744,13 @@ class AstBuilder:
         if otherwise.name == "refusal":
             rejection = self.build(otherwise)
             return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
-        is_text = otherwise.name == "string"
-        text = self.plain_string(otherwise) if is_text else word(otherwise)
+        text = word(otherwise)
+        if otherwise.name == "string":
+            reason = self.visit_string(otherwise)
+            text = reason.value
+            if not self.legacy and any(isinstance(part, n.Hole) for part in reason.parts):
+                rejection = n.Refusal(_CONFLICT, reason, span=reason.span)
+                return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
         return n.Require(self.build(constraint), text, span=self.span(tree))
 
     def visit_refusal(self, tree: ParseTree) -> n.Refusal:
@@ -871,9 +911,14 @@ class AstBuilder:
 
     visit_call_or_name = visit_variant = visit_call
 
+    def visit_type_value(self, tree: ParseTree) -> n.Str:
+        return type_value(self.only(tree))
+
     def visit_record(self, tree: ParseTree) -> n.Record:
         name, *fields = tree.kids
-        pairs = tuple((word(field.kids[0]), self._field_value(field)) for field in fields)
+        self._check_spreads(tree)
+        keys = (n.SHARED if field.name == "spread" else word(field.kids[0]) for field in fields)
+        pairs = tuple(zip(keys, map(self._field_value, fields), strict=True))
         return n.Record(word(name), pairs, span=self.span(tree))
 
     def visit_qualified_record(self, tree: ParseTree) -> n.Record:
@@ -891,45 +936,34 @@ class AstBuilder:
 
     def visit_map_literal(self, tree: ParseTree) -> n.Expr:
         """Build the builtin calls that a record literal stands for (see `Call.sugar`)."""
-        parts: list[tuple[str, list[n.Expr]]] = []
+        entries: list[tuple[n.Str | None, n.Expr]] = []
         seen: set[str] = set()
         for entry in tree.kids:
             first = entry.kids[0]
             if entry.name == "spread":
-                parts.append(("with", [self.build(first)]))
+                entries.append((None, self.build(first)))
                 continue
             key = n.Str(word(first), (word(first),), span=self.span(first))
             key = self.visit_string(first) if entry.name == "string_field" else key
             if key.value in seen:
                 raise self.reject("E024", f"field '{key.value}' is given twice", first)
             seen.add(key.value)
-            parts = parts or [("map", [])]
-            parts[-1][1].extend((key, self._field_value(entry)))
-        if len(parts) > limits.SPREADS:
+            entries.append((key, self._field_value(entry)))
+        self._check_spreads(tree)
+        return map_literal(entries, self.span(tree))
+
+    def _check_spreads(self, tree: ParseTree) -> None:
+        if sum(entry.name == "spread" for entry in tree.kids) > limits.SPREADS:
             raise self.reject("E022", f"more than {limits.SPREADS} spreads in one record", tree)
-        span = self.span(tree)
-        result, *more = (n.Call(f, tuple(args), span=span) for f, args in parts or [("map", [])])
-        for part in more:
-            result = n.Call("merge", (result, part), span=span)
-        return result
 
     def visit_lambda(self, tree: ParseTree) -> n.Lambda:
         head, body = tree.kids
         names = head.kids or [head]
-        param, value = ", ".join(map(word, names)), self.build(body)
-        if len(names) == 1:
-            return n.Lambda(param, value, span=self.span(tree))
-        lets: list[n.Stmt] = []
         for index, name in enumerate(names):
             if word(name) != "_" and word(name) in map(word, names[:index]):
                 raise self.reject("E024", f"parameter '{word(name)}' is given twice", name)
-            at = self.span(name)
-            position = (n.Int(index, span=at), n.Int(len(names), span=at))
-            part = n.Method(n.Name(param, span=at), n.ARGUMENT, position, span=at)
-            lets.append(n.Let(word(name), part, span=at))
-        span = self.span(body)
-        rest = value.statements if isinstance(value, n.Block) else (n.ExprStmt(value, span=span),)
-        return n.Lambda(param, n.Block((*lets, *rest), span=span), span=self.span(tree))
+        params = [n.Name(word(name), span=self.span(name)) for name in names]
+        return lambda_of(params, self.build(body), self.span(body), self.span(tree))
 
     def visit_list(self, tree: ParseTree) -> n.ListLit:
         return n.ListLit(self.all(tree.kids), span=self.span(tree))
@@ -958,10 +992,10 @@ class AstBuilder:
         return n.IfExpr(self.build(condition), then_block, otherwise, span=self.span(tree))
 
     def _branch(self, tree: ParseTree) -> n.Block:
-        """Build a branch of an `if` expression. A final `return e` is just the branch's value."""
+        """Build a branch of an `if` expression. A final `legacy` return is just its value."""
         block: n.Block = self.build(tree)
         last = block.statements[-1] if block.statements else None
-        if not isinstance(last, n.Return):
+        if not (self.legacy and isinstance(last, n.Return)) or last.value.span == last.span:
             return block
         value = n.ExprStmt(last.value, span=last.span)
         return n.Block((*block.statements[:-1], value), span=block.span)
@@ -1006,7 +1040,7 @@ class AstBuilder:
 
     def text_literal(self, tree: ParseTree) -> n.Str:
         """Build a string literal without interpolation."""
-        value = self.plain_string(tree)
+        value = self.plain_string(tree) if self.legacy else self.visit_string(tree).value
         triple = word(tree).startswith('"""')
         return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
 
@@ -1031,15 +1065,20 @@ class AstBuilder:
         items = list(tree.kids)
         rest: n.Binding | n.Wildcard | None = None
         if items and items[-1].name == "rest_pattern":
-            last = items.pop()
-            rest = self.only(last) if last.kids else n.Wildcard(span=self.span(last))
+            rest = self.build(items.pop())
         return n.ListPattern(self.all(items), rest, span=self.span(tree))
+
+    def visit_rest_pattern(self, tree: ParseTree) -> Any:
+        return self.only(tree) if tree.kids else n.Wildcard(span=self.span(tree))
 
     def visit_field_pattern(self, tree: ParseTree) -> tuple[str, n.Pattern]:
         name, *pattern = tree.kids
         if pattern:
             return word(name), self.build(pattern[0])
         return word(name), n.Binding(word(name), span=self.span(name))
+
+    visit_list_binder = visit_list_pattern
+    visit_field_binder = visit_field_pattern
 
     def visit_variant_pattern(self, tree: ParseTree) -> n.VariantPattern:
         name, *rest = tree.kids
@@ -1100,17 +1139,29 @@ class AstBuilder:
         return n.Bool(word(tree) == "true", span=self.span(tree))
 
     def visit_string(self, tree: ParseTree) -> n.Str:
-        raw = word(tree)
-        triple = raw.startswith('"""')
-        value, offsets = string_value(raw, tree.start)
+        triple = word(tree).startswith('"""')
+        value, offsets = self._string_value(tree)
+        if "{" not in value:
+            return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
         if self.offsets is not None:
             offsets = [self.offsets[i] for i in offsets]
-        parts = interpolate(self.source, value, offsets) if "{" in value else (value,) * bool(value)
+        parts = interpolate(self.source, value, offsets, self.legacy)
+        if "{{" in value:
+            value = "".join(part if isinstance(part, str) else _braced(part) for part in parts)
         return n.Str(value, parts, triple, span=self.span(tree))
 
     def plain_string(self, tree: ParseTree) -> str:
         """Return the value of a string literal, without interpolation."""
-        return string_value(word(tree), tree.start)[0]
+        return self._string_value(tree)[0]
+
+    def _string_value(self, tree: ParseTree) -> tuple[str, Sequence[int]]:
+        try:
+            return string_value(word(tree), tree.start, self.legacy)
+        except InvalidEscape as invalid:
+            escape = ParseTree("", invalid.args[0], invalid.args[1], [], self.text)
+            hint = r'the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`'
+            shown = word(escape) if word(escape).isprintable() else "\\"
+            raise self.reject("E005", f"invalid escape `{shown}`", escape, hint) from None
 
 
 def word(tree: ParseTree) -> str:
@@ -1120,43 +1171,48 @@ def word(tree: ParseTree) -> str:
 
 # --- interpolation -------------------------------------------------------------------------------
 
-_STOP = re.compile(r"[}:;]")
-
 _PATH = re.compile(r"\s*([a-z_][A-Za-z0-9_]*)((?:\.[A-Za-z_][A-Za-z0-9_]*)*)\s*")
 
 
-def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str | n.Hole, ...]:
-    """Split a string into literal text and interpolations.
+_MASKS = {"{": "\ud800", "}": "\ud801"}  # no string contains a surrogate
+_UNMASK = {ord(mask): brace for brace, mask in _MASKS.items()}
+_UNCLOSED = "expected '}', found the end of the string"
 
-    Braces are literal if they are empty or unclosed, or if they contain `:` or `;`.
-    """
+
+def interpolate(
+    source: Source, value: str, offsets: Sequence[int], legacy: bool = True
+) -> tuple[str | n.Hole, ...]:
+    """Split a string into literal text and interpolations."""
+    visible = value
+    if not legacy and "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
+        escaped = (source.text[at] == "\\" for at in offsets)
+        visible = "".join(_MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False))
     parts: list[str | n.Hole] = []
-    text: list[str] = []
-    last, position, stop = value.rfind("}"), 0, -1
-    while -1 < (opening := value.find("{", position)) < last:
-        if stop <= opening:
-            found = _STOP.search(value, opening + 1)
-            assert found is not None  # the last `}` matches, if nothing earlier does
-            stop = found.start()
-        if value[stop] != "}" or stop == opening + 1:
-            text.append(value[position : opening + 1])
-            position = opening + 1
+    for piece in braces.legacy_pieces(value) if legacy else braces.pieces(visible):
+        if isinstance(piece, str):
+            parts.append(piece if visible is value else piece.translate(_UNMASK))
             continue
-        text.append(value[position:opening])
-        if joined := "".join(text):
-            parts.append(joined)
-        text = []
-        parts.append(
-            _parse_interpolation(source, value[opening + 1 : stop], offsets[opening : stop + 2])
-        )
-        position = stop + 1
-    text.append(value[position:])
-    if joined := "".join(text):
-        parts.append(joined)
-    return tuple(parts)
+        text, places = value[piece[0] + 1 : piece[1]], offsets[piece[0] : piece[1] + 2]
+        if piece[1] == len(value):
+            parts.append(n.Hole(text, None, _UNCLOSED, span=Span(source, places[0], places[-1])))
+        else:
+            parts.append(_parse_interpolation(source, text, places, legacy))
+    return merged(parts)
 
 
-def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
+def merged(parts: Sequence[str | n.Hole]) -> tuple[str | n.Hole, ...]:
+    """Return the parts of a string with adjacent text joined, and without empty text."""
+    found: list[str | n.Hole] = []
+    for kind, run in groupby(filter(None, parts), type):
+        found += ["".join(map(str, run))] if kind is str else run
+    return tuple(found)
+
+
+def _braced(hole: n.Hole) -> str:
+    return "{" + hole.text + ("" if hole.error == _UNCLOSED else "}")
+
+
+def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], legacy: bool) -> n.Hole:
     """Parse an interpolation. `offsets` covers its text and both braces."""
     span = Span(source, offsets[0], offsets[-1])
     inner = offsets[1:]
@@ -1165,11 +1221,13 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n
     scanned = scan(text)
     if scanned.problems:
         return n.Hole(text, None, scanned.problems[0].message, span=span)
-    if error := reserved_word_error(scanned, source.text):
+    if legacy and (error := reserved_word_error(scanned, source.text)):
         return n.Hole(text, None, error, span=span)
     try:
         tree = fast_matcher.match("hole", fast_matcher.token_stream(scanned))
-        builder = AstBuilder(source, scanned.clean, inner)
+        if tree.kids[1:] and not legacy:
+            raise RuleMismatch("END", tree.kids[1].start)
+        builder = AstBuilder(source, scanned.clean, inner, legacy)
         expr = builder.build(tree.kids[0])
     except RuleMismatch as mismatch:
         index = scanned.token_at(mismatch.position)

@@ -41,7 +41,7 @@ _STATEMENTS = [
     "match",
 ]
 _NAME_RULES = frozenset(
-    ("name", "lower", "plain_lower", "param", "params", "any_name", "cell_name")
+    ("name", "binder", "lower", "plain_lower", "param", "params", "any_name", "cell_name")
 )
 _WORDS = {
     "else": "`else` must directly follow the `}` of an `if`",

@@ -30,13 +30,35 @@ def duration_ms(number: str, unit: str) -> int:
 
 # --- string literals ------------------------------------------------------------------------------
 
-_ESCAPE = re.compile(r'\\([nt\\"])')
+_LEGACY_ESCAPE = re.compile(r'\\([nt\\"])')
+_HEX = "[0-9a-fA-F]"
+_ESCAPE = re.compile(
+    rf"\\(u[dD][89abAB]{_HEX}{{2}}\\u{_HEX}{{4}}|u{_HEX}{{4}}|u\{{{_HEX}{{1,6}}\}}|.)", re.DOTALL
+)
+_ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "\\": "\\", '"': '"'}
 
-_ESCAPED = {"n": "\n", "t": "\t", "\\": "\\", '"': '"'}
+
+class InvalidEscape(Exception):
+    """An escape sequence that stands for no character. The arguments are its start and end."""
 
 
-def string_value(raw: str, start: int) -> tuple[str, Sequence[int]]:
-    """Return a string literal's value, and the source offset of each character and of its end."""
+def _unescaped(escape: re.Match[str], first: int) -> str:
+    code = escape[1]
+    try:
+        if code.startswith("u{"):
+            return chr(int(code[2:-1], 16)).encode().decode()  # encoding rejects a surrogate
+        if len(code) > 1:
+            return bytes.fromhex(escape[0].replace("\\u", "")).decode("utf-16-be")
+        return _ESCAPED[code]
+    except (KeyError, ValueError):
+        raise InvalidEscape(first + escape.start(), first + escape.end()) from None
+
+
+def string_value(raw: str, start: int, legacy: bool = True) -> tuple[str, Sequence[int]]:
+    """Return a string literal's value, and the source offset of each character and of its end.
+
+    An unknown escape raises InvalidEscape, or with `legacy` stays as it is written.
+    """
     if raw.startswith('"""'):
         return _dedented(raw[3:-3], start + 3)
     inner, first = raw[1:-1], start + 1
@@ -45,9 +67,9 @@ def string_value(raw: str, start: int) -> tuple[str, Sequence[int]]:
     parts: list[str] = []
     offsets: list[int] = []
     position = 0
-    for escape in _ESCAPE.finditer(inner):
+    for escape in (_LEGACY_ESCAPE if legacy else _ESCAPE).finditer(inner):
         at = escape.start()
-        parts += inner[position:at], _ESCAPED[escape.group(1)]
+        parts += inner[position:at], _unescaped(escape, first)
         offsets.extend(range(first + position, first + at + 1))
         position = escape.end()
     parts.append(inner[position:])
