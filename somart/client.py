@@ -13,11 +13,15 @@ import selectors
 from base64 import b64encode
 from collections import deque
 from collections.abc import Callable, Mapping
+from datetime import date
 from decimal import Decimal
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any, ClassVar, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
+from uuid import UUID
+
+from .model.python_objects import PythonObjects
 
 Value = Any
 R = TypeVar("R")
@@ -52,6 +56,10 @@ class _Session:
     `key` is the API key, if the service requires one (`soma auth new` creates it). `headers` are
     sent with every call. `timeout`, in seconds, applies to connecting and to each wait after that.
     """
+
+    _object_types: ClassVar[tuple[str, ...]] = ()
+    _field_types: ClassVar[Mapping[str, Mapping[str, str]]] = {}
+    """The arguments of `PythonObjects`, for the results."""
 
     def __init__(
         self,
@@ -91,12 +99,19 @@ class _Session:
             raise
         self._idle.append(connection)
         whole = "json" in response.headers.get_content_type()
-        if returns == "Bytes" and response.status < _REJECTED and not whole:
+        if returns.rstrip("?") == "Bytes" and response.status < _REJECTED and not whole:
             return content
         text = content.decode("utf-8", "replace")
         if response.status >= _REJECTED:
             raise ServiceError(response.status, _parsed(text) if whole else text)
-        return value_of(text, returns) if whole else text
+        return self._result(text, returns) if whole else text
+
+    def _result(self, text: str, returns: str) -> Value:
+        name = returns.partition("<")[0].rstrip("?")
+        value = value_of(text, "" if name in self._object_types else returns)
+        if value == {} and returns.endswith("?") and name != "Map":
+            return None
+        return PythonObjects(self._object_types, self._field_types)(value, returns)
 
     def _connection(self) -> HTTPConnection:
         """Return an open idle connection, or a new one."""
@@ -195,11 +210,13 @@ def _as_json(value: Value) -> str:
 
 
 def _as_string(value: object) -> str:
-    """Return the JSON form of bytes, which is Base64, or of a Decimal."""
+    """Return the JSON form of bytes, which is Base64, or of a Decimal, a UUID or a time."""
     if isinstance(value, bytes | bytearray | memoryview):
         return b64encode(value).decode("ascii")
     if isinstance(value, Decimal):
         return f"{value:f}"
+    if isinstance(value, date | UUID):
+        return value.isoformat() if isinstance(value, date) else str(value)
     raise TypeError(f"{type(value).__name__} cannot be serialized as JSON")
 
 

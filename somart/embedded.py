@@ -38,21 +38,20 @@ class EmbeddedApp:
         from .node.event_loop_thread import (
             LoopPortal,  # imported lazily because it loads trio
         )
-        from .validation.declared_types import records_of
 
         self._spec = spec
-        self._records = records_of(spec.records, spec.decimals, spec.storage.field_defaults)
         self._contracts: dict[tuple[str, str], HandlerContract] = {}
         grace = spec.manifest.serve.grace
         try:
             self.portal = LoopPortal(lifespan, spec.name, GRACE_SECONDS if grace is None else grace)
         except Exception as error:
             raise as_soma_error(error) from error.__cause__
+        self._codecs = self.portal.value.codecs
 
     def call(self, cell: str, handler: str, /, *args: object, **named: object) -> Value:
         """Call a handler from any thread and wait for its result."""
         values = self._arguments(cell, handler, args, named)
-        return to_python(self.portal.call(self._invoke, cell, handler, values))
+        return self.portal.call(self._invoke, cell, handler, values)
 
     async def acall(self, cell: str, handler: str, /, *args: object, **named: object) -> Value:
         """Call a handler from an asyncio or trio task without blocking the event loop.
@@ -61,7 +60,7 @@ class EmbeddedApp:
         finished.
         """
         values = self._arguments(cell, handler, args, named)
-        return to_python(await self.portal.acall(self._invoke, cell, handler, values))
+        return await self.portal.acall(self._invoke, cell, handler, values)
 
     def close(self) -> None:
         """Wait for in-flight calls to finish, then release the data directory."""
@@ -97,7 +96,9 @@ class EmbeddedApp:
     # --- calls -----------------------------------------------------------------------------------
 
     async def _invoke(self, cell: str, handler: str, values: Sequence[Value]) -> Value:
-        return await self.portal.value.invoke(cell, handler, values)
+        app = self.portal.value
+        result = to_python(await app.invoke(cell, handler, values))
+        return self._codecs.python_objects(result, app.ready(cell, handler).info.returns)
 
     def _arguments(
         self, cell: str, handler: str, args: Sequence[object], named: Mapping[str, object]
@@ -115,7 +116,7 @@ class EmbeddedApp:
         for found in self._spec.cells:  # among namesakes, the first with the handler wins
             if found.soma_name == cell and handler in found.soma_handlers:
                 loose = self._spec.manifest.serve.types == "loose"
-                return HandlerContract(found.soma_handlers[handler], self._records, loose)
+                return HandlerContract(found.soma_handlers[handler], self._codecs, loose)
         raise no_handler(handler, cell)
 
 

@@ -16,7 +16,7 @@ import apsw
 
 from somart.base import limits
 from somart.std.csv_writer import escape_formula
-from somart.validation.declared_types import RECORD_MARK
+from somart.model.stored_types import RECORD_MARK
 from somart.values import Value, text
 from somart.values.json_codec import to_json
 

@@ -13,6 +13,9 @@ from typing import TYPE_CHECKING
 from somart.errors import no_handler, wrong_arity
 from somart.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
 from somart.executor.interior_runner import first_child_handler
+from somart.model.stored_types import parse_type
+from somart.validation.declared_types import BytesType, DecimalType, FormattedType, Type
+from somart.validation.sum_types import SumType
 from somart.validation.handler_signature import ContractRegistry, ValidationError
 from somart.validation.request_type import COMMAND_LINE, request_value, with_request
 from somart.values.json_codec import InvalidJSON, keeping_digits
@@ -23,6 +26,7 @@ from ..frontend.spelling import nearest
 
 if TYPE_CHECKING:
     from somart.errors import SomaError
+    from somart.model.program_spec import HandlerInfo
     from somart.txn.program import ProgramSpec
     from somart.values import Value
 
@@ -145,28 +149,43 @@ def _checked(
     if not handler.takes(len(own)):
         error = wrong_arity(handler.name, len(handler.params), len(own), handler.least)
         return _wrong_call(program, error, words[0] if _starts_with_name(words) else "")
+    info = spec.cell_at(entry.cell).soma_handlers[handler.name]
+    contract = ContractRegistry(spec).of(info)
     args = []
-    for word, param in zip(own, handler.params, strict=False):
+    for word, param, kind in zip(own, handler.params, contract.types, strict=False):
         declared = "Map" if param.type.name in program.records else param.type.name
-        if spec.decimals and declared == "Decimal":
-            declared = "String"  # validation reads all its digits
         try:
-            args.append(parse_argument(word, declared))
+            args.append(_argument(word, declared, kind.base))
         except InvalidJSON as error:
             wanted = f"{handler.name}() takes a {param.type.name} as '{param.name}'"
             return CallRejection(
                 f"{wanted}, but the argument is not valid JSON: {word}", (str(error),)
             )
-    cell = spec.cell_at(entry.cell)
-    info = cell.soma_handlers[handler.name]
-    if spec.decimals or not _has_untyped_arguments(program, entry, handler):
+    if _needs_codecs(spec, info) or not _has_untyped_arguments(program, entry, handler):
         try:
-            args = ContractRegistry(spec).of(info).values(args)
+            args = contract.values(args)
         except ValidationError as invalid:
             return CallRejection(f"{handler.name}(): {invalid}")
     if info.requests:
         args = with_request(info, args, request_value(COMMAND_LINE))
     return replace(entry, args=tuple(args))
+
+
+def _argument(word: str, declared: str, kind: Type) -> Value:
+    """Return a word as the JSON value that its codec validates. Raises InvalidJSON."""
+    if isinstance(kind, SumType):  # results print the names of variants, so these work too
+        wire = next((wire for wire, one in kind.variants.items() if one.name == word), word)
+        return parse_argument(word, "Map") if word[:1] == "{" else wire
+    if isinstance(kind, DecimalType | FormattedType | BytesType):
+        return word
+    return parse_argument(word, "Int" if kind.strict and declared == "BigInt" else declared)
+
+
+def _needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
+    """Return whether the spelling of a word cannot give an argument of its declared type."""
+    types = spec.types
+    parts = (one for declared in info.types for one in types.reachable(parse_type(declared)))
+    return types.strict or types.decimals or any(one.constraints or types.is_enum(one.name) for one in parts)
 
 
 def _has_untyped_arguments(program: Program, entry: EntryCall, handler: n.Handler) -> bool:

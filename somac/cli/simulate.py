@@ -197,8 +197,10 @@ def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
     """Return the handlers that clients may call, with their declared parameter types."""
     from somart.sim.random_clients import entry_points_of
 
+    from ..codegen.type_facts import runtime_type
+
     types = {
-        (cell.name, name): [type_text(param.type) for param in handler.params]
+        (cell.name, name): [runtime_type(param.type) for param in handler.params]
         for cell in program.live
         for name, handler in handlers_of(cell).items()
     }

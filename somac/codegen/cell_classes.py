@@ -31,7 +31,7 @@ from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
 from .migrations import Migration, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
-from .parameters import declared_text
+from .type_facts import declared_param, runtime_type
 from .py_expr import RETURN
 from .routines import Routine
 from .scenario_lowering import ScenarioLowering
@@ -315,7 +315,7 @@ class CellLowering:
                     slot.span,
                     self._names.slots[slot.name],
                     slot.name,
-                    type_text(slot.type),
+                    runtime_type(slot.type),
                     [*map(_property, slot.properties), *implied],
                     shared,
                     with_unique(analyze_queries(program).indexes(slot), unique),
@@ -399,7 +399,7 @@ class CellLowering:
             span=handler.span,
             name=name,
             title=f"{name}({params_text(handler.params)})",
-            declared_params=[declared_text(param) for param in handler.params],
+            declared_params=[declared_param(param, self._routines.program) for param in handler.params],
             options=self._handler_options(handler, routine),
             read_only=not ("record" in handler.annotations or routine.changes),
             outside=is_outside(routine.source),
@@ -419,7 +419,8 @@ class CellLowering:
             "status": status_of(handler),
             "embed": route and EMBED in handler.annotations,
             "error_handler": ERROR_HANDLER in handler.annotations,
-            "returns": None if returns is None else type_text(returns),
+            "returns": None if returns is None else runtime_type(returns),
+            "inferred": self._module.responses.is_inferred(routine),
             "answers": self._module.responses.of(routine),
             "user": access and access.user,
             "requests": self._routines.program.requests(handler),

@@ -10,6 +10,7 @@ from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, sections, slots_of
 from ..resolve.copied_fields import copied_fields
 from ..resolve.scale_settings import consistency_of
+from .type_facts import runtime_type
 from .literals import value_of
 from .routines import Routines
 
@@ -73,7 +74,7 @@ def _conversion(
         step.target,
         routines.names.of(cell).handlers[handler.name],
         type_text(handler.params[0].type),
-        "Any" if handler.returns is None else type_text(handler.returns),
+        "Any" if handler.returns is None else runtime_type(handler.returns),
         sorted(copied_fields(routines.program, cell, handler)) if is_own else [],
         len(handler.params) > 1,
     )

@@ -81,11 +81,3 @@ def default_text(param: n.Param) -> str:
     return "None" if param.default is None else literal(value_of(param.default))
 
 
-def declared_text(param: n.Param) -> str:
-    """Return a parameter's declaration for the runtime: as written, with its default as JSON."""
-    found = f"{param.name}: {type_text(param.type)}"
-    if param.default is None:
-        return found
-    value = getattr(param.default, "milliseconds", None)
-    value = getattr(param.default, "value", None) if value is None else value
-    return f"{found} = {json.dumps(value)}"

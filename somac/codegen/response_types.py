@@ -41,14 +41,20 @@ class ResponseAnalysis:
         """Return a handler's result type, or None if it is unknown.
 
         The type comes from the handler's or the face's declaration, or from type inference. If they
-        conflict, the inferred type wins.
+        conflict, the inferred type wins, except where results are checked.
         """
         proven = _NAMED.get(routine.result, "")
         declared = _declared(routine)
+        if declared is not None and self._routines.program.since("2028"):
+            return declared
         known = declared is None or declared.name in _NAMED.values()
         if proven and known and (declared is None or declared.name != proven):
             return n.TypeRef(proven)
         return declared
+
+    def is_inferred(self, routine: Routine) -> bool:
+        """Return whether `value` gives a type that the program does not declare."""
+        return self.value(routine) is not _declared(routine)
 
     def of(self, routine: Routine) -> tuple[str, ...]:
         """Return the responses that a handler may send instead of its value.

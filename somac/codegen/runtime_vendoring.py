@@ -227,16 +227,19 @@ FEATURES = (
         error="this package cannot use bearer tokens because its soma.toml configures none",
     ),
     Feature(
-        markers=("former_names", "field_defaults", "stored_states", "soma_migrations"),
+        markers=(
+            *("former_names", "field_defaults", "stored_states", "soma_migrations"),
+            *("soma_stores", "decimals", "strict_types", "sum_types"),
+        ),
         boundary={
             "txn.translation": ("RowTranslation", "Translator"),
         },
         error="this package cannot translate rows because its types have no `was` or default",
     ),
     Feature(
-        markers=("slot_types", "soma_migrations"),
-        boundary={"validation.slot_types": ("SlotTypes",)},
-        error="this package cannot check writes to slots because its program needs no such check",
+        markers=("pattern_constraint",),
+        boundary={"validation.patterns": ("pattern_test",)},
+        error="this package cannot match patterns because no type of its program has one",
     ),
     Feature(
         markers=("every", "after"),
@@ -420,6 +423,10 @@ def _identifiers(source: str) -> Iterator[str]:
         match node:
             case ast.Attribute(value=ast.Name(id="std"), attr=name):
                 yield f"std.{name}"
+            case ast.keyword(arg="variants", value=ast.Dict(keys=[_, *_])):
+                yield "sum_types"
+            case ast.Constant(value=str(declared)) if 'pattern("' in declared:
+                yield "pattern_constraint"
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
                 yield name
             case ast.Call(func=ast.Name(id="Prop"), args=[ast.Constant(value=str(name)), *_]):

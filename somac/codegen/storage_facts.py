@@ -14,6 +14,7 @@ from ..resolve.constant_values import NotConstant, default_of
 from ..resolve.id_flow import id_sources
 from ..resolve.jobs import job_calls
 from ..resolve.stored_names import Named, stored_name, stored_names
+from .type_facts import canonical, runtime_type, type_facts
 
 
 def storage_facts(program: Program) -> dict[str, object]:
@@ -25,6 +26,7 @@ def storage_facts(program: Program) -> dict[str, object]:
         "payloads": {name: fields for name, fields in payloads.items() if fields},
         "enqueued": sorted(set(_enqueued(program))),
         "id_sources": id_sources(program),
+        **type_facts(program),
     }
     return {name: value for name, value in found.items() if value}
 
@@ -45,12 +47,13 @@ def _defaults(program: Program) -> Iterator[tuple[str, tuple[str, str]]]:
     for name, record in program.records.items():
         for field in (field for field in record.fields if field.default is not None):
             with suppress(NotConstant):  # `check` has reported it
-                yield f"{name}.{field.name}", encode(default_of(field, program))
+                value = canonical(default_of(field, program), field.type, program)
+                yield f"{name}.{field.name}", encode(value)
 
 
 def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:
     fields = variant.fields or [(str(at), one) for at, one in enumerate(variant.types)]
-    return [(name, type_text(declared)) for name, declared in fields]
+    return [(name, runtime_type(declared)) for name, declared in fields]
 
 
 def _enqueued(program: Program) -> Iterator[tuple[str, str, int]]:

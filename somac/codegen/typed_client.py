@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import json
 import keyword
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from somart.validation.handler_signature import CATCH_ALL
+from somart.values import Variant
+from somart.values.json_codec import to_json
 
 from ..frontend import nodes as n
+from ..frontend.builtin_types import formatted_types
+from ..frontend.decimals import has_decimals
 from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, names_of
 from ..resolve.routes import START_HOOKS, route_of, routed_handlers, status_of
 from .name_mangling import NameAllocator, attribute_name, class_name, python_name
-from .parameters import default_text
+from .literals import literal, string
+from .type_facts import param_default
 from .response_types import ResponseAnalysis
 from .routines import Routines
 from .templates import render
@@ -27,7 +33,15 @@ _PLAIN = {
     "Bool": "bool",
     "Bytes": "bytes",
 }
+_OBJECTS = {
+    "UUID": ("uuid", "UUID"),
+    "Date": ("datetime", "date"),
+    "DateTime": ("datetime", "datetime"),
+    "Decimal": ("decimal", "Decimal"),
+}
+"""The module and class of the types whose JSON strings the client turns into objects."""
 _OWN_NAMES = (
+    "Literal",
     "AsyncClient",
     "BaseAsyncClient",
     "BaseClient",
@@ -84,6 +98,12 @@ def client_module(
         source=program.source.path.rsplit("/", 1)[-1],
         runtime=runtime,
         used=types.used,
+        modules=sorted(types.modules),
+        object_types=types.objects,
+        field_types={
+            name: {field.name: type_text(field.type) for field in record.fields}
+            for name, record in program.records.items()
+        },
         exported=sorted(["ServiceError", *classes, *types.names.values()]),
         records=records,
         clients=clients,
@@ -151,7 +171,8 @@ class _ClientBuilder:
             result, returns = "None", ""
         else:
             result = types.value() if value is None or other else types.of(value)
-            returns = "" if value is None or result == "Value" else type_text(value)
+            is_plain = result == "Value" or result.startswith("Literal[")
+            returns = "" if value is None or is_plain else type_text(value)
         params, body = self._parameters(handler)
         title = f"{handler.name}({params_text(handler.params)})"
         route = route_of(handler)
@@ -165,7 +186,7 @@ class _ClientBuilder:
         both = list(zip(names, handler.params, strict=True))
         listed = [f"{name}: {self._types.of(param.type)}" for name, param in both]
         for at in range(handler.least, len(listed)):
-            listed[at] += f" = {default_text(handler.params[at])}"
+            listed[at] += f" = {self._types.default(handler.params[at])}"
         return listed, {param.name: name for name, param in both}
 
 
@@ -177,15 +198,39 @@ class _ClientTypes:
         self._records: Mapping[str, n.RecordFields] = program.records
         self.names = {name: namer.fresh(class_name((name,))) for name in program.records}
         self.used: set[str] = set()
+        self.modules: set[str] = set()
+        self._program = program
+        self.objects = sorted(formatted_types(program))
+        if program.since("2028"):
+            self.objects += ["Decimal"] * has_decimals(program) + ["Bytes"]
 
     def of(self, ref: n.TypeRef) -> str:
         """Return the annotation for a type, or `Value` for a type that is not enforced."""
+        variants = self._program.sums.get(ref.name)
         if ref.name in ("List", "Map"):
             inner = self.of(ref.args[-1]) if ref.args else self.value()
             found = f"list[{inner}]" if ref.name == "List" else f"dict[str, {inner}]"
+        elif ref.name in self.objects and ref.name in _OBJECTS:
+            module, name = _OBJECTS[ref.name]
+            self.modules.add(module)
+            found = f"_{module}.{name}"  # a field or method may be named `date` or `uuid`
+        elif variants and all(one.shape == "unit" for one in variants.values()):
+            self.used.add("Literal")
+            found = f"Literal[{', '.join(string(_wire(one)) for one in variants.values())}]"
         else:
             found = self.names.get(ref.name) or _PLAIN.get(ref.name) or self.value()
         return f"{found} | None" if ref.optional and found != "Value" else found
+
+    def default(self, param: n.Param) -> str:
+        """Return a parameter's default as an expression of the type that `of` gives."""
+        value, name = param_default(param, self._program), param.type.name
+        if isinstance(value, Variant):
+            return string(_wire(self._program.sums[value.type_name][value.name]))
+        sent = json.loads(to_json(value))
+        if value is None or name not in self.objects or name not in _OBJECTS:
+            return repr(sent) if isinstance(sent, list | dict) else literal(sent)
+        module, maker = _OBJECTS[name]
+        return f"_{module}.{maker}{'.fromisoformat' * (module == 'datetime')}({literal(sent)})"
 
     def value(self) -> str:
         """Return the annotation for an arbitrary value, and record that it must be imported."""
@@ -194,12 +239,16 @@ class _ClientTypes:
 
     def records(self) -> Iterator[RecordType]:
         for name, record in self._records.items():
-            fields = {field.name: self._field(field) for field in record.fields}
+            fields = {field.name: self._field(field, record.partial) for field in record.fields}
             yield RecordType(name, self.names[name], fields)
 
-    def _field(self, field: n.Param) -> str:
+    def _field(self, field: n.Param, partial: bool) -> str:
         kind = self.of(field.type)
-        if not field.may_be_missing:
+        if not (partial or field.may_be_missing):
             return kind
         self.used.add("NotRequired")
         return f"NotRequired[{kind}]"
+
+
+def _wire(variant: n.VariantDecl) -> str:
+    return variant.name if variant.wire is None else variant.wire

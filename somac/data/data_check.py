@@ -14,7 +14,7 @@ from somart.errors import FAILURES, SomaError, as_soma_error
 from somart.executor.job_binding import missing_for
 from somart.migrations.row_types import RowTypes, as_read
 from somart.migrations.runner import run_pending
-from somart.model.stored_types import ANY, parse_type
+from somart.model.stored_types import ANY, TypeName, parse_type
 from somart.schema.check import SchemaCheck
 from somart.schema.judge import Judge
 from somart.schema.model import (
@@ -149,7 +149,7 @@ class DataCheck:
             yield await self._violations(f'rule "{rule.name}"', keys, partial(_rule, method))
         for name, slot in slots.items():
             local = getattr(slot, "local", slot)
-            yield await self._of_type(cell.soma_slots[name].type_text, local)
+            yield await self._of_type(cell.soma_slots[name].declared, local)
             for info in (info for info in cell.soma_invariants.values() if name in info.slots):
                 test = partial(_invariant, getattr(cell, info.method), local)
                 keys = [slot.table] if "_key" in info.source else None
@@ -159,11 +159,11 @@ class DataCheck:
                 test = partial(_duplicate, local, fields, set())
                 yield await self._violations(title, [slot.table], test)
 
-    async def _of_type(self, declared: str, slot: Any) -> MigrationFinding | None:
+    async def _of_type(self, declared: TypeName, slot: Any) -> MigrationFinding | None:
         """Check a slot's rows against its type, which only a program with an edition enforces."""
         if self._app.spec.edition is None:
             return None
-        row, types = str(parse_type(declared).row), RowTypes(self._app.spec)
+        row, types = declared.row.text, RowTypes(self._app.spec)
         for table in (slot.table, slot.log):
             test = partial(_mistyped, types, table, slot.name, row)
             if found := await self._violations(f"type {row} of '{slot.name}'", [table], test):

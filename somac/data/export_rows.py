@@ -16,6 +16,7 @@ from somart.migrations.row_types import as_read
 from somart.migrations.steps import PROGRESS
 from somart.model.migration_spec import FENCE, MIGRATIONS
 from somart.model.stored_types import parse_type
+from somart.model.wire_form import WireForm
 from somart.schema.model import KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of
 from somart.storage.interface import KeyRange, TableHandle
 from somart.storage.rows import Item, is_reserved_key
@@ -63,6 +64,7 @@ class BackupRows:
         self._record = decode_record(found[0]) if found else SchemaRecord((Schema(),))
         self._schema = self._record.schemas[0]
         self._translator = Translator(self._schema.types, reads=True)
+        self._to_wire = WireForm(self._schema.types)
         self._names = {stored: self._name_of(stored) for stored in self._stored}
 
     def _name_of(self, stored: str) -> str:
@@ -144,7 +146,7 @@ class BackupRows:
             self.sealed.add(self._names[stored])
             return ExportRow(self._names[stored], columns, [])
         value = self._translator.of(declared.row)(as_read(found[0], str(declared.row)))
-        return ExportRow(self._names[stored], columns, [value])
+        return ExportRow(self._names[stored], columns, [self._to_wire(value)])
 
     def _stored_value(self, line: Line) -> list[Value]:
         """Return the value of a row in a list, which is empty for lack of a key."""

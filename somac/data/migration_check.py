@@ -22,6 +22,7 @@ from somart.schema.comparison import REUSES_IDS, Difference, conversion_line, di
 from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import covered_tables, misfits, source_tables
 from somart.schema.model import JOBS, SLOT, Scale, Schema, schema_of
+from somart.schema.type_changes import WIDENS
 from somart.storage.value_codec import decode
 from somart.values import Variant
 from somart.values.json_codec import to_json
@@ -61,6 +62,8 @@ def finding_of(
     old: Schema, new: Schema, found: Difference, rows: int | None = None
 ) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
+    if found.harm == WIDENS:
+        return MigrationFinding("stop", f"{found.text}, which old nodes cannot read", _STOP)
     weight: Weight = "adds" if found.is_legacy and rows is None else "breaks"
     return MigrationFinding(weight, found.text, found.remedy, draft_of(old, new, found), rows)
 
@@ -314,9 +317,10 @@ def _declaration(name: str, declared: Declared, as_old: Callable[[str], str]) ->
 
     def variant(one: StoredRecord) -> str:
         payload = f" {fields(one)}" if one.fields else ""
-        if one.fields and one.fields[0].name.isdecimal():
+        if one.is_tuple:
             payload = f"({', '.join(as_old(field.type) for field in one.fields)})"
-        return f"Old{one.name}{payload} [was {one.stored}]"
+        wire = "" if one.wire is None else f" = {to_json(one.wire)}"
+        return f"Old{one.name}{payload}{wire} [was {one.stored}]"
 
     if isinstance(declared, StoredRecord):
         return f"cell type Old{name} {fields(declared)}"

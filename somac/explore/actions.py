@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from somart.model.program_spec import HandlerInfo
 from somart.txn.program import served_cell
-from somart.validation.declared_types import StringType, Type, TypeMismatch, records_of, type_of
+from somart.validation.declared_types import StringType, Type
+from somart.validation.mismatch import TypeMismatch
 from somart.validation.handler_signature import start_hook
 from somart.validation.request_type import request_value
 
@@ -128,7 +129,7 @@ class ActionGenerator:
         self.left_out: list[str] = []
         """Handlers that are skipped because a parameter has no candidate values."""
         self._more_ids = False
-        self._records = records_of(world.app.spec.records, world.app.spec.decimals)
+        self._codecs = world.app.codecs
         entry_points = list(self._find_entry_points(program, values))
         self.entry_points = [one for one in entry_points if one.info.changes]
         self._queries = [one for one in entry_points if not one.info.changes]
@@ -147,7 +148,7 @@ class ActionGenerator:
                 if found is not None and found[1] == self.hook:
                     continue
                 kinds = [
-                    type_of(one, self._records) for one in info.types or [""] * len(info.params)
+                    self._codecs.of(one) for one in info.types or [""] * len(info.params)
                 ]
                 domains = list(self._domains(info, kinds))
                 if found is not None and all(domain != [] for domain in domains):
@@ -247,7 +248,7 @@ class ActionGenerator:
         if entrance is None:
             return
         for at, declared in enumerate(entrance.info.given.types):
-            plain = isinstance(type_of(declared, self._records), StringType)
+            plain = isinstance(self._codecs.of(declared), StringType)
             if plain and call.args[at] in (self.usual[0], TEXTS[0]):
                 yield self._with_fresh_names(entrance, call, at)
 

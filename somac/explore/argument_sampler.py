@@ -9,7 +9,7 @@ from decimal import Decimal
 from random import Random
 from typing import Any
 
-from somart.validation.declared_types import TypeMismatch
+from somart.validation.mismatch import TypeMismatch
 
 from .actions import ActionGenerator, EntryPoint
 from .input_values import MANY_IDS, TEXTS, ValueGenerator

@@ -280,7 +280,8 @@ class ValueGenerator:
 
     def of(self, name: str, kind: Type) -> list[object]:
         """Return the values to try that the type accepts, simplest first."""
-        from somart.validation.declared_types import MapType, TypeMismatch
+        from somart.validation.declared_types import MapType
+        from somart.validation.mismatch import TypeMismatch
 
         found: dict[str, object] = {}
         for value in self._raw(name, kind, 0):

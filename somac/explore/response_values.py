@@ -8,7 +8,8 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any
 
-from somart.validation.declared_types import MapType, records_of, required, type_of
+from somart.validation.declared_types import MapType
+from somart.validation.codecs import Codecs
 
 from ..frontend import nodes as n
 from ..frontend.operators import COMPARISONS
@@ -230,8 +231,8 @@ def invented_results(
             for node in resolve(program).written(handler.body):
                 if isinstance(node, n.PythonCall) and not node.pure and (cell.name, name) in infos:
                     returns = infos[cell.name, name].returns
-                    kind = type_of(returns, records_of(spec.records, spec.decimals))
-                    is_open = returns in ("", "Any") or isinstance(required(kind), MapType)
+                    kind = Codecs(spec.types).of(returns)
+                    is_open = returns in ("", "Any") or isinstance(kind.base, MapType)
                     maps = [one for one in shape.bodies(None) if is_open and isinstance(one, dict)]
                     found[node.target] = [*maps, *values.of(name, kind)]
     return found

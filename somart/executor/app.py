@@ -59,7 +59,7 @@ from .transaction_loop import Body, Ended, TransactionLoop
 if TYPE_CHECKING:
     import trio
 
-    from ..validation.slot_types import SlotTypes
+    from ..validation.codecs import Codecs
     from .job_arguments import JobArguments
     from .time_slicer import TimeSlicer
 
@@ -142,18 +142,22 @@ class App:
         self._start()
 
     @cached_property
-    def slot_types(self) -> SlotTypes:
-        """The check of writes to typed slots, which only programs with an edition use."""
-        from ..validation.slot_types import SlotTypes
+    def codecs(self) -> Codecs:
+        """The codecs of the program's types."""
+        from ..validation.codecs import Codecs
 
-        return SlotTypes(self.spec, self.added_fields)
+        return Codecs(self.spec.types, self.added_fields)
+
+    @property
+    def slot_types(self) -> Codecs:
+        return self.codecs
 
     @cached_property
     def job_arguments(self) -> JobArguments:
-        """The translation of the arguments of jobs, for a program whose types have any."""
+        """The conversion of the arguments of jobs."""
         from .job_arguments import JobArguments
 
-        return JobArguments(self.spec.types)
+        return JobArguments(self.codecs)
 
     def _start(self) -> None:
         cells = (*self.top_level, *self.tests)
@@ -260,9 +264,7 @@ class App:
         info = self.cells[cell].soma_handlers[handler]
         if info.was:
             cell, _, handler = info.was.rpartition(".")
-        if self.spec.is_translated:
-            args = self.job_arguments.stored(info, args)
-        return cell, handler, args
+        return cell, handler, self.job_arguments.stored(info, args)
 
     def _declare_counters(self, cell: Cell) -> None:
         if any(kind.soma_slots or kind.soma_machines for kind in self.spec.all_cells):
@@ -289,6 +291,12 @@ class App:
             plan = RunPlan((owner.soma_path, info.name), atomic=True, read_only=not info.changes)
             found = self._resolved[cell, handler] = BoundHandler(owner, info, method, at_once, plan)
         return found
+
+    def with_method(self, ready: BoundHandler, method: Body) -> BoundHandler:
+        """Return a handler that runs a wrapper of its method, which waits for nothing else."""
+        if ready.method in self.loop.local_runs:
+            self.loop.local_runs.setdefault(method, 0)
+        return ready._replace(method=method)
 
     def _resolve(self, cell: str, handler: str, args: Sequence[Value]) -> BoundHandler:
         found = self._resolved.get((cell, handler)) or self.ready(cell, handler)
@@ -345,7 +353,10 @@ class App:
         self, cell: str, handler: str, args: Sequence[Value] = (), by: str = PYTHON
     ) -> Value:
         """Run a handler like `call`, under trio, where commits share syncs. `by` is the caller."""
-        ready = self._resolve(cell, handler, args)
+        return await self.invoke_ready(self._resolve(cell, handler, args), args, by)
+
+    async def invoke_ready(self, ready: BoundHandler, args: Sequence[Value], by: str) -> Value:
+        """Do what `invoke` does for a resolved handler."""
         ended = None if ready.info.is_async else self.start(ready, args, by)
         if ended is not None:  # the usual case, without the layers that waiting needs
             try:

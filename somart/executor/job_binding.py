@@ -48,7 +48,7 @@ def arguments_for(app: App, job: Job, info: HandlerInfo) -> list[Value]:
         args += [own.defaults.get(name) for name in own.params[len(args) : len(info.params) - 1]]
         args.append(job.told)
     info.check_count(len(args))
-    return app.job_arguments.read(info, args) if app.spec.is_translated else args
+    return app.job_arguments.read(info, args)
 
 
 def _own_info(app: App, job: Job) -> HandlerInfo:

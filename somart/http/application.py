@@ -55,6 +55,7 @@ from .response_builder import (
     reply,
     validation_reply,
 )
+from .result_encoding import encoding_result
 from .route_table import Endpoint, RouteTable
 from .routing import (
     DOCS,
@@ -150,7 +151,7 @@ class Site:
     ) -> None:
         self.app = app
         self.cell = cell.soma_name
-        dispatcher = Dispatcher(app.spec, self.cell)
+        dispatcher = Dispatcher(app.spec, self.cell, app.codecs)
         self.has_socket = (self.cell, "ws") in dispatcher.handlers and app.job_switch.role != JOBS
         self.limits = options.limits
         self.log = log
@@ -169,6 +170,7 @@ class Site:
             for name in c.soma_handlers
         }
         self._contracts = dispatcher.contracts
+        self._bound: dict[tuple[str, str], BoundHandler] = {}
         self.disclosure = Disclosure(app.spec, log)
         endpoints = [
             Endpoint(info.route, cell, self._contracts.of(info))
@@ -217,8 +219,17 @@ class Site:
             }
         own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
         others = [(cell, info.given) for (cell, _), info in infos.items()]
-        records, loose = self._contracts.records, self._contracts.loose
-        return Router(self.cell, own, records, loose, others, guarded, signed, self._routes)
+        codecs, loose = self._contracts.codecs, self._contracts.loose
+        return Router(self.cell, own, codecs, loose, others, guarded, signed, self._routes)
+
+    def _served(self, cell: str, handler: str) -> BoundHandler:
+        """Return a handler whose result is ready to be sent. An empty `cell` is the served one."""
+        key = cell or self.cell, handler
+        if (found := self._bound.get(key)) is None:
+            ready = self.app.ready(*key)
+            method = encoding_result(ready.method, ready.info, self.app.codecs)
+            found = self._bound[key] = self.app.with_method(ready, method)
+        return found
 
     def open(self) -> None:
         """Start serving requests. Called after `on init` has run."""
@@ -434,8 +445,7 @@ class Site:
     ) -> Response:
         """Run the handler. `caller` is None for a handler that anybody may call."""
         await self._wait_and_log(call.handler, call.args, call.cell)
-        info, body = self.app.lookup(call.cell or self.cell, call.handler)
-        owner: Cell = body.__self__  # type: ignore[attr-defined]
+        owner, info, body, _, _ = self._served(call.cell, call.handler)
         is_async = info.is_async
         if request.method == "HEAD":
             is_async, body = True, _with_rollback(body)
@@ -524,7 +534,7 @@ class Site:
                     route = request.route = route.call()
                 if not isinstance(route, HandlerCall):
                     return None
-                ready, args = self.app.ready(route.cell or self.cell, route.handler), route.args
+                ready, args = self._served(route.cell, route.handler), route.args
             ended = None
             if postpone is None or not postpone(ready, args):
                 if known.is_traced or self._is_tracing():
@@ -563,7 +573,7 @@ class Site:
             fast_path.by = self.gate.address(request, sender)
             contract = fast_path.contract = self._router.direct(request)
             if contract is not None:
-                fast_path.ready = self.app.ready(self.cell, contract.name)
+                fast_path.ready = self._served(self.cell, contract.name)
         return fast_path.is_open
 
     def finish_attempt(
@@ -646,7 +656,9 @@ class Site:
         Raises ValidationError.
         """
         info = self._handlers[self.cell, handler]
-        given = self._contracts.of(info).texts([message])
+        contract = self._contracts.of(info)
+        with contract.reading():
+            given = contract.texts([message])
         if not info.requests:
             return given
         whole = self.gate.value(caller, request, path_of(request), sender, WEBSOCKET)
@@ -660,7 +672,7 @@ class Site:
         Raises SomaError.
         """
         await self._wait_and_log(handler, args, cell)
-        return await self.app.invoke(cell or self.cell, handler, args, by)
+        return await self.app.invoke_ready(self._served(cell, handler), args, by)
 
     async def _wait_and_log(self, handler: str, args: Sequence[Value], cell: str) -> None:
         """Wait until the site is open, then log the call if verbose."""
@@ -696,7 +708,7 @@ class Site:
             return rejection_reply(508, "too many nested requests to this server"), {}
         failure = as_soma_error(error)
         shown = self.disclosure.error_fields(failure, request, local)
-        response = error_reply(failure, shown)
+        response = error_reply(failure, shown, self.app.spec.to_wire)
         if shown:  # also as a header, which survives an error handler
             response.headers += (("Soma-Request-Id", shown["request_id"]),)
         response.location = self.error_location(failure)

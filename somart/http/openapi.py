@@ -8,6 +8,7 @@ the document omits as redundant. A handler with a route has that method and path
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
@@ -15,6 +16,7 @@ from itertools import product
 from typing import Any
 
 from ..model.program_spec import HandlerInfo, HttpRoute, ManifestSpec
+from ..model.stored_types import without_constraints
 from ..validation.declared_types import (
     ANYTHING,
     BytesType,
@@ -24,13 +26,13 @@ from ..validation.declared_types import (
     OptionalType,
     RecordType,
     Type,
-    required,
-    type_of,
 )
 from ..validation.declared_types import StringType as String
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, HandlerContract, takes_maps
 from ..values.byte_strings import TYPE as BINARY
+from ..values.json_codec import to_json
 from .message import JSON_TYPE
+from .result_encoding import wraps_strings
 
 Json = dict[str, Any]
 
@@ -72,16 +74,12 @@ def document(
         elif handler.name != CATCH_ALL:
             paths[path] = _path(path, handler, contracts, _access(handler, schemes))
     errors = dict.fromkeys(_SCHEMAS, _SOMETHING) if shapes_errors else _SCHEMAS
-    records = {
-        name: record.definition()
-        for name, record in contracts.records.items()
-        if isinstance(record, RecordType)
-    }
+    records = {name: one.definition() for name, one in contracts.codecs.declared.items()}
     names = {name: _unused(name, records) for name in errors}
     info = {"title": manifest.name, "version": manifest.version}
     if text := " ".join(filter(None, about)):
         info["description"] = text
-    return {
+    found = {
         "openapi": VERSION,
         "info": info,
         "paths": paths,
@@ -98,6 +96,7 @@ def document(
             ),
         },
     }
+    return dict(json.loads(to_json(contracts.codecs.to_wire(found))))  # defaults are Soma values
 
 
 def _unused(name: str, records: Json) -> str:
@@ -181,9 +180,9 @@ def _access(info: HandlerInfo, schemes: Json) -> Json:
 
 def signature(info: HandlerInfo) -> str:
     """Return a handler's signature as declared in the source."""
-    types = info.types or ("",) * len(info.params)
+    types = tuple(map(without_constraints, info.types)) or ("",) * len(info.params)
     listed = [f"{name}: {kind}".rstrip(": ") for name, kind in zip(info.params, types, strict=True)]
-    returns = f" -> {info.returns}" if info.returns else ""
+    returns = f" -> {without_constraints(info.returns)}" if info.returns else ""
     return f"{info.name}({', '.join(listed)}){returns}"
 
 
@@ -220,7 +219,7 @@ def _is_sent_whole(contract: HandlerContract, signed: bool) -> bool:
     """
     if len(contract.params) != 1 or not takes_maps(contract.types[0]):
         return False
-    kind = required(contract.types[0])
+    kind = contract.types[0].base
     return signed or (isinstance(kind, RecordType) and contract.params[0] not in kind.fields)
 
 
@@ -247,17 +246,21 @@ def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
 
 
 def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
-    kind = type_of(info.returns, contracts.records) if info.returns else ANYTHING
+    kind = contracts.codecs.of(info.returns)
+    is_enforced = contracts.codecs.types.strict and not info.inferred and kind.base.name != "Map"
     binary = isinstance(kind, BytesType)
     success = "200" if info.route is None else str(info.route.status)
     usual = (
         _response(success, BINARY, _BYTES)
         if binary
-        else _response(success, JSON_TYPE, _result(kind))
+        else _response(success, JSON_TYPE, _result(kind, wraps_strings(info, contracts.codecs)))
     )
     found: Json = {success: usual}
     for made in info.answers:
         status, _, media = made.partition(" ")
+        if is_enforced and status[0] == "2" and not media and "content" in usual and status != "204":
+            found.setdefault(status, _response(status, JSON_TYPE, {}) | {"content": dict(usual["content"])})
+            continue
         if status == success == "200" and not media:  # `response(200, …)` may have any body
             found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
             continue
@@ -296,13 +299,13 @@ def _response(status: str, media: str, schema: Json) -> Json:
     return {"description": phrase, "content": {media: {"schema": schema} if schema else {}}}
 
 
-def _result(kind: Type) -> Json:
+def _result(kind: Type, wraps: bool) -> Json:
     """Return the schema of the body that `response_builder.body_of` produces for a type.
 
     Maps and Lists are sent as they are, `()` as an empty object, and others under `result`.
     """
     inner = kind.inner if isinstance(kind, OptionalType) else kind
-    if isinstance(inner, ListType | MapType | RecordType):
+    if isinstance(kind.base, ListType | MapType | RecordType):
         schema = inner.schema()
         return (
             schema if inner is kind else {"anyOf": [schema, {"type": "object", "maxProperties": 0}]}
@@ -315,7 +318,7 @@ def _result(kind: Type) -> Json:
     whole: Json = {"type": "object", "properties": {"result": value}}
     if inner is kind:
         whole["required"] = ["result"]
-    if isinstance(inner, String):
+    if isinstance(kind.base, String) and not wraps:
         as_it_is = "A String that contains JSON, sent unchanged"
         others = [{**kind, "description": as_it_is} for kind in (_ANY_MAP, _ANY_LIST)]
         return {"anyOf": [whole, *others]}  # some tools do not support a list of types here

@@ -15,6 +15,7 @@ from ..errors import (
     SomaError,
     type_error,
 )
+from ..model.normalizer import Convert, unchanged
 from ..validation.handler_signature import ValidationError
 from ..values import Value, text
 from ..values.byte_strings import TYPE as BINARY
@@ -151,7 +152,7 @@ def error_status(error: SomaError) -> int:
     return error.status or _STATUS.get(error.kind, 500)
 
 
-def error_reply(error: SomaError, shown: dict[str, Value] | None = None) -> Response:
+def error_reply(error: SomaError, shown: dict[str, Value] | None = None, to_wire: Convert = unchanged) -> Response:
     """Return the response for an error. The fields in `shown` replace its message.
 
     Cluster errors include `definite`, which is true if the request certainly had no effect and can
@@ -161,8 +162,8 @@ def error_reply(error: SomaError, shown: dict[str, Value] | None = None) -> Resp
     if is_markup(error.value):
         return Response(error.status or 500, _encode(text(error.value)), HTML_TYPE, error=message)
     if type(error.value) is list:
-        return Response(error.status or 500, _encode(to_json(error.value)), error=message)
-    body = _error_body(error) | (shown or {})
+        return Response(error.status or 500, _encode(to_json(to_wire(error.value))), error=message)
+    body = to_wire(_error_body(error)) | (shown or {})
     if error.definite is not None:
         body["definite"] = error.definite
     if error.stored is not None:

@@ -9,12 +9,14 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import no_handler, wrong_arity
-from ..validation.declared_types import Records, is_bytes, is_string
+from ..validation.codecs import NO_TYPES, Codecs
+from ..validation.declared_types import is_bytes, is_string
 from ..validation.handler_signature import (
     CATCH_ALL,
     Form,
     HandlerContract,
     HandlerLike,
+    ScalarBody,
     last_values,
     takes_maps,
 )
@@ -98,7 +100,7 @@ Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
 class Router:
     """The routing table of a served cell, for the handlers that the `Dispatcher` publishes.
 
-    * `records`: the program's record types.
+    * `codecs`: those of the program's types.
     * `loose`: whether to skip validation of declared types.
     * `others`: the handlers of other cells with their cells' names. They are served at
       `/Cell/handler`, as the served cell's handlers also are.
@@ -112,7 +114,7 @@ class Router:
         self,
         cell: str,
         handlers: Iterable[HandlerLike],
-        records: Records | None = None,
+        codecs: Codecs = NO_TYPES,
         loose: bool = False,
         others: Iterable[tuple[str, HandlerLike]] = (),
         guarded: Mapping[tuple[str, str], bool] | None = None,
@@ -127,7 +129,7 @@ class Router:
         by_name = {info.name: info for info in handlers}
         self._request = by_name.get(CATCH_ALL)
         self._handlers = {
-            name: HandlerContract(info, records or {}, loose) for name, info in by_name.items()
+            name: HandlerContract(info, codecs, loose) for name, info in by_name.items()
         }
         self.public = list(self._handlers)
         paths = {f"/{name}": self._handlers[name] for name in self.public}
@@ -137,7 +139,7 @@ class Router:
         for other, info in others:
             if other != cell:
                 self._below.setdefault(
-                    (other, info.name), HandlerContract(info, records or {}, loose)
+                    (other, info.name), HandlerContract(info, codecs, loose)
                 )
 
     @property
@@ -414,7 +416,10 @@ def _content(
         # This is how a browser submits a form whose checkboxes are all unticked.
         return Form() if handler.has_checkboxes and media_type(request) == FORM else None
     raw = _raw_argument(handler, left, request) if left else None
-    return content_of(request) if raw is None else raw
+    content = content_of(request) if raw is None else raw
+    if handler.exact_json and not isinstance(content, dict | list):
+        return ScalarBody(content, is_json(media_type(request)))
+    return content
 
 
 def _raw_argument(handler: HandlerContract, left: Sequence[str], request: Request) -> Value:

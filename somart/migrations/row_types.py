@@ -7,11 +7,10 @@ from contextlib import suppress
 
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
-from ..model.stored_types import parse_type
+from ..model.stored_types import RECORD_MARK, parse_type
 from ..txn.program import ProgramSpec
 from ..txn.translation import Translator
-from ..validation.declared_types import RECORD_MARK
-from ..validation.slot_types import SlotTypes
+from ..validation.codecs import Codecs
 from ..values import Value, equal, text
 from ..values.json_codec import looks_like_json
 
@@ -23,7 +22,7 @@ class RowTypes:
         self._records = spec.types.records
         self._readers = Translator(spec.types, reads=True)
         self._writers = Translator(spec.types, reads=False)
-        self._types = SlotTypes(spec)
+        self._types = Codecs(spec.types)
 
     def is_record(self, declared: str) -> bool:
         """Return whether a type is a record type."""

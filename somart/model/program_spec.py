@@ -97,6 +97,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..errors import wrong_arity
+from .stored_types import parse_type
 
 if TYPE_CHECKING:
     from .calendar_schedule import Calendar
@@ -185,7 +186,7 @@ class HandlerInfo:
     * `types`: the declared parameter types; empty in older packages.
     * `steps`: whether it contains an `each`.
     * `defaults`: the default values of parameters, by name.
-    * `returns`: the result type, declared or inferred.
+    * `returns`: the result type. Responses are checked against it, unless it is `inferred`.
     * `answers`: its other responses, each a status with the media type unless that is JSON (`404`,
       `200 text/html`, or `default` for a computed status).
     * `changes`: whether a call may have side effects.
@@ -219,6 +220,7 @@ class HandlerInfo:
     route: HttpRoute | None = None
     error_handler: bool = False
     was: str = ""
+    inferred: bool = False
 
     @property
     def capacity(self) -> int | None:
@@ -250,7 +252,7 @@ class HandlerInfo:
         """Return whether a parameter has a default or an optional type."""
         if not self.types:
             return False
-        return param in self.defaults or self.types[self.params.index(param)].endswith("?")
+        return param in self.defaults or parse_type(self.types[self.params.index(param)]).optional
 
     def takes(self, count: int) -> bool:
         """Return whether the handler accepts `count` arguments."""
@@ -522,6 +524,12 @@ class StorageFacts:
       the number of arguments.
     * `id_sources`: by table, the cells whose `next_id` gives its keys, each with a handler that
       draws them.
+    * `constrained`: the types of the fields that have constraints, by `Record.field`.
+    * `wire_names`: by `Type.Variant`.
+    * `patches`: the records whose fields may be absent.
+    * `formats`: which of `UUID`, `Date` and `DateTime` are built in.
+    * `strict_types`: whether JSON input and results must have exactly their declared types.
+    * `unchecked_sums`: the sum types that are documentation.
     """
 
     former_names: Mapping[str, str] = field(default_factory=dict)
@@ -529,6 +537,12 @@ class StorageFacts:
     payloads: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
     enqueued: tuple[tuple[str, str, int], ...] = ()
     id_sources: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    constrained: Mapping[str, str] = field(default_factory=dict)
+    wire_names: Mapping[str, str] = field(default_factory=dict)
+    patches: tuple[str, ...] = ()
+    formats: tuple[str, ...] = ()
+    strict_types: bool = False
+    unchecked_sums: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

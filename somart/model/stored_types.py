@@ -3,29 +3,50 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
-_WORD = re.compile(r"[A-Za-z_][\w.]*|[<>(),?]")
+_STRING = r'"(?:[^"\\]|\\.)*"'
+_WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
+_CONSTRAINT = re.compile(rf"(\w+)(?:\(({_STRING}|[^)]*)\))?")
 _CLOSERS = {"<": ">", "(": ")"}
+
+RECORD_MARK = "_type"
+"""The key that names the type of a record written as `Order { … }`, before edition 2028."""
+
+Constraint = tuple[str, str]
+"""A name such as `max_length`, and its argument as JSON, if it has one."""
 
 Encoded = tuple[str, str]
 """A value as `storage.value_codec.encode` returns it."""
 
 
 class TypeName(NamedTuple):
-    """A parsed type. A tuple, which only keys have, is nameless."""
+    """A parsed type. A tuple, which only keys have, is nameless. `str` omits the constraints."""
 
     name: str
     args: tuple[TypeName, ...] = ()
     optional: bool = False
+    constraints: tuple[Constraint, ...] = ()
 
     def __str__(self) -> str:
         inside = ", ".join(map(str, self.args))
         whole = f"{self.name}<{inside}>" if self.args else self.name
         return (whole if self.name else f"({inside})") + "?" * self.optional
+
+    @property
+    def text(self) -> str:
+        """The type with its constraints, as `parse_type` reads it."""
+        plain = str(self._replace(args=tuple(TypeName(one.text) for one in self.args)))
+        listed = ", ".join(f"{name}({arg})" if arg else name for name, arg in self.constraints)
+        return f"{plain} [{listed}]" if listed else plain
+
+    @property
+    def key(self) -> TypeName:
+        """The type of the keys of a Map."""
+        return self.args[0] if self.args[1:] else TypeName("String")
 
     @property
     def item(self) -> TypeName:
@@ -47,6 +68,11 @@ def parse_type(text: str) -> TypeName:
     return _parse(_WORD.findall(text)) if text else ANY
 
 
+def without_constraints(text: str) -> str:
+    """Return a type as versions without constraints read it."""
+    return str(parse_type(text)) if "[" in text else text
+
+
 def _parse(words: list[str]) -> TypeName:
     name, args = "" if words[0] == "(" else words.pop(0), []
     if words and (closer := _CLOSERS.get(words[0])):
@@ -54,7 +80,8 @@ def _parse(words: list[str]) -> TypeName:
             args.append(_parse(words))
     optional = words[:1] == ["?"]
     del words[:optional]
-    return TypeName(name, tuple(args), optional)
+    listed = words.pop(0) if words and words[0][0] == "[" else ""
+    return TypeName(name, tuple(args), optional, tuple(_CONSTRAINT.findall(listed)))
 
 
 @dataclass(frozen=True)
@@ -65,15 +92,34 @@ class StoredField:
     stored: str
     type: str
     default: Encoded | None = None
+    constrained: str = ""
+    """The type with its constraints, if it has any."""
+
+    @property
+    def declared(self) -> TypeName:
+        """The parsed type, with its constraints."""
+        return parse_type(self.constrained or self.type)
 
 
 @dataclass(frozen=True)
 class StoredRecord:
-    """A record type, or one variant of a sum type."""
+    """A record type, which is `partial` if it is a patch, or one variant of a sum type."""
 
     name: str
     stored: str
     fields: tuple[StoredField, ...] = ()
+    partial: bool = False
+    wire: str | None = None
+
+    @property
+    def wire_name(self) -> str:
+        """A variant's name outside the program."""
+        return self.name if self.wire is None else self.wire
+
+    @property
+    def is_tuple(self) -> bool:
+        """Whether a variant's fields have no names."""
+        return bool(self.fields) and self.fields[0].name.isdecimal()
 
 
 @dataclass(frozen=True)
@@ -83,32 +129,71 @@ class StoredSum:
     stored: str
     variants: tuple[StoredRecord, ...]
 
+    @property
+    def by_string(self) -> dict[str, StoredRecord]:
+        """The variants without fields, by each String that stands for one in stored data."""
+        plain = [one for one in self.variants if not one.fields]
+        found = {name: one for one in plain for name in (one.name, one.wire_name)}
+        return found | {one.stored: one for one in plain}
+
 
 @dataclass(frozen=True)
 class StoredTypes:
-    """The types that a program declares, by name. See `ProgramSpec` for `decimals`."""
+    """The types that a program declares, by name. See `ProgramSpec` and `StorageFacts`."""
 
     records: Mapping[str, StoredRecord] = field(default_factory=dict)
     sums: Mapping[str, StoredSum] = field(default_factory=dict)
     decimals: bool = False
+    formats: tuple[str, ...] = ()
+    strict: bool = False
+    unchecked_sums: tuple[str, ...] = ()
 
-    def is_translated(self, declared: TypeName) -> bool:
-        """Return whether a value of a type may be stored otherwise than the program sees it."""
+    def parts(self, name: str) -> tuple[StoredRecord, ...]:
+        """Return the record or the variants that a name declares."""
+        record = (self.records[name],) if name in self.records else ()
+        return record + (self.sums[name].variants if name in self.sums else ())
+
+    def reachable(self, declared: TypeName) -> Iterator[TypeName]:
+        """Yield a type and each type that occurs in it, at any depth."""
         pending, seen = [declared], set()
         while pending:
-            one = pending.pop()
-            if one in seen:
-                continue
-            seen.add(one)
-            parts = [self.records[one.name]] if one.name in self.records else []
-            if (found := self.sums.get(one.name)) is not None:
-                if found.stored != one.name:
-                    return True
-                parts += found.variants
+            if (one := pending.pop()) not in seen:
+                seen.add(one)
+                yield one
+                pending += one.args
+                pending += [each.declared for part in self.parts(one.name) for each in part.fields]
+
+    def is_enum(self, name: str) -> bool:
+        """Return whether a name is a sum type whose values are validated."""
+        return name in self.sums and name not in self.unchecked_sums
+
+    def checks_keys(self, key: TypeName) -> bool:
+        """Return whether a Map with this key type rejects some Strings as keys."""
+        is_typed = key.name in ("Int", "BigInt", *self.formats) or self.is_enum(key.name)
+        return bool(key.constraints) or (self.strict and is_typed)
+
+    def prints_payloads(self, name: str) -> bool:
+        """Return whether a sum type's variants are sent as they print, such as `"Circle(1.0)"`."""
+        return not self.strict and all(one.wire is None for one in self.sums[name].variants)
+
+    def is_translated(self, declared: TypeName) -> bool:
+        """Return whether a type involves a former name or a default."""
+        for one in self.reachable(declared):
+            parts = self.parts(one.name)
             fields = [member for part in parts for member in part.fields]
-            if any(part.stored != part.name for part in parts) or any(
-                member.stored != member.name or member.default for member in fields
+            if (
+                (one.name in self.sums and self.sums[one.name].stored != one.name)
+                or any(part.stored != part.name for part in parts)
+                or any(member.stored != member.name or member.default for member in fields)
             ):
                 return True
-            pending += [*one.args, *(parse_type(member.type) for member in fields)]
         return False
+
+    def has_older_forms(self, declared: TypeName) -> bool:
+        """Return whether `Normalizer` may change a value of a type."""
+        return any(
+            self.is_enum(one.name)
+            or (self.decimals and one.name == "Decimal")
+            or (self.strict and (one.name == "Float" or one.name in self.records))
+            for one in self.reachable(declared)
+        )

@@ -185,7 +185,7 @@ class _TestRunner:
         with closing(scenario.portal):
             method = getattr(scenario.cell, check.method)
             try:
-                method(scenario)
+                scenario.run_block(method)
             except AssertionFailed as failure:
                 self._report(label, FAILED)
                 self._detail_position(failure, method.__code__.co_filename)

@@ -12,6 +12,7 @@ from ..errors import SomaError, type_error
 from ..executor.app import App
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
+from ..validation.codecs import TESTED_CODECS
 from ..validation.dispatcher import USER, Principal, denial
 from ..validation.request_type import COMMAND_LINE, request_value
 from ..values import Value, text
@@ -52,6 +53,14 @@ class Scenario:
         self._user: str | None = None
         self._roles: list[Value] = []
 
+    def run_block(self, method: Callable[[Scenario], object]) -> None:
+        """Run the method of a test block."""
+        token = TESTED_CODECS.set(self.portal.value.codecs)
+        try:
+            method(self)
+        finally:
+            TESTED_CODECS.reset(token)
+
     def check(self, value: Value) -> None:
         if not ops.truthy(value):
             raise AssertionFailed
@@ -91,7 +100,8 @@ class Scenario:
             raise SomaError(f"401: '{name}' needs a user, which `as_user` sets")
         if denied is not None:
             raise SomaError(f"403: '{name}' needs the role {' or '.join(denied.names)}")
-        return self._run(cell, name, getattr(cell, info.method), args)
+        typed = self.portal.value.codecs.arguments(info, args)
+        return self._run(cell, name, getattr(cell, info.method), typed)
 
     def remote(self, target: Any) -> Any:
         """Return a proxy for a cell, slot or builtin, each of whose calls is a transaction."""

@@ -13,8 +13,10 @@ from ..model.stored_types import TypeName, parse_type
 from ..storage.rows import Key
 from ..values import Value, Variant
 from ..values.json_codec import looks_like_json
+from ..values.slot_keys import unescaped
+from ..values.tuple_keys import decode_key
 from .model import JOBS, MACHINE, SLOT, Schema, Table
-from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, shape_of
+from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, retyped, shape_of
 
 REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
 
@@ -27,7 +29,7 @@ class Difference:
 
     `line` is the source line that settles it, and `advice` the way out if there is no such line.
     `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
-    that concerns only rows of version 0.1.
+    that concerns only rows which earlier versions of Soma or older editions could store.
     """
 
     table: str
@@ -133,22 +135,26 @@ def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
 
 
 def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> Iterator[Difference]:
-    old, new = parse_type(before.type), parse_type(after.type)
-    whole = TypeChange(f"{before.type} is {after.type} now")
+    old, new = (parse_type(one.constrained or one.type) for one in (before, after))
+    whole = retyped("", old, new)
     old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
     advice = f"convert the rows by `{conversion_line(after.name, old_row)}`"
     copy = "give the new type to a slot with another name, and copy the rows"
     advice = copy if new.name == "List" else advice  # appended records cannot be converted
-    if _layout(old) != _layout(new):
+    if _layout(old) != _layout(new) and not changes.checks_keys(old, new):
         fits = partial(_has_other_key, _layout(old), _layout(new))
         yield Difference(name, MISREADS, f"{after}: {whole.text}", advice=copy, affects=fits)
+    for change in changes.of_keys(old.key, new.key, whole):
+        text, fits = f"{after}: {change.text}", partial(_has_invalid_key, changes, old.key, new.key)
+        yield Difference(name, MISREADS, text, "", copy, fits, change.is_legacy)
 
+    by_shape = changes.depend_only_on_shapes(new.row)
     known: dict[Hashable, list[str]] = {}
 
     def affects(change: TypeChange, _key: Key, value: Value) -> bool:
         if type(value) is str and old.row.name != "String" != new.row.name:
             value = looks_like_json(value)  # as `get` does
-        if (shape := shape_of(value)) not in known:
+        if (shape := shape_of(value)) not in known or not by_shape:
             if len(known) >= limits.SCHEMA_SHAPES:
                 known.clear()
             known[shape] = [one.text for one in changes.between(old.row, new.row, whole, value)]
@@ -156,7 +162,8 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
 
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         text = f"{after}: {change.text}"
-        yield Difference(name, change.harm, text, change.line, advice, partial(affects, change))
+        test = partial(affects, change)
+        yield Difference(name, change.harm, text, change.line, advice, test, change.is_legacy)
 
 
 def _is_stamped(_key: Key, value: Value) -> bool:
@@ -169,6 +176,16 @@ def _layout(declared: TypeName) -> str:
     if declared.name == "List":
         return declared.name
     return str(declared.args[0]) if declared.args[1:] else "String"
+
+
+def _has_invalid_key(changes: TypeChanges, old: TypeName, new: TypeName, key: Key, _value: Value) -> bool:
+    """Return whether a stored key is not the canonical text of a key of the type `new`."""
+    parts = decode_key(str(key)) if old.args else [unescaped(str(key))]
+    kinds = new.args or (new,)
+    if parts is None or len(parts) != len(kinds):
+        return True
+    is_retyped = any((a.name == "Int") != (b.name == "Int") for a, b in zip(old.args, new.args, strict=False))
+    return is_retyped or not all(map(changes.fits_key, kinds, map(str, parts)))
 
 
 def _has_other_key(old: str, new: str, key: Key, _value: Value) -> bool:

@@ -68,7 +68,7 @@ class _JobComparison:
             yield self._difference(MISREADS, text, test=_lacks_names, is_legacy=True)
         for location, at in enumerate(bound):
             if at is not None:
-                yield from self._argument(at, now.params[location], _type_at(now.types, location))
+                yield from self._argument(at, now.params[location], _type_at(now, location))
 
     def _renaming(self) -> str:
         added = [one for name, one in self._new.handlers.items() if name not in self._old.handlers]
@@ -88,7 +88,7 @@ class _JobComparison:
             yield self._difference(MISREADS, text)
 
     def _argument(self, at: int, name: str, declared: str) -> Iterator[Difference]:
-        given = _type_at(self._was.types, at)
+        given = _type_at(self._was, at)
         old, new = parse_type(given), parse_type(declared)
         if not given or (old.name, new.name) == ("Int", "Float"):
             return
@@ -101,7 +101,8 @@ class _JobComparison:
             return change.text in [one.text for one in found]
 
         for change in changes.between(old, new, whole):
-            yield self._difference(change.harm, change.text, change.line, partial(affects, change))
+            test = partial(affects, change)
+            yield self._difference(change.harm, change.text, change.line, test, is_legacy=change.is_legacy)
 
     def _difference(
         self,
@@ -134,5 +135,5 @@ def _lacks_names(row: dict[str, Value]) -> bool:
     return "params" not in row
 
 
-def _type_at(types: Sequence[str], at: int) -> str:
-    return types[at] if types else ""
+def _type_at(handler: Signature, at: int) -> str:
+    return (handler.constrained or handler.types)[at] if handler.types else ""

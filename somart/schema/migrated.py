@@ -130,7 +130,7 @@ def _before_migrations(schema: Schema, sources: Mapping[str, Covered]) -> Schema
     for name, (_, old) in sources.items():
         declared = parse_type(tables[name].type)
         expected = declared._replace(args=(*declared.args[:-1], parse_type(old)))
-        tables[name] = replace(tables[name], type=str(expected))
+        tables[name] = replace(tables[name], type=str(expected), constrained="")
     return replace(schema, tables=tables)
 
 

@@ -13,7 +13,7 @@ from ..base import limits
 from ..errors import SomaError
 from ..model.program_spec import IN_VALUES
 from ..model.slot_properties import rules_of
-from ..model.stored_types import StoredTypes
+from ..model.stored_types import StoredTypes, without_constraints
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 SLOT, MACHINE, JOBS = "slot", "machine", "jobs"
 KEY, DIGEST = "schema", "digest"
 """The keys of the record and of its program's digest, which is all that most starts read."""
+_OMITTED = frozenset({"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"})
+"""Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
 
 
 @dataclass(frozen=True)
@@ -34,6 +36,8 @@ class Signature:
     types: tuple[str, ...] = ()
     optional: tuple[str, ...] = ()
     outside: bool = False
+    constrained: tuple[str, ...] = ()
+    """The `types` with their constraints, if they have any."""
 
 
 @dataclass(frozen=True)
@@ -46,6 +50,7 @@ class Table:
     * `counters`: the cells whose `next_id` gives its keys, each with a handler that draws them.
       If `ids` is "values", they are those of the ids in its values.
     * `calls`: the jobs that may wait, as the stored name of a handler and an argument count.
+    * `constrained`: a slot's `type` with its constraints, if it has any.
     """
 
     kind: str
@@ -59,6 +64,7 @@ class Table:
     calls: tuple[tuple[str, int], ...] = ()
     ids: str = "keys"
     encrypted: bool = False
+    constrained: str = ""
 
     def __str__(self) -> str:
         what = "the jobs" if self.kind == JOBS else f"{self.kind} '{self.name}'"
@@ -136,6 +142,7 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
     for slot in cell.soma_slots.values():
         rules = rules_of(slot.props)
         table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent or slot.shared)
+        table = replace(table, constrained=slot.constrained)
         ids = "values" if slot.table + IN_VALUES in sources else "keys"
         counters = sources.get(slot.table) or sources.get(slot.table + IN_VALUES, {})
         yield slot.table, replace(table, counters=counters, ids=ids, encrypted=rules.encrypted)
@@ -151,15 +158,24 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
 def _signatures(cell: type[Cell]) -> Iterator[tuple[str, Signature]]:
     for info in cell.soma_handlers.values():
         optional = tuple(filter(info.is_optional, info.params))
-        found = Signature(
-            cell.soma_path, info.name, info.params, info.types, optional, info.outside
-        )
+        plain = tuple(map(without_constraints, info.types))
+        found = Signature(cell.soma_path, info.name, info.params, plain, optional, info.outside)
+        if plain != info.types:
+            found = replace(found, constrained=info.types)
         yield info.was or f"{cell.soma_path}.{info.name}", found
 
 
 def to_json(value: object) -> str:
     """Return a schema, or a dataclass that contains schemas, as JSON."""
-    return json.dumps(value, default=vars, separators=(",", ":"))
+    return json.dumps(value, default=_members, separators=(",", ":"))
+
+
+def _members(value: object) -> dict[str, object]:
+    return {
+        name: member
+        for name, member in vars(value).items()
+        if name not in _OMITTED or member != getattr(type(value), name)
+    }
 
 
 def digest_of(schema: Schema) -> str:

@@ -6,35 +6,39 @@ One walk answers this for all values of the old type, and for a single stored va
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator
+from dataclasses import replace
 from decimal import Decimal
 from typing import Any, NamedTuple
 
 from ..model.stored_types import (
     ANY,
+    RECORD_MARK,
     StoredField,
     StoredRecord,
+    StoredSum,
     StoredTypes,
     TypeName,
     parse_type,
 )
-from ..values import Value, Variant
+from ..model.normalizer import Convert, unchanged
+from ..storage.value_codec import decode
+from ..txn.translation import Translator
+from ..validation.codecs import Codecs
+from ..validation.constraints import implies
+from ..validation.declared_types import STORED
+from ..validation.mismatch import TypeMismatch
+from ..values import Value, Variant, equal
 from ..values.markup import is_markup
 
 EVERY_VALUE: Any = object()
 ORPHANS, MISREADS, MISNAMES = "orphans", "misreads", "misnames"
 """The harm of a change: data is ignored, is misread, or has the name of another record type."""
 
-_SCALARS: dict[str, tuple[type, ...]] = {
-    "String": (str,),
-    "Int": (int,),
-    "BigInt": (int,),
-    "Float": (float, int),
-    "Decimal": (Decimal, int),
-    "Bool": (bool,),
-    "Bytes": (bytes,),
-}
-_MARK = "_type"
-_COLLECTIONS = {"List": list, "Map": dict}
+WIDENS = "widens"
+"""No stored row is harmed, but the old program would misread the rows that the new one writes."""
+
+_SCALARS = frozenset({"String", "Int", "Float", "Decimal", "Bool", "Bytes"})
+_COLLECTIONS = ("List", "Map")
 
 
 class TypeChange(NamedTuple):
@@ -43,6 +47,14 @@ class TypeChange(NamedTuple):
     text: str
     line: str = ""
     harm: str = MISREADS
+    is_legacy: bool = False
+    """See `Difference`."""
+
+
+def retyped(prefix: str, old: TypeName, new: TypeName) -> TypeChange:
+    """Return the change of a declaration, which may also be one in the meaning of its names."""
+    what = "admits fewer values" if old == new else f"is {new.text}"
+    return TypeChange(f"{prefix}{old.text} {what} now")
 
 
 class TypeChanges:
@@ -51,6 +63,8 @@ class TypeChanges:
     def __init__(self, old: StoredTypes, new: StoredTypes) -> None:
         self._old = old
         self._new = new
+        self._codecs = Codecs(replace(new, unchecked_sums=()))
+        self._readers: dict[TypeName, Convert] = {}
         self._entered: set[tuple[str, str]] = set()
 
     def between(
@@ -65,7 +79,10 @@ class TypeChanges:
     ) -> Iterator[TypeChange]:
         before, after = _kind(self._old, old), _kind(self._new, new)
         is_any = value is EVERY_VALUE
-        if after == "Any" or before != after:
+        is_widened = (before, after) == ("Int", "Decimal") or (
+            before in self._old.formats and after == "String"
+        )
+        if after == "Any" or (before != after and not is_widened):
             # Without the old type, nothing would restore its names or supply its defaults.
             is_lost = value is not None and self._old.is_translated(old)
             if is_lost or (after != "Any" and (is_any or not self._fits(new, value))):
@@ -73,6 +90,11 @@ class TypeChanges:
         else:
             if (is_any or value is None) and old.optional and not new.optional:
                 yield whole
+            is_tighter = not all(implies(old.constraints, one) for one in new.constraints)
+            if is_tighter and (is_any or not self._fits(new, value)):
+                yield whole
+            elif is_widened and is_any and old.optional <= new.optional:
+                yield whole._replace(harm=WIDENS)
             yield from self._inside(old, new, whole, value)
 
     def _inside(
@@ -80,6 +102,9 @@ class TypeChanges:
     ) -> Iterator[TypeChange]:
         kind, is_any = _kind(self._new, new), value is EVERY_VALUE
         if kind in _COLLECTIONS:
+            keys = TypeName("Map", (new.key, ANY))
+            if is_any or (type(value) is dict and not self._fits(keys, value)):
+                yield from self.of_keys(old.key, new.key, whole)
             for item in [value] if is_any else _items(value):
                 yield from self._changes(old.item, new.item, whole, item)
         elif kind in _SCALARS or (is_any and (old.name, new.name) in self._entered):
@@ -87,11 +112,11 @@ class TypeChanges:
         elif kind == "record" and (is_any or type(value) is dict):
             self._entered.add((old.name, new.name))
             was, now = self._old.records[old.name], self._new.records[new.name]
-            if was.stored != now.stored and (is_any or value.get(_MARK) == was.stored):
+            if was.stored != now.stored and (is_any or value.get(RECORD_MARK) == was.stored):
                 line = f"cell type {now.name} [was {was.stored}]"
                 yield TypeChange(f"type '{was.name}' is '{now.name}' now", line, MISNAMES)
             yield from self._fields(was, now, value, declarable=True)
-        elif kind == "sum" and (is_any or type(value) is Variant):
+        elif kind == "sum" and (is_any or type(value) in (Variant, str)):
             self._entered.add((old.name, new.name))
             yield from self._variants(old.name, new.name, value)
 
@@ -114,7 +139,9 @@ class TypeChanges:
                     f"field '{was.name}' of '{old.name}' was removed", line or "", ORPHANS
                 )
         heirs = [_heir(was, added) for was in old.fields if was.stored not in after]
-        for now in added:
+        if old.partial:  # its rows may lack any field
+            added = [one for one in new.fields if row is EVERY_VALUE or one.stored not in row]
+        for now in () if new.partial else added:
             value = None if row is EVERY_VALUE else row.get(now.stored)
             if not (self._field_fits(now, value) or (row is not EVERY_VALUE and now in heirs)):
                 text = f"field '{now.name}' of '{new.name}' is new, and has no default"
@@ -124,17 +151,23 @@ class TypeChanges:
         self, owner: str, old: StoredField, new: StoredField, value: Value, is_absent: bool
     ) -> Iterator[TypeChange]:
         where = f"field '{new.name}' of '{owner}'"
-        before, after = parse_type(old.type), parse_type(new.type)
+        before, after = old.declared, new.declared
         if old.default is not None:
             uses_default = is_absent or (value is None and not before.optional)
-            if uses_default and old.default != new.default:
+            if uses_default and not self._keeps_default(old, new):
                 yield TypeChange(f"{where} has lost or changed the default of rows without it")
             if uses_default and value is not EVERY_VALUE:
                 return
         if new.default is not None:
             after = after._replace(optional=True)
-        whole = TypeChange(f"{where}: {old.type} is {new.type} now")
+        whole = retyped(f"{where}: ", old.declared, new.declared)
         yield from self._changes(before, after, whole, value)
+
+    def _keeps_default(self, old: StoredField, new: StoredField) -> bool:
+        if old.default is None or new.default is None or old.default == new.default:
+            return old.default == new.default
+        as_new = self._codecs.normalizer.of(new.declared)(decode(*old.default))
+        return equal(as_new, decode(*new.default))
 
     def _variants(self, old: str, new: str, value: Value) -> Iterator[TypeChange]:
         before, after = self._old.sums[old], self._new.sums[new]
@@ -142,6 +175,10 @@ class TypeChanges:
             yield TypeChange(
                 f"type '{old}' is '{new}' now", f"cell type {new} [was {before.stored}]"
             )
+        if value is EVERY_VALUE or type(value) is str:
+            yield from _unread_strings(new, before, after, value)
+        if type(value) is str:
+            value = Variant(old, before.by_string[value].stored if value in before.by_string else "")
         known = {one.stored for one in before.variants}
         added = [one for one in after.variants if one.stored not in known]
         for was in before.variants:
@@ -154,46 +191,74 @@ class TypeChanges:
             elif [one.name for one in was.fields] != [one.name for one in now.fields]:
                 yield TypeChange(f"variant '{now.name}' of '{new}' has different fields")
             else:
-                row = value if value is EVERY_VALUE else _payload(value)
+                row = value if value is EVERY_VALUE else value.payload
                 yield from self._fields(was, now, row, declarable=False)
 
     def _fits(self, wanted: TypeName, value: Value) -> bool:
         """Return whether a stored value of any origin is read as a value of a new type."""
-        kind = _kind(self._new, wanted)
-        if kind == "Any" or value is None:
-            return kind == "Any" or wanted.optional
-        if kind in _SCALARS:
-            return type(value) in _SCALARS[kind] or (kind == "String" and is_markup(value))
-        if kind in _COLLECTIONS:
-            is_such = type(value) is _COLLECTIONS[kind]
-            return is_such and all(self._fits(wanted.item, item) for item in _items(value))
-        if kind == "record":
-            return type(value) is dict and self._row_fits(self._new.records[wanted.name], value)
-        declared = self._new.sums[wanted.name]
-        if type(value) is not Variant or value.type_name != declared.stored:
+        if wanted not in self._readers:
+            is_translated = self._new.is_translated(wanted)
+            self._readers[wanted] = Translator(self._new, True).of(wanted) if is_translated else unchanged
+        try:
+            self._codecs.of(wanted.text).convert(self._readers[wanted](value), STORED)
+        except TypeMismatch:
             return False
-        variants = (one for one in declared.variants if one.stored == value.name)
-        return any(self._row_fits(one, _payload(value)) for one in variants)
+        return True
 
-    def _row_fits(self, record: StoredRecord, row: dict[str, Value]) -> bool:
-        known = {_MARK, *(one.stored for one in record.fields)}
-        return all(key in known or item is None for key, item in row.items()) and all(
-            self._field_fits(one, row.get(one.stored)) for one in record.fields
+    def fits_key(self, wanted: TypeName, key: str) -> bool:
+        """Return whether a stored key is found by a key of a new type."""
+        if wanted.name in self._new.sums:
+            return any(one.stored == key for one in self._new.sums[wanted.name].variants)
+        return self._fits(TypeName("Map", (wanted, ANY)), {key: None})
+
+    def checks_keys(self, old: TypeName, new: TypeName) -> bool:
+        """Return whether `of_keys` judges the keys of a slot that had the type `old`."""
+        is_map = "List" not in (old.name, new.name)
+        return is_map and any(map(self._new.checks_keys, new.key.args or (new.key,)))
+
+    def of_keys(self, old: TypeName, new: TypeName, whole: TypeChange) -> list[TypeChange]:
+        """Return the change, if the new type of a Map's keys may reject some of the old ones."""
+        before, after = old.args or (old,), new.args or (new,)
+        if not any(map(self._new.checks_keys, after)):
+            return []
+        if len(before) != len(after) or any(map(self._changes_keys, before, after)):
+            return [whole]
+        is_new = not old.args and not self._old.checks_keys(old)
+        return [TypeChange(f"keys that are not {new} are invalid now", is_legacy=True)] * is_new
+
+    def _changes_keys(self, old: TypeName, new: TypeName) -> bool:
+        return any(not one.is_legacy for one in self._changes(old, new, TypeChange(""), EVERY_VALUE))
+
+    def depend_only_on_shapes(self, new: TypeName) -> bool:
+        """Return whether values with the same `shape_of` are affected by the same changes."""
+        return not any(
+            one.constraints or one.name in self._new.sums or one.name in self._new.formats
+            for one in self._new.reachable(new)
         )
 
     def _field_fits(self, field: StoredField, value: Value) -> bool:
         has_default = value is None and field.default is not None
-        return has_default or self._fits(parse_type(field.type), value)
+        return has_default or self._fits(field.declared, value)
+
+
+def _unread_strings(name: str, old: StoredSum, new: StoredSum, value: Value) -> Iterator[TypeChange]:
+    """Yield a change for each String that stands for a variant only in the old type."""
+    kept, strings = {one.stored for one in new.variants}, new.by_string
+    for word, was in old.by_string.items():
+        is_read = word in strings and strings[word].stored == was.stored
+        if value in (EVERY_VALUE, word) and was.stored in kept and not is_read:
+            text = f"a stored String \"{word}\" no longer reads as '{was.name}' of '{name}'"
+            yield TypeChange(text, is_legacy=True)
 
 
 def shape_of(value: Value) -> Hashable:
     """Return all that decides which changes affect a value. Most rows of a slot have the same."""
     if isinstance(value, dict):
-        return (str(value.get(_MARK)), *value, *map(shape_of, value.values()))
+        return (str(value.get(RECORD_MARK)), *value, *map(shape_of, value.values()))
     if isinstance(value, list):
         return frozenset(map(shape_of, value))
     if isinstance(value, Variant):
-        return "variant", value.type_name, value.name, shape_of(_payload(value))
+        return "variant", value.type_name, value.name, shape_of(value.payload)
     return type(value).__name__
 
 
@@ -203,17 +268,13 @@ def _kind(types: StoredTypes, declared: TypeName) -> str:
     if name in types.records or name in types.sums:
         return "record" if name in types.records else "sum"
     is_known = name in _COLLECTIONS or (name in _SCALARS and (name != "Decimal" or types.decimals))
-    return name if is_known else ANY.name
+    return name if is_known or name in types.formats else ANY.name
 
 
 def _items(value: Value) -> Iterable[Value]:
     if type(value) is dict:
         return value.values()
     return value if type(value) is list else ()
-
-
-def _payload(value: Variant) -> dict[str, Value]:
-    return value.fields or {str(at): item for at, item in enumerate(value.items or ())}
 
 
 def _heir(gone: StoredField, added: list[StoredField]) -> StoredField | None:
@@ -225,4 +286,4 @@ def _heir(gone: StoredField, added: list[StoredField]) -> StoredField | None:
 def _example(field: StoredField) -> str:
     examples = {"String": '""', "Bool": "false", "List": "[]", "Map": "{}", "Float": "0.0"}
     name = parse_type(field.type).name
-    return examples.get(name, "0" if name in _SCALARS and name != "Bytes" else "…")
+    return examples.get(name, "0" if name in ("Int", "BigInt", "Decimal") else "…")

@@ -8,14 +8,24 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from random import Random
-from typing import Any
+from uuid import UUID
+from contextlib import suppress
 
-from ..validation.declared_types import Fields
+from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
+from ..validation.codecs import Codecs
+from ..validation.declared_types import WITHIN
+from ..validation.mismatch import TypeMismatch
 from ..validation.request_type import HTTP, request_value
-from ..values import Value, Variant
+from ..values import Value, Variant, text
+from ..values.dates import PARSERS
+from .constrained_values import constrained_scalar
 
 WORDS = ("ada", "bob", "cyd", "dov", "eva")
+_DAYS = ("2027-12-31", "2028-01-31", "2028-02-29", "2028-03-01")
 _NESTING = 3
+_DEEPEST = 12
+"""Ends the recursion in a type that has no finite value."""
+_ATTEMPTS = 200
 _MISSING = 0.3
 """The probability that an optional value is absent."""
 _REUSE = 0.5
@@ -45,65 +55,92 @@ class IdentifierPool:
 
 
 class ArgumentGenerator:
-    """Draws random values of a given type.
+    """Draws random values of a program's types."""
 
-    As in `ProgramSpec`, `variants` maps each variant to its type, and `records` maps each record
-    type to its fields.
-    """
-
-    def __init__(
-        self,
-        variants: Mapping[str, Any],
-        pool: IdentifierPool,
-        records: Mapping[str, Fields] | None = None,
-        decimals: bool = False,
-    ) -> None:
+    def __init__(self, types: StoredTypes, pool: IdentifierPool) -> None:
+        self._types = types
+        self._codecs = Codecs(types)
         self._pool = pool
-        self._decimals = decimals
-        self._records = records or {}
-        self._variants: dict[str, list[str]] = {}
-        for name, type_name in variants.items():
-            if isinstance(type_name, str):
-                self._variants.setdefault(type_name, []).append(name.rpartition(".")[2])
 
-    def draw(self, rng: Random, type_text: str, window: int = 0, depth: int = 0) -> Value:
+    def draw(self, rng: Random, type_text: str, window: int = 0) -> Value:
         """Return a random value of a type.
 
         `window` changes slowly and is appended to some strings, so that they are used for a while
         and then never again.
         """
-        if type_text.endswith("?"):
-            if rng.random() < _MISSING or depth >= _NESTING:
-                return None
-            type_text = type_text[:-1]
-        base, inner = _split(type_text)
-        if base in self._records and depth <= _NESTING:
-            fields = self._records[base]
-            return {name: self.draw(rng, kind, window, depth + 1) for name, kind in fields}
-        if base in ("List", "Set") and depth < _NESTING:
-            item = inner[0] if inner else "Int"
-            return [self.draw(rng, item, window, depth + 1) for _ in range(rng.randrange(4))]
-        if base == "Map" and depth < _NESTING:
-            value = inner[1] if len(inner) > 1 else "Int"
-            names = rng.sample(WORDS, rng.randrange(3))
-            return {name: self.draw(rng, value, window, depth + 1) for name in names}
-        if base in self._variants:
-            return Variant(base, rng.choice(self._variants[base]))
-        if base == "Request":
+        return self._draw(rng, parse_type(type_text), window, 0)
+
+    def _draw(self, rng: Random, declared: TypeName, window: int, depth: int) -> Value:
+        if declared.optional and (rng.random() < _MISSING or depth >= _NESTING):
+            return None
+        value = self._unconstrained(rng, declared, window, depth)
+        for _ in range(_ATTEMPTS if declared.constraints else 0):
+            with suppress(TypeMismatch):
+                return self._codecs.of(declared.text).convert(value, WITHIN)
+            if declared.name in ("List", "Map"):
+                value = self._collection(rng, declared, window, depth)
+            else:
+                value = constrained_scalar(rng, declared)
+        return value
+
+    def _unconstrained(self, rng: Random, declared: TypeName, window: int, depth: int) -> Value:
+        name, types = declared.name, self._types
+        if name in types.records and depth <= _DEEPEST:
+            return self._fields(rng, types.records[name], window, depth)
+        if name in ("List", "Set", "Map"):
+            return self._collection(rng, declared, window, depth)
+        if name in types.sums and depth <= _DEEPEST:
+            variants = types.sums[name].variants
+            one = rng.choice([v for v in variants if depth < _NESTING or not self._recurs(name, v)] or variants)
+            empty = Variant(name, one.name, () if one.is_tuple else None)
+            return empty.with_payload(self._fields(rng, one, window, depth))
+        if name in types.formats:
+            return self._formatted(rng, name, window)
+        if name == "Request":
             return request_value(HTTP, {"user": rng.choice(WORDS)})
-        return self._scalar(rng, base, window)
+        return self._scalar(rng, name, window)
+
+    def _recurs(self, name: str, variant: StoredRecord) -> bool:
+        parts = (one for field in variant.fields for one in self._types.reachable(field.declared))
+        return any(one.name == name for one in parts)
+
+    def _fields(self, rng: Random, record: StoredRecord, window: int, depth: int) -> Value:
+        present = (one for one in record.fields if not record.partial or rng.random() > _MISSING)
+        return {one.name: self._draw(rng, one.declared, window, depth + 1) for one in present}
+
+    def _collection(self, rng: Random, declared: TypeName, window: int, depth: int) -> Value:
+        item, is_map = declared.item if declared.args else TypeName("Int"), declared.name == "Map"
+        size = int(dict(declared.constraints).get("min_length", 0))
+        size += rng.randrange(3 if is_map else 4) if depth < _NESTING else 0
+        if not is_map:
+            return [self._draw(rng, item, window, depth + 1) for _ in range(size)]
+        if self._types.checks_keys(declared.key):
+            keys = [text(self._draw(rng, declared.key, window, depth)) for _ in range(size)]
+        else:
+            keys = rng.sample([*WORDS, *map(str, range(size - len(WORDS)))], size)
+        return {key: self._draw(rng, item, window, depth + 1) for key in keys}
+
+    def _formatted(self, rng: Random, name: str, window: int) -> Value:
+        known = [one for one in self._pool.values if PARSERS[name](str(one)) == one]
+        if known and rng.random() < _REUSE:
+            return rng.choice(known)
+        if name == "UUID":
+            return str(UUID(int=window * len(WORDS) + rng.randrange(len(WORDS)), version=4))
+        return rng.choice(_DAYS) + f"T{rng.randrange(24):02}:30:00.000Z" * (name == "DateTime")
 
     def _scalar(self, rng: Random, base: str, window: int) -> Value:
         known: Sequence[Value] = self._pool.values
         match base:
-            case "Int":
+            case "Bytes":
+                return rng.choice(WORDS).encode()
+            case "Int" | "BigInt":
                 ids = [value for value in known if value.__class__ is int]
                 if ids and rng.random() < _REUSE:
                     return rng.choice(ids)
                 return rng.choice((0, 1, 2, 3, 5, 10, 100, -1, rng.randrange(1000)))
             case "Float":
                 return rng.choice((0.0, 0.5, 1.0, 2.5, -1.0, rng.random() * 100))
-            case "Decimal" if self._decimals:
+            case "Decimal" if self._types.decimals:
                 return Decimal(rng.randrange(-100, 10_000)).scaleb(-2)
             case "Bool":
                 return rng.random() < 0.5
@@ -116,17 +153,3 @@ class ArgumentGenerator:
                 return rng.choice((rng.randrange(10), rng.choice(WORDS), True, None))
 
 
-def _split(type_text: str) -> tuple[str, list[str]]:
-    """Split a type such as `Map<String, List<Int>>` into ("Map", ["String", "List<Int>"])."""
-    base, _, rest = type_text.strip().partition("<")
-    inner, depth, word = [], 0, ""
-    for character in rest.removesuffix(">"):
-        if character == "," and depth == 0:
-            inner.append(word.strip())
-            word = ""
-            continue
-        depth += {"<": 1, ">": -1}.get(character, 0)
-        word += character
-    if word.strip():
-        inner.append(word.strip())
-    return base.strip(), inner

@@ -66,7 +66,7 @@ class ClientWorkload:
         """The timer runs, as (time, node, timer name)."""
         self.pool = IdentifierPool()
         self.observer = StateObserver(rules or {})
-        self._arguments = ArgumentGenerator(spec.variants, self.pool, spec.records, spec.decimals)
+        self._arguments = ArgumentGenerator(spec.types, self.pool)
 
     def begin(self, simulation: Simulation) -> None:
         """Attach to the simulation's machines, before any of them starts."""

@@ -37,7 +37,7 @@ from .dates import datetime_ as datetime
 from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
 from .digests import bytes_ as bytes
 from .environment import env
-from .files import read_csv, read_file, read_files, write_csv, write_file
+from .files import read_csv, read_file, read_files, typed_read_csv, write_csv, write_file
 from .higher_order import all_ as all
 from .higher_order import (
     all_async,
@@ -144,6 +144,7 @@ from .templates import load_template, render, render_each
 from .text_format import format_number, normalize
 from .time_format import format_time, parse_time
 from .tokens import issue_token
+from .typed_json import typed_from_json
 from .unsupported import (
     approve,
     clean_covariance,

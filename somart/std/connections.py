@@ -186,6 +186,6 @@ async def ws_send(*args: Value) -> None:
     """Send a value as text (`{}` without an argument) to the WebSocket of `ws_connect`."""
     check_final("ws_send")
     socket = _sockets.get(current_app())
-    message = text(args[0]) if args else "{}"
+    message = text(current_app().spec.to_wire(args[0])) if args else "{}"
     if socket is None or not await socket.send(message):
         raise type_error("ws_send: not connected")

@@ -8,6 +8,7 @@ from decimal import Decimal
 
 from ..errors import invalid_value, type_error
 from ..txn.transaction import CURRENT
+from ..validation.codecs import current_codecs
 from ..values.decimals import checked, parse_decimal, rounded
 from ..values.json_codec import from_json as _from_json
 from ..values.json_codec import to_json as _to_json
@@ -72,7 +73,7 @@ def decimal(v: Value, places: Value = None, rounding: Value = None, *_: Value) -
 
 
 def to_json(v: Value, *_: Value) -> str:
-    return _to_json(v)
+    return _to_json(current_codecs().to_wire(v))
 
 
 def from_json(v: Value, *_: Value) -> Value:

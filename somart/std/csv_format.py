@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 
 from ..base.text_decoding import TextDecodingError, codec_name
 from ..errors import invalid_value, type_error
+from ..validation.codecs import current_codecs
 from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv_reader import CSVOptions, decode_csv, read_rows
@@ -62,11 +63,11 @@ def _content(source: Value, encoding: str | None) -> str:
     return source
 
 
-def typed_from_csv(source: Value, columns: dict[str, str], *rest: Value) -> list[Value]:
-    """Evaluate `from_csv(source, Row, options)`. `columns` has the type of each field of `Row`."""
-    options = csv_options("from_csv", rest)
+def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
+    """Evaluate `from_csv(source, Row, options)`."""
+    options, row_type = csv_options("from_csv", rest), current_codecs().with_decimals.of(row)
     try:
-        return read_typed_rows(_content(source, options.encoding), options, columns)
+        return read_typed_rows(_content(source, options.encoding), options, row_type)
     except (CSVError, TextDecodingError) as error:
         raise invalid_value(f"from_csv: {error}") from None
 

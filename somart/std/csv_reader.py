@@ -84,7 +84,7 @@ def decode_csv(data: bytes, encoding: str | None = None) -> str:
 
 def read_rows(content: str, options: CSVOptions) -> list[Value]:
     """Return the rows of CSV text. Raises CSVError."""
-    header, found = read_records(content, options)
+    header, found, _ = read_records(content, options)
     if header is None:
         return []
     names = [unescape_formula(name) for name in header.fields]
@@ -93,8 +93,8 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
     return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
 
 
-def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list[Record]]:
-    """Return the header, and the other records with as many fields. Raises CSVError."""
+def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list[Record], str]:
+    """Return the header, the records with as many fields, and the separator. Raises CSVError."""
     content, line, separator = content.removeprefix("\ufeff"), 1, options.separator
     if declared := _DECLARED_SEPARATOR.match(content):
         content, line, separator = content[declared.end() :], 2, separator or declared[1]
@@ -103,17 +103,18 @@ def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list
         if len(skipped) < options.skip:
             raise CSVError(line + len(skipped), f"the text ends within the {options.skip} to skip")
         line += options.skip
-    found = records(content, separator or detect_separator(content), line)
+    separator = separator or detect_separator(content)
+    found = records(content, separator, line)
     header = next(found, None)
     if header is None:
-        return None, []
+        return None, [], separator
     table, missing = [], 0
     for record in found:
         missing += _fit_to_header(record, header)
         if missing > MAX_EMPTY_CELLS:
             raise CSVError(record.line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
         table.append(record)
-    return header, table
+    return header, table, separator
 
 
 def _fit_to_header(record: Record, header: Record) -> int:

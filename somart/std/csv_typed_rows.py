@@ -1,58 +1,127 @@
-"""The rows of `from_csv(file, Row)`, whose fields have the types of a record."""
+"""The rows of `from_csv(file, Row)`: matches columns to fields, and reads cells by their codecs."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from typing import NamedTuple
 
-from ..validation.declared_types import (
-    DecimalType,
-    FloatType,
-    IntType,
-    Type,
-    TypeMismatch,
-    is_string,
-    records_of,
-    required,
-    type_of,
-)
+from ..validation.declared_types import BoolType, DecimalType, FloatType, IntType, RecordType, Type, is_string
+from ..validation.mismatch import TypeMismatch, mismatch
+from ..values.json_codec import keeping_digits
 from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv_reader import CSVOptions, plain_amount, read_records
-from .csv_records import CSVError
+from .csv_records import CSVError, Record
 from .csv_writer import unescape_formula
 
+MAX_ERRORS = 20
+"""The most invalid cells that one error lists."""
 
-def read_typed_rows(content: str, options: CSVOptions, declared: Mapping[str, str]) -> list[Value]:
+_NUMBERS = IntType | FloatType | DecimalType
+_THOUSANDS = re.compile(r"[+-]?[1-9][0-9]{0,2}\.[0-9]{3}")
+_FRACTION = re.compile(r"[+-]?[0-9]*+\.[0-9]++")
+_SQL_TIME = re.compile(r"(\S++) ([0-9:.]++)(?:(Z|[+-]\d\d:\d\d)|([+-]\d\d))")
+_SQL_TRUTH = {"t": "true", "f": "false"}
+_NOT_IN_NAMES = re.compile(r"[\s_-]")
+
+
+class _Column(NamedTuple):
+    name: str
+    kind: Type
+    position: int | None
+
+
+@keeping_digits()
+def read_typed_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value]:
     """Return rows with exactly the declared fields; other columns are ignored. Raises CSVError."""
-    header, records = read_records(content, options)
-    names = [] if header is None else [unescape_formula(name) for name in header.fields]
-    named_types, columns = records_of({}, decimals=True), []
-    for name, type_text in declared.items():
-        kind, count = type_of(type_text, named_types), names.count(name)
-        if count > 1 or not (count or kind.optional):
-            problem = f"{count} columns have" if count else "no column has"
-            line = 1 if header is None else header.line
-            raise CSVError(line, f"{problem} the name {excerpt(name)}; found {excerpt(names)}")
-        columns.append((name, kind, names.index(name) if count else None))
-    rows: list[Value] = []
-    for record in records:
+    assert isinstance(row_type, RecordType)
+    header, records, separator = read_records(content, options)
+    columns = _columns(header or Record(1, []), row_type)
+    ambiguous = _with_ambiguous_points(columns, records, separator)
+    rows, errors = [], list[tuple[int, str]]()
+    for line, cells in records:
         row = {}
         for name, kind, position in columns:
-            field = "" if position is None else record.fields[position]
             try:
-                row[name] = _value(kind, field, options)
-            except TypeMismatch as mismatch:
-                raise CSVError(record.line, f"column {excerpt(name)}: {mismatch}") from None
+                if position is not None and not _is_omitted(row_type, name, cells[position]):
+                    row[name] = _value(kind, cells[position], options.decimal, name in ambiguous)
+                elif not row_type.partial:
+                    row[name] = row_type.defaults.get(name)
+            except TypeMismatch as error:
+                errors.append((line, f"column {excerpt(name)}: {error}"))
         rows.append(row)
-    return rows
+        if len(errors) > MAX_ERRORS:
+            break
+    if errors:
+        others = "".join(f"; line {line}: {what}" for line, what in errors[1:MAX_ERRORS])
+        raise CSVError(errors[0][0], errors[0][1] + others + "; …" * (len(errors) > MAX_ERRORS))
+    return list(rows)
 
 
-def _value(kind: Type, field: str, options: CSVOptions) -> Value:
-    if not field and kind.optional:
+def _columns(header: Record, row_type: RecordType) -> list[_Column]:
+    """Find each field's column: by its exact name, or else ignoring case, spaces, `_` and `-`."""
+    names = [unescape_formula(name) for name in header.fields]
+    others = {at: _folded(name) for at, name in enumerate(names) if name not in row_type.fields}
+    columns, problems = [], []
+    for field, kind in row_type.fields.items():
+        found, folded = [at for at, name in enumerate(names) if name == field], _folded(field)
+        found = found or [at for at, name in others.items() if name == folded]
+        if found[1:] or (not found and row_type.needs(field)):
+            count = f"{len(found)} columns have" if found else "no column has"
+            problems.append(f"{count} the name {excerpt(field)}")
+        columns.append(_Column(field, kind, found[0] if found else None))
+    if problems:
+        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}")
+    return columns
+
+
+def _folded(name: str) -> str:
+    return _NOT_IN_NAMES.sub("", name).casefold()
+
+
+def _with_ambiguous_points(columns: list[_Column], rows: list[Record], separator: str) -> set[str]:
+    """Return the fields in which `2.000` may mean 2000, because commas may be decimal signs."""
+    if not rows or (separator == "," and rows[0].fields[1:]):
+        return set()
+    numeric = [one for one in columns if isinstance(one.kind.base, _NUMBERS)]
+    cells = (row.fields[at] for row in rows for _, _, at in numeric if at is not None)
+    has_points = separator != ";" or any(
+        _FRACTION.fullmatch(cell) and not _THOUSANDS.fullmatch(cell) for cell in cells
+    )
+    return {name for name, kind, _ in numeric if isinstance(kind.base, IntType) or not has_points}
+
+
+def _is_omitted(row_type: RecordType, name: str, cell: str) -> bool:
+    """Return whether an empty cell stands for the default, rather than for `()` or `""`."""
+    kind = row_type.fields[name]
+    return not (cell or kind.optional or is_string(kind) or row_type.needs(name))
+
+
+def _value(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool) -> Value:
+    base = kind.base
+    if kind.optional and not cell:
         return None
-    if options.decimal and isinstance(required(kind), IntType | FloatType | DecimalType):
-        if (amount := plain_amount(field, options.decimal)) is None:
-            wanted = f"{kind.name} with the decimal sign {excerpt(options.decimal)}"
-            raise TypeMismatch(wanted, excerpt(field))
-        return kind.read(amount)
-    return kind.read(unescape_formula(field) if is_string(kind) else field)
+    if isinstance(base, _NUMBERS) and cell != "null":
+        cell = _amount(kind, cell, decimal_sign, is_ambiguous)
+    elif isinstance(base, BoolType):
+        cell = _SQL_TRUTH.get(cell, cell)
+    elif type(base) is not Type:
+        time = _SQL_TIME.fullmatch(cell) if base.name == "DateTime" else None
+        cell = f"{time[1]}T{time[2]}{time[3] or time[4] + ':00'}" if time else unescape_formula(cell)
+    try:
+        return kind.read(cell)
+    except TypeMismatch:
+        if kind.optional and cell == "null":  # as `to_csv` writes `()` before edition 2028
+            return None
+        raise
+
+
+def _amount(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool) -> str:
+    if decimal_sign is None:
+        if is_ambiguous and _THOUSANDS.fullmatch(cell):
+            options = '{ decimal: "," } if points group thousands, or else { decimal: "." }'
+            raise mismatch(f"an unambiguous {kind.base.name} (pass {options})", cell)
+        return cell
+    if (amount := plain_amount(cell, decimal_sign)) is None:
+        raise mismatch(f"{kind.name} with the decimal sign {excerpt(decimal_sign)}", cell)
+    return amount

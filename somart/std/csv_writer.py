@@ -7,8 +7,10 @@ from collections.abc import Sequence
 
 from ..errors import invalid_value
 from ..model.row_fields import fields_of
+from ..validation.codecs import current_codecs
+from ..values.json_codec import to_json
 from ..values.string_format import excerpt, text
-from ..values.value_types import Value
+from ..values.value_types import Value, Variant
 from .csv_records import SEPARATORS
 from .strings import WHITE_SPACE
 
@@ -35,7 +37,11 @@ def unescape_formula(field: str) -> str:
 
 def write_rows(name: str, rows: Sequence[Value], separator: str = ",") -> str:
     """Return the CSV text of all columns, in order of first appearance. `name` is the builtin."""
+    codecs = current_codecs()
     maps = [_fields(name, n, row) for n, row in enumerate(rows, 1) if row is not None]
+    maps = codecs.to_wire(maps)
+    if codecs.types.strict or codecs.to_wire.is_needed:
+        maps = [{column: _readable(cell) for column, cell in row.items()} for row in maps]
     names = dict.fromkeys(column for row in maps for column in row)
     if not names:
         return ""
@@ -57,6 +63,13 @@ def _fields(name: str, position: int, row: Value) -> dict[str, Value]:
     if not fields and type(row) is not dict:
         raise invalid_value(f"{name}: row {position} is not a Map: {excerpt(row)}")
     return fields
+
+
+def _readable(v: Value) -> Value:
+    """Return a value as the codec of its type reads it from a cell."""
+    if type(v) in (list, dict):
+        return to_json(v)
+    return "" if v is None else text(v) if type(v) is Variant else v
 
 
 def _special(separators: str) -> re.Pattern[str]:

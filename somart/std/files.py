@@ -10,11 +10,13 @@ from pathlib import Path
 from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..errors import type_error
 from ..txn.transaction import check_final
+from ..validation.codecs import current_codecs
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value
 from .csv_format import csv_options
 from .csv_reader import BinaryData, decode_csv, read_rows
 from .csv_records import CSVError
+from .csv_typed_rows import read_typed_rows
 from .csv_writer import write_rows
 
 Row = dict[str, Value]
@@ -90,6 +92,18 @@ def read_csv(*args: Value) -> Value:
         return _failure(error)
     except (CSVError, TextDecodingError) as error:
         raise type_error(f"read_csv: {args[0]}, {error}") from None
+
+
+def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
+    """Evaluate `read_csv(path, Row, options)`. It gives rows, so a missing file raises SomaError."""
+    options, row_type = csv_options("read_csv", rest), current_codecs().with_decimals.of(row)
+    try:
+        content = decode_csv(Path(text(path)).read_bytes(), options.encoding)
+        return read_typed_rows(content, options, row_type)
+    except (CSVError, TextDecodingError) as error:
+        raise type_error(f"read_csv: {text(path)}, {error}") from None
+    except (OSError, ValueError) as error:
+        raise type_error(f"read_csv: {text(path)}: {_failure(error)['error']}") from None
 
 
 def write_csv(*args: Value) -> Value:

@@ -6,6 +6,7 @@ from ..base import limits
 from ..base.url_credentials import redacted
 from ..errors import type_error
 from ..txn.transaction import check_final
+from ..validation.codecs import current_codecs
 from ..values.json_codec import json_or_text, parse_if_json
 from ..values.string_format import excerpt
 from ..values.value_types import Value
@@ -45,7 +46,7 @@ async def http_post(*args: Value) -> Value:
     check_final("http_post")
     if len(args) < 2 or type(args[0]) is not str:
         raise type_error("http_post(url, body)")
-    body = await _fetch(args[0], json_or_text(args[1]).encode())
+    body = await _fetch(args[0], json_or_text(current_codecs().to_wire(args[1])).encode())
     return note_body(parse_if_json(body)) if type(body) is str else body
 
 

@@ -15,6 +15,7 @@ from ..base import limits
 from ..base.url_credentials import redacted
 from ..errors import type_error
 from ..txn.transaction import check_final
+from ..validation.codecs import current_codecs
 from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import parse_if_json, to_json
 from ..values.string_format import text
@@ -143,7 +144,7 @@ def _stream(given: Mapping[str, Any]) -> StreamSink | None:
 
 def _body(given: Mapping[str, Any], kind: str) -> bytes:
     if kind == "json":
-        return to_json(given["json"]).encode()
+        return to_json(current_codecs().to_wire(given["json"])).encode()
     if kind == "form":
         from urllib.parse import urlencode
 
@@ -162,7 +163,7 @@ def _fields(given: Mapping[str, Any]) -> dict[str, list[str]]:
 
 def _pairs(given: Mapping[str, Any], name: str) -> list[tuple[str, str]]:
     """Return the Map option `name` as pairs of strings. A List value repeats its key."""
-    entries = given.get(name)
+    entries = current_codecs().to_wire(given.get(name))
     if entries is None:
         return []
     if type(entries) is not dict:

@@ -33,7 +33,7 @@ from ..model.program_spec import (
 from ..model.retry_policy import DONE, FAILED, RetryPolicy
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
-from ..storage.value_codec import storable
+from ..storage.value_codec import decode, storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM
 from .entity_state_machine import Machine, MachineDecl
@@ -82,6 +82,7 @@ def handler(
     embed: bool = False,
     error_handler: bool = False,
     was: str = "",
+    inferred: bool = False,
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
@@ -95,11 +96,11 @@ def handler(
     names, types, defaults = [], [], {}
     for param in params:
         name_, _, rest = param.partition(":")
-        declared, _, default = rest.partition("=")
+        declared, _, default = rest.partition("=")  # the compiler escapes it in patterns
         names.append(name_)
         types.append(declared.strip())
         if default:
-            defaults[name_] = json.loads(default)
+            defaults[name_] = decode("json", default) if "{" in default else json.loads(default)
     method, _, path = http_route.partition(" ")
     access = AccessPolicy(user, roles, signed, tuple(AccessPolicy(**one) for one in also))
     info = HandlerInfo(
@@ -122,6 +123,7 @@ def handler(
         route=HttpRoute(method, path, status, embed) if http_route else None,
         error_handler=error_handler,
         was=was,
+        inferred=inferred,
     )
     return _declare(info)
 
@@ -299,7 +301,7 @@ class Cell:
                 await result
 
     def _soma_announce(self, name: str, args: tuple[Value, ...]) -> list[Handler]:
-        CURRENT.get().events.append(Event(name, args))
+        CURRENT.get().events.append(Event(name, tuple(map(self.app.spec.to_wire, args))))
         receivers = self._soma_receivers.get(name)
         if receivers is None:
             others = (cell for cell in self.soma_peers() if cell is not self)
@@ -318,7 +320,8 @@ class Cell:
 
     def publish(self, stream: Value, data: Value) -> Value:
         """Publish an event under a computed name to the event feeds, without calling handlers."""
-        CURRENT.get().events.append(Event(text(stream), (data,), published=True))
+        sent = self.app.spec.to_wire(data)
+        CURRENT.get().events.append(Event(text(stream), (sent,), published=True))
         return None
 
     def delegate(self, cell: Value, handler: Value, *args: Value) -> Value:
@@ -403,7 +406,7 @@ class Cell:
 
     async def soma_progress(self, stream: Value, value: Value) -> Value:
         """Append a value to one of this cell's progress streams (decision 063)."""
-        await self.app.publish_progress(self, stream, value)
+        await self.app.publish_progress(self, stream, self.app.spec.to_wire(value))
         return None
 
     def soma_sse_progress(self, stream: Value) -> dict[str, Value]:
@@ -419,20 +422,20 @@ class Cell:
     async def transition_async(self, instance: Value, to: Value) -> Value:
         return await self._soma_machine_with(to).transition_async(instance, to)
 
-    def get_status(self, instance: Value) -> str:
-        """Return the current state of an entity."""
-        return self._soma_machine().status(instance)
+    def get_status(self, instance: Value, machine: str = "") -> str:
+        """Return the current state of an entity, in the named machine or else the first."""
+        return self._soma_machine(machine).status(instance)
 
-    async def get_status_async(self, instance: Value) -> str:
-        return await fetched(self.get_status, instance)
+    async def get_status_async(self, instance: Value, machine: str = "") -> str:
+        return await fetched(self.get_status, instance, machine)
 
-    def valid_transitions(self, instance: Value) -> list[Value]:
+    def valid_transitions(self, instance: Value, machine: str = "") -> list[Value]:
         """Return the targets of the entity's current state; empty if there is no state machine."""
         machines = self.soma_bound or self.app.only_machine
-        return machines[0].targets(instance) if machines else []
+        return self._soma_machine(machine).targets(instance) if machines else []
 
-    async def valid_transitions_async(self, instance: Value) -> list[Value]:
-        return await fetched(self.valid_transitions, instance)
+    async def valid_transitions_async(self, instance: Value, machine: str = "") -> list[Value]:
+        return await fetched(self.valid_transitions, instance, machine)
 
     def soma_forget(self, instance: Value) -> bool:
         """Delete an entity from all of the cell's machines. Return whether it had a state."""
@@ -442,11 +445,11 @@ class Cell:
         machines = self.soma_bound or [self._soma_machine()]
         return any([await fetched(one.forget, instance) for one in machines])
 
-    def _soma_machine(self) -> Machine:
+    def _soma_machine(self, name: str = "") -> Machine:
         machines = self.soma_bound or self.app.only_machine
         if not machines:
             raise type_error("no state machine found")
-        return machines[0]
+        return next(one for one in machines if one.decl.name == name) if name else machines[0]
 
     def _soma_machine_with(self, to: Value) -> Machine:
         if len(self.soma_bound) < 2:

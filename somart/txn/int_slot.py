@@ -18,6 +18,7 @@ from ..storage.rows import Item
 from ..values import Lambda, Value, text
 from ..values.number_coercion import as_int
 from ..values.string_format import excerpt
+from .owner import Owner, SlotSpec
 from .slot import Keys, Slot, Values
 
 _CANONICAL = re.compile(r"0|-?[1-9][0-9]*")
@@ -25,6 +26,10 @@ _CANONICAL = re.compile(r"0|-?[1-9][0-9]*")
 
 class IntSlot(Slot):
     """A slot whose keys are Ints, in numeric order."""
+
+    def __init__(self, decl: SlotSpec, cell: Owner) -> None:
+        super().__init__(decl, cell)
+        self._app, self._key_type = cell.app, decl.declared.key
 
     def set(self, key: Value, value: Value) -> Value:
         return super().set(self._stored(key), value)
@@ -37,6 +42,8 @@ class IntSlot(Slot):
     def _stored(self, key: Value) -> str:
         if type(key) is not int:
             raise invalid_value(f"a key of slot '{self.name}' is an Int, got {excerpt(key)}")
+        if self._key_type.constraints:
+            self._app.codecs.key(key, self.name, self._key_type.text)
         return text(key)
 
     def visible_key(self, key: str) -> Value:

@@ -7,7 +7,9 @@ from typing import ClassVar, Protocol
 
 from ..model.program_spec import InvariantInfo, ManifestSpec, Prop, ScaleSpec, TimerInfo
 from ..model.query import Columns
-from ..model.stored_types import StoredTypes
+from ..model.stored_types import StoredTypes, parse_type, without_constraints
+from ..model.wire_form import WireForm
+from ..values import Value
 from ..storage.interface import Store, TableHandle
 
 
@@ -29,7 +31,10 @@ class SlotSpec:
         int_keys: bool = False,
     ) -> None:
         self.name = name
-        self.type_text = type_text
+        self.type_text = without_constraints(type_text)
+        self.constrained = "" if type_text == self.type_text else type_text
+        """The type with its constraints, if it has any."""
+        self.declared = parse_type(type_text)
         self.props = tuple(props)
         self.shared = shared
         self.indexes = tuple(indexes)
@@ -55,13 +60,19 @@ class StorageSpec(Protocol):
     def types(self) -> StoredTypes: ...
 
     @property
-    def is_translated(self) -> bool: ...
+    def to_wire(self) -> WireForm: ...
 
     @property
     def unique_per_handler(self) -> bool: ...
 
     @property
     def machine_tables(self) -> Mapping[str, str]: ...
+
+
+class KeyCheck(Protocol):
+    """The part of `Codecs` that slots need."""
+
+    def key(self, value: Value, slot: str, declared: str) -> Value: ...
 
 
 class StorageHost(Protocol):
@@ -75,6 +86,9 @@ class StorageHost(Protocol):
 
     @property
     def spec(self) -> StorageSpec: ...
+
+    @property
+    def codecs(self) -> KeyCheck: ...
 
 
 class Owner(Protocol):

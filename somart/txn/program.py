@@ -18,7 +18,8 @@ from ..model.program_spec import (
     SourceMap,
     StorageFacts,
 )
-from ..model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes
+from ..model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, without_constraints
+from ..model.wire_form import WireForm
 
 if TYPE_CHECKING:
     from .cell import Cell
@@ -54,31 +55,34 @@ class ProgramSpec:
     @cached_property
     def types(self) -> StoredTypes:
         """The record and sum types, with their stored names and defaults."""
-        former = self.storage.former_names
+        facts, former = self.storage, self.storage.former_names
         variants: dict[str, list[StoredRecord]] = {}
         for key, owner in self.variants.items():
-            name, fields = key.rpartition(".")[2], self.storage.payloads.get(key, ())
-            stored = former.get(f"{owner}.{name}", name)
-            variant = StoredRecord(name, stored, self._fields("", fields))
+            name, fields = key.rpartition(".")[2], self._fields("", facts.payloads.get(key, ()))
+            stored = former.get(qualified := f"{owner}.{name}", name)
+            variant = StoredRecord(name, stored, fields, wire=facts.wire_names.get(qualified))
             variants.setdefault(owner, []).append(variant)
         records = {
-            name: StoredRecord(name, former.get(name, name), self._fields(name, fields))
-            for name, fields in self.records.items()
+            name: StoredRecord(name, former.get(name, name), self._fields(name, own), name in facts.patches)
+            for name, own in self.records.items()
         }
         sums = {name: StoredSum(former.get(name, name), (*own,)) for name, own in variants.items()}
-        return StoredTypes(records, sums, self.decimals)
+        settings = self.decimals, facts.formats, facts.strict_types, facts.unchecked_sums
+        return StoredTypes(records, sums, *settings)
 
     def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:
-        former, defaults = self.storage.former_names, self.storage.field_defaults
-        return tuple(
-            StoredField(name, former.get(key := f"{record}.{name}", name), kind, defaults.get(key))
-            for name, kind in fields
-        )
+        facts, found = self.storage, []
+        for name, declared in fields:
+            key, plain = f"{record}.{name}", without_constraints(declared)
+            stored, default = facts.former_names.get(key, name), facts.field_defaults.get(key)
+            constrained = facts.constrained.get(key, "" if declared == plain else declared)
+            found.append(StoredField(name, stored, plain, default, constrained))
+        return tuple(found)
 
-    @property
-    def is_translated(self) -> bool:
-        """Whether any type has a former name or a default."""
-        return bool(self.storage.former_names or self.storage.field_defaults)
+    @cached_property
+    def to_wire(self) -> WireForm:
+        """The conversion of values that leave the program."""
+        return WireForm(self.types)
 
     @property
     def python_folder(self) -> str:

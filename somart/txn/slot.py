@@ -101,11 +101,11 @@ class Slot:
         else:
             decl = machine.decl
             states, initial, renamed = machine.table, decl.stored(decl.initial), decl.stored_states
-        types, indexes = self._spec.is_translated and self._spec.types, self._indexes
-        if renamed or (types and types.is_translated(parse_type(self._type))):
+        types, row, indexes = self._spec.types, parse_type(self._type).row, self._indexes
+        if renamed or types.is_translated(row) or types.has_older_forms(row):
             from .translation import RowTranslation
 
-            found = RowTranslation(self._spec.types, parse_type(self._type).row, renamed)
+            found = RowTranslation(types, row, renamed)
             self._translation, self.view = found, found.view
             indexes = tuple(map(found.columns, indexes))
             self._unique = [unique.translated(found) for unique in self._unique]

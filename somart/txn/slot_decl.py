@@ -61,6 +61,10 @@ class SlotDecl(SlotSpec, Generic[S]):
             from .int_slot import IntSlot
 
             return IntSlot(self, cell)
+        if cell.app.spec.types.checks_keys(self.declared.key):
+            from .typed_key_slot import TypedKeySlot
+
+            return TypedKeySlot(self, cell)
         if not self.tuple_key:
             return Slot(self, cell)
         from .tuple_slot import TupleSlot

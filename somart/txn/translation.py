@@ -10,20 +10,13 @@ from typing import Any, cast
 
 from ..model.query import EQUAL, Columns, QueryCondition, is_state
 from ..model.query import STATE_OF as _STATE_OF
-from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
+from ..model.normalizer import Convert, Normalizer, unchanged
+from ..model.stored_types import RECORD_MARK, StoredRecord, StoredTypes, TypeName, parse_type
 from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import decode
 from ..values import Value, Variant, equal
 from .transaction import CURRENT, Transaction
-
-Convert = Callable[[Value], Value]
-
-_RECORD_MARK = "_type"
-
-
-def _unchanged(value: Value) -> Value:
-    return value
 
 
 class Translator:
@@ -35,10 +28,18 @@ class Translator:
     def __init__(self, types: StoredTypes, reads: bool) -> None:
         self._types = types
         self._reads = reads
+        self._normalizer = Normalizer(types)
         self._known: dict[TypeName, Convert] = {}
 
     def of(self, declared: TypeName) -> Convert:
         """Return the conversion for a type."""
+        rename = self._renaming(declared)
+        normalize = self._normalizer.of(declared) if self._reads else unchanged
+        if rename is unchanged or normalize is unchanged:
+            return normalize if rename is unchanged else rename
+        return lambda value: normalize(rename(value))
+
+    def _renaming(self, declared: TypeName) -> Convert:
         if declared not in self._known:
             # A recursive type refers to its conversion before that exists.
             self._known[declared] = lambda value: self._known[declared](value)
@@ -47,12 +48,12 @@ class Translator:
 
     def _build(self, declared: TypeName) -> Convert:
         if not self._types.is_translated(declared):
-            return _unchanged
+            return unchanged
         if declared.name in self._types.records:
             return self._record(self._types.records[declared.name])
         if declared.name in self._types.sums:
             return self._sum(declared.name)
-        convert = self.of(declared.item)
+        convert = self._renaming(declared.item)
 
         def collection(value: Value) -> Value:
             if type(value) is dict:
@@ -68,9 +69,9 @@ class Translator:
         fields: dict[str, tuple[str, Convert]] = {}
         for one in record.fields:
             source, target = self._direction(one.name, one.stored)
-            fields[source] = target, self.of(parse_type(one.type))
+            fields[source] = target, self._renaming(parse_type(one.type))
         before, after = self._direction(record.name, record.stored)
-        fields[_RECORD_MARK] = _RECORD_MARK, lambda mark: after if mark == before else mark
+        fields[RECORD_MARK] = RECORD_MARK, lambda mark: after if mark == before else mark
         defaults = [
             (one.name, decode(*one.default), parse_type(one.type).optional)
             for one in record.fields
@@ -99,7 +100,7 @@ class Translator:
         variants: dict[str, tuple[str, dict[str, Convert]]] = {}
         for one in declared.variants:
             source, target = self._direction(one.name, one.stored)
-            variants[source] = target, {f.name: self.of(parse_type(f.type)) for f in one.fields}
+            variants[source] = target, {f.name: self._renaming(parse_type(f.type)) for f in one.fields}
 
         def convert(value: Value) -> Value:
             if type(value) is not Variant or value.type_name != before:
@@ -107,9 +108,9 @@ class Translator:
             target, parts = variants.get(value.name) or (value.name, {})
             items, fields = value.items, value.fields
             if items is not None:
-                items = tuple(parts.get(str(at), _unchanged)(x) for at, x in enumerate(items))
+                items = tuple(parts.get(str(at), unchanged)(x) for at, x in enumerate(items))
             if fields is not None:
-                fields = {key: parts.get(key, _unchanged)(x) for key, x in fields.items()}
+                fields = {key: parts.get(key, unchanged)(x) for key, x in fields.items()}
             return Variant(after, target, items, fields)
 
         return convert
@@ -126,8 +127,16 @@ class RowTranslation:
         record = types.records.get(row.name)
         self._fields = {} if record is None else {one.name: one for one in record.fields}
         self._opaque = {
-            name for name, one in self._fields.items() if types.is_translated(parse_type(one.type))
+            name
+            for name, one in self._fields.items()
+            # A variant may be stored as a String. An Int has the index key of its Decimal.
+            if types.is_translated(one.declared)
+            or any(types.is_enum(part.name) for part in types.reachable(one.declared))
         }
+        self.widened = {
+            name for name, one in self._fields.items() if types.has_older_forms(one.declared)
+        }
+        """The fields whose stored values may have another type than the program sees."""
         self._is_sum = row.name in types.sums
 
     def view(self) -> Transaction:
@@ -152,7 +161,7 @@ class RowTranslation:
         """Return whether an index holds a column's values as the program sees them, in all rows."""
         found = self._fields.get(column.removeprefix(_STATE_OF))
         if found is None:
-            return column != _RECORD_MARK and not self._is_sum
+            return column != RECORD_MARK and not self._is_sum
         return found.default is None and found.name not in self._opaque
 
     def query(self, query: Query) -> Query | None:
@@ -219,7 +228,7 @@ class TranslatedRows:
         return None if found is None else QueryResult(self._rows(table, found.rows), found.sorts)
 
     def tally(self, table: TableHandle, column: str) -> Any:
-        if not self._translation.is_indexed(column):
+        if not self._translation.is_indexed(column) or column in self._translation.widened:
             return None
         return self._source.tally(table, self._translation.column(column))
 

@@ -13,6 +13,7 @@ from ..values.tuple_keys import decode_key, encode_key, fits
 from .key_ranges import PREFIX, WHOLE_KEY, KeyBounds, after_prefix, is_bound
 from .owner import Owner, SlotSpec
 from .slot import Keys, Slot
+from .typed_key_slot import TypedKey
 
 
 class TupleSlot(Slot):
@@ -21,6 +22,11 @@ class TupleSlot(Slot):
     def __init__(self, decl: SlotSpec, cell: Owner) -> None:
         super().__init__(decl, cell)
         self._types = decl.tuple_key
+        self._typed = {
+            at: TypedKey(cell.app, decl.name, part)
+            for at, part in enumerate(decl.declared.key.args)
+            if part.name not in ("Int", "String")
+        }
 
     def get(self, key: Value) -> Value:
         return super().get(self._stored(key))
@@ -56,12 +62,16 @@ class TupleSlot(Slot):
                 f"slot '{self.name}' holds the key {excerpt(components or key)}, which is not"
                 f" ({', '.join(self._types)}): restore its type, and copy the rows to a new slot"
             )
+        for at, typed in self._typed.items():
+            components[at] = typed.visible(components[at])
         return components
 
     def _visible(self, keys: Keys) -> Keys:
         return [self.visible_key(key) for key in keys]
 
     def _stored(self, key: Value) -> str:
+        if self._typed and type(key) is list:
+            key = [self._typed[at].stored(x) if at in self._typed else x for at, x in enumerate(key)]
         if not self._is_prefix(key) or len(key) != len(self._types):
             raise invalid_value(
                 f"a key of slot '{self.name}' is ({', '.join(self._types)}), got {excerpt(key)}"

@@ -1,9 +1,7 @@
-"""Declared types, and the validation of external values against them.
+"""The codecs of scalars, collections and records (decision 072). `codecs.py` builds them.
 
-A type is parsed once (`type_of`). It takes JSON values (`accept`) and strings from URLs, forms and
-command lines (`read`), converts them if that is lossless, and otherwise raises `TypeMismatch`.
-Names that are not data types (`T`, `Money`, a sum type) are documentation only and accept any
-value.
+A codec converts a value to its type (`convert`), parses one from a string (`read`), and describes
+what it accepts (`schema`). It raises `TypeMismatch` with every problem that it finds.
 """
 
 from __future__ import annotations
@@ -11,65 +9,56 @@ from __future__ import annotations
 import math
 import re
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from decimal import Decimal
-from itertools import takewhile
-from typing import Any
+from itertools import islice
+from typing import Any, Literal
 
-from ..storage.value_codec import decode
+from ..model.stored_types import RECORD_MARK
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
+from ..values.dates import PARSERS
 from ..values.decimals import PATTERN, parse_decimal
-from ..values.json_codec import InvalidJSON, parse_json, to_json, written_digits
+from ..values.json_codec import InvalidJSON, parse_json, written_digits
+from ..values.markup import is_markup
+from ..values.numbers import int_to_float
+from .mismatch import LONGEST_NAME, MAX_PROBLEMS, NOTHING, Problem, TypeMismatch, mismatch, preview_value
 from .work_budget import spend
 
-FieldPath = tuple[str | int, ...]
 Schema = dict[str, Any]
-Fields = tuple[tuple[str, str], ...]
+
+Direction = Literal["in", "within", "result", "out", "stored"]
+IN: Direction = "in"
+"""Input as JSON or from Python: wire forms are parsed, and records are completed."""
+WITHIN: Direction = "within"
+"""A value of the program: Ints are widened and defaults applied, but no String is a number."""
+RESULT: Direction = "result"
+"""A result for another handler: like WITHIN, but records lose their undeclared fields."""
+OUT: Direction = "out"
+"""A response: like RESULT, but records are completed, and keys have their wire names."""
+STORED: Direction = "stored"
+"""A row of an earlier program: like WITHIN, but Strings must already be canonical."""
 
 _INTEGER = re.compile(r"([+-]?[0-9]{1,4000}+)(?:\.0++)?")
 _NUMBER = re.compile(r"[+-]?(?:[0-9]++\.?+[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]{1,3})?")
 _TRUTH = {"true": True, "1": True, "on": True, "yes": True}
 _TRUTH |= {"false": False, "0": False, "off": False, "no": False}
-_SHOWN_CHARS = 40
 _EXACT = 2.0**53
 """Above this, several Ints round to the same Float, so the intended one is unknown."""
-_WORD = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_.]*|[<>,?])")
-
-
-class TypeMismatch(ValueError):
-    """A value does not match its declared type. `location` is its path within the argument."""
-
-    def __init__(self, wanted: str, got: str, location: FieldPath = ()) -> None:
-        super().__init__(f"expected {wanted}, got {got}")
-        self.wanted = wanted
-        self.got = got
-        self.location = location
-
-    def inside(self, key: str | int) -> TypeMismatch:
-        """Return this error with `key` prepended to its path."""
-        return TypeMismatch(self.wanted, self.got, (key, *self.location))
-
-
-def preview_value(value: Value) -> str:
-    """Return a value as truncated JSON, for an error message."""
-    found = to_json(_beginning(value, [_SHOWN_CHARS]))
-    return found if len(found) <= _SHOWN_CHARS else f"{found[: _SHOWN_CHARS - 1]}…"
-
-
-def _beginning(value: Value, budget: list[int]) -> Value:
-    """Return enough of a value to fill a preview; `budget` counts the items that are left."""
-    budget[0] -= 1
-    if type(value) is list:
-        return [_beginning(item, budget) for item in takewhile(lambda _: budget[0] > 0, value)]
-    if type(value) is dict:
-        items = takewhile(lambda _: budget[0] > 0, value.items())
-        return {key[:_SHOWN_CHARS]: _beginning(item, budget) for key, item in items}
-    return value[:_SHOWN_CHARS] if type(value) in (str, bytes) else value
+_INT_KEY = re.compile(r"0|-?[1-9][0-9]{0,3999}")
+_FORMATS = {
+    "UUID": ("uuid", "UUID"),
+    "Date": ("date", "Date (such as 2028-02-29)"),
+    "DateTime": ("date-time", "DateTime (such as 2028-02-29T09:30:00Z)"),
+}
+"""The JSON Schema format of each type, and how errors describe it."""
 
 
 class Type:
-    """The base class of types, which itself accepts any value."""
+    """The base class of codecs, which itself accepts any value.
+
+    If it is `strict`, a JSON string is never a number, nor a number a String.
+    """
 
     optional = True
     """Whether a value may be omitted, in which case it is `()`."""
@@ -78,26 +67,43 @@ class Type:
     """Whether values of this type can be passed in a URL."""
 
     exact: type | None = None
-    """The Python type whose values `accept` returns unchanged."""
+    """The Python type whose values `convert` returns unchanged."""
 
-    def __init__(self, name: str = "Any") -> None:
+    def __init__(self, name: str = "Any", strict: bool = False) -> None:
         self.name = name
+        self.strict = strict
+
+    @property
+    def base(self) -> Type:
+        """This type without its `?` and its constraints."""
+        return self
 
     def schema(self) -> Schema:
-        """Return the JSON Schema of this type. Record types appear as references."""
+        """Return the JSON Schema of this type. Records and sum types appear as references."""
         return {}
+
+    def convert(self, value: Value, direction: Direction) -> Value:
+        """Return a value as this type has it. Raises TypeMismatch."""
+        return value
 
     def accept(self, value: Value) -> Value:
         """Validate and convert a JSON value. Raises TypeMismatch."""
-        return value
+        return self.convert(value, IN)
 
     def read(self, word: str) -> Value:
-        """Parse a string from a URL, a form or a command line. Raises TypeMismatch."""
-        return word
+        """Parse a string from a URL, a form, CSV or a command line. Raises TypeMismatch."""
+        return self.convert(word, IN)
 
-    def read_all(self, words: Sequence[str]) -> Value:
-        """Parse a field that was given one or more times. The last occurrence wins."""
-        return self.read(words[-1])
+    def written(self, value: Value) -> str:
+        """Return a value as the key of a JSON object."""
+        return text(value)
+
+    def read_all(self, words: Sequence[Value]) -> Value:
+        """Parse the strings or files of a field that may be repeated. The last one wins."""
+        return self.read(last) if type(last := words[-1]) is str else self.convert(last, IN)
+
+
+ANYTHING = Type()
 
 
 class StringType(Type):
@@ -107,13 +113,29 @@ class StringType(Type):
     def schema(self) -> Schema:
         return {"type": "string"}
 
-    def accept(self, value: Value) -> Value:
-        if type(value) is str:
+    def convert(self, value: Value, direction: Direction) -> Value:
+        if type(value) is str or (direction != IN and is_markup(value)):
             return value
-        if type(value) in (int, float):  # lossless, and many clients send ids as numbers
+        if type(value) in (int, float) and direction == IN and not self.strict:
             spend(10 if type(value) is float else 1 + value.bit_length() // 16)
-            return text(value)
-        raise TypeMismatch(self.name, preview_value(value))
+            return text(value)  # lossless, and many clients send ids as numbers
+        raise mismatch(self.name, value)
+
+
+class FormattedType(Type):
+    """`UUID`, `Date` or `DateTime`: a String in a canonical form."""
+
+    optional = False
+
+    def schema(self) -> Schema:
+        return {"type": "string", "format": _FORMATS[self.name][0]}
+
+    def convert(self, value: Value, direction: Direction) -> Value:
+        spend(2)
+        found = PARSERS[self.name](value) if type(value) is str else None
+        if found is None or (direction == STORED and found != value):
+            raise mismatch(_FORMATS[self.name][1], value)
+        return found
 
 
 class IntType(Type):
@@ -123,18 +145,20 @@ class IntType(Type):
     def schema(self) -> Schema:
         return {"type": "integer"}
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is int:
             return value
-        if type(value) is float and value.is_integer() and abs(value) <= _EXACT:
+        if direction == IN and type(value) is float and value.is_integer() and abs(value) <= _EXACT:
             return int(value)
-        if type(value) is str and (digits := _INTEGER.fullmatch(value)):
-            spend(1 + len(value) // 16)
-            return int(digits[1])
-        raise TypeMismatch(self.name, preview_value(value))
+        if direction == IN and type(value) is str and not self.strict:
+            return self.read(value)
+        raise mismatch(self.name, value)
 
     def read(self, word: str) -> Value:
-        return self.accept(word)
+        if (digits := _INTEGER.fullmatch(word)) is None:
+            raise mismatch(self.name, word)
+        spend(1 + len(word) // 16)
+        return int(digits[1])
 
 
 class FloatType(Type):
@@ -144,21 +168,21 @@ class FloatType(Type):
     def schema(self) -> Schema:
         return {"type": "number"}
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is float:
             return value
-        if type(value) is int:
-            return _exact_float(value, self.name)
-        if (
-            type(value) is str
-            and _NUMBER.fullmatch(value)
-            and math.isfinite(number := float(value))
-        ):
-            return number
-        raise TypeMismatch(self.name, preview_value(value))
+        if type(value) is int and direction != IN:
+            return int_to_float(value) if self.strict else value
+        if type(value) is int and int_to_float(value) == value:
+            return float(value)
+        if direction == IN and type(value) is str and not self.strict:
+            return self.read(value)
+        raise mismatch(self.name, value)
 
     def read(self, word: str) -> Value:
-        return self.accept(word)
+        if _NUMBER.fullmatch(word) and math.isfinite(number := float(word)):
+            return number
+        raise mismatch(self.name, word)
 
 
 class DecimalType(Type):
@@ -170,25 +194,24 @@ class DecimalType(Type):
     def schema(self) -> Schema:
         return {"type": ["string", "number"], "format": "decimal", "pattern": f"^{PATTERN}$"}
 
-    def accept(self, value: Value) -> Value:
-        if type(value) is Decimal:
+    def convert(self, value: Value, direction: Direction) -> Value:
+        kind, digits = type(value), ""
+        if kind is Decimal:
             return value
-        digits = text(value) if type(value) in (str, int) else ""
-        if type(value) is float:
+        if kind is int or (kind is str and direction == IN):
+            digits = text(value)
+        elif kind is float and direction == IN:
             digits = written_digits(value) or self._digits_of(value)
         spend(4 + len(digits) // 16)
         if (number := parse_decimal(digits)) is None:
-            raise TypeMismatch(self.name, preview_value(value))
+            raise mismatch(self.name, value)
         return number
 
     def _digits_of(self, value: float) -> str:
         """Return the digits of a Float whose source is unknown, unless it may have lost some."""
         if float(f"{value:.{sys.float_info.dig}g}") != value:
-            raise TypeMismatch(f"{self.name} (as a string)", preview_value(value))
+            raise mismatch(f"{self.name} (as a string)", value)
         return repr(value)
-
-    def read(self, word: str) -> Value:
-        return self.accept(word)
 
 
 class BoolType(Type):
@@ -198,17 +221,14 @@ class BoolType(Type):
     def schema(self) -> Schema:
         return {"type": "boolean"}
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is bool:
             return value
-        raise TypeMismatch(self.name, preview_value(value))
+        raise mismatch(self.name, value)
 
     def read(self, word: str) -> Value:
         """Parse a Bool, including the `on` that forms send for a checked box."""
-        found = _TRUTH.get(word.lower())
-        if found is None:
-            raise TypeMismatch(self.name, preview_value(word))
-        return found
+        return self.convert(_TRUTH.get(word.lower(), word), IN)
 
 
 class BytesType(Type):
@@ -216,39 +236,41 @@ class BytesType(Type):
 
     optional = False
     plain = False
+    exact = bytes
 
     def schema(self) -> Schema:
         return {"type": "string", "contentEncoding": "base64"}
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is bytes:
             return value
-        if type(value) is dict and {"name", "type", "bytes"} <= value.keys():
-            found = value.get("text", value.get("base64"))
-            if type(found) is str:  # an uploaded file
-                return found.encode() if "text" in value else self.accept(found)
-        found = bytes_of(value) if type(value) is str else None
-        if found is None:
-            raise TypeMismatch(f"{self.name} (in base64)", preview_value(value))
+        if direction != IN:
+            raise mismatch(self.name, value)
+        content = value if self.strict else _file_content(value)
+        found = bytes_of(content) if type(content) is str else content
+        if type(found) is not bytes:
+            raise mismatch(f"{self.name} (in base64)", value)
         return found
 
-    def read(self, word: str) -> Value:
-        return self.accept(word)
+    def read_all(self, words: Sequence[Value]) -> Value:
+        return self.convert(_file_content(words[-1]), IN)
+
+
+def _file_content(value: Value) -> Value:
+    """Return the bytes or the Base64 of an uploaded file, and any other value unchanged."""
+    if type(value) is not dict or not {"name", "type", "bytes"} <= value.keys():
+        return value
+    return value["text"].encode() if type(value.get("text")) is str else value.get("base64", value)
 
 
 def is_bytes(kind: Type) -> bool:
     """Return whether a type is `Bytes` or `Bytes?`."""
-    return isinstance(required(kind), BytesType)
+    return isinstance(kind.base, BytesType)
 
 
 def is_string(kind: Type) -> bool:
     """Return whether a type is `String` or `String?`."""
-    return isinstance(required(kind), StringType)
-
-
-def required(kind: Type) -> Type:
-    """Return a type without its `?`."""
-    return kind.inner if isinstance(kind, OptionalType) else kind
+    return isinstance(kind.base, StringType)
 
 
 class ListType(Type):
@@ -257,105 +279,171 @@ class ListType(Type):
     def __init__(self, name: str, item: Type) -> None:
         super().__init__(name)
         self.item = item
-        self.plain = item.plain and not isinstance(item, ListType)
+        self.plain = item.plain and not isinstance(item.base, ListType)
 
     def schema(self) -> Schema:
         return {"type": "array", "items": self.item.schema()}
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not list:
-            raise TypeMismatch(self.name, preview_value(value))
-        if _all_accepted(self.item, value):
+            raise mismatch(self.name, value)
+        if _all_exact(self.item, value):
             return value
-        return [_accept_nested(self.item, at, item) for at, item in enumerate(value)]
+        return convert_each(enumerate(value), self.item.convert, direction)
 
     def read(self, word: str) -> Value:
         return self.read_all([word])
 
-    def read_all(self, words: Sequence[str]) -> Value:
+    def read_all(self, words: Sequence[Value]) -> Value:
         """Parse a JSON array, or the values of a repeated field."""
-        if len(words) == 1 and words[0].lstrip()[:1] == "[":
-            return self.accept(_json(words[0], self.name))
-        return [self.item.read(word) for word in words]
+        if len(words) == 1 and (array := self._array(words[0])) is not None:
+            return self.convert(array, IN)
+        return convert_each(enumerate([word] for word in words), self.item.read_all)
+
+    def _array(self, word: Value) -> Value:
+        """Return the array that a word spells, or None if it is one item, such as `[bug]`."""
+        if type(word) is not str or word.lstrip()[:1] != "[":
+            return None
+        try:
+            array = json_in(word, self.name)
+        except TypeMismatch:
+            return None
+        if not is_string(self.item):
+            return array
+        kinds = {str, type(None), *(() if self.item.base.strict else (int, float))}
+        return array if kinds.issuperset(map(type, array)) else None
 
 
 class MapType(Type):
+    """A Map. Its keys are Strings, which are the text of a `key` unless that is None."""
+
     optional = False
     plain = False
 
-    def __init__(self, name: str, item: Type) -> None:
+    def __init__(self, name: str, item: Type, key: Type | None = None) -> None:
         super().__init__(name)
         self.item = item
+        self.key = key
 
     def schema(self) -> Schema:
-        return {"type": "object", "additionalProperties": self.item.schema() or True}
+        found = {"type": "object", "additionalProperties": self.item.schema() or True}
+        if self.key is None:
+            return found
+        is_int = isinstance(self.key.base, IntType)
+        names = {"pattern": "^(0|-?[1-9][0-9]*)$"} if is_int else self.key.schema()
+        return {**found, "propertyNames": names}
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not dict:
-            raise TypeMismatch(self.name, preview_value(value))
-        if _all_accepted(self.item, value.values()):
+            raise mismatch(self.name, value)
+        if self.key is None and _all_exact(self.item, value.values()):
             return value
-        return {key: _accept_nested(self.item, key, item) for key, item in value.items()}
+        found = dict(convert_each(zip(value, value.items(), strict=True), self._entry, direction))
+        if len(found) < len(value):
+            raise mismatch(f"{self.name} without two spellings of one key", value)
+        return found
+
+    def _entry(self, entry: tuple[str, Value], direction: Direction) -> tuple[str, Value]:
+        key, item = entry
+        if self.key is not None:
+            is_int = isinstance(self.key.base, IntType) and _INT_KEY.fullmatch(key)
+            typed = self.key.convert(int(key) if is_int else key, direction)
+            key = self.key.written(typed) if direction == OUT else text(typed)
+        return key, self.item.convert(item, direction)
 
     def read(self, word: str) -> Value:
-        return self.accept(_json(word, self.name))
-
-
-RECORD_MARK = "_type"
-"""The key that names the type of a record written as `Order { … }`, also in response JSON."""
+        return self.convert(json_in(word, self.name), IN)
 
 
 class RecordType(Type):
-    """A Map with exactly these fields. `RECORD_MARK` is allowed, so clients can echo records."""
+    """A Map with exactly these fields. Those of a `partial` one may be absent.
+
+    `is_added` tests for a field of a newer version, which a row keeps when it is written back.
+    `marks` are the values of `_type` that input may have.
+    """
 
     optional = False
     plain = False
 
-    def __init__(self, name: str, fields: Mapping[str, Type]) -> None:
-        super().__init__(name)
-        self.fields = fields
+    def __init__(self, name: str, strict: bool, partial: bool = False) -> None:
+        super().__init__(name, strict)
+        self.partial = partial
+        self.fields: dict[str, Type] = {}
         self.defaults: dict[str, Value] = {}
+        self.marks: Container[str] = ()
+        self.is_added: Callable[[str], bool] = lambda _field: False
+
+    def needs(self, field: str) -> bool:
+        """Return whether a field must be given."""
+        return not (self.partial or self.fields[field].optional or field in self.defaults)
 
     def schema(self) -> Schema:
         return {"$ref": f"#/components/schemas/{self.name}"}
 
     def definition(self) -> Schema:
-        """Return the schema definition that `schema` refers to."""
+        """Return the definition that `schema` refers to. Its defaults are Soma values."""
         fields = {name: kind.schema() for name, kind in self.fields.items()}
-        needed = [name for name, kind in self.fields.items() if not kind.optional]
         for name, value in self.defaults.items():
-            fields[name] = {**fields[name], "default": parse_json(to_json(value))}
+            fields[name] = {**fields[name], "default": value}
+        if self.marks:
+            fields.setdefault(RECORD_MARK, {"type": "string"})
         return {
             "type": "object",
-            "properties": {**fields, RECORD_MARK: {"type": "string", "const": self.name}},
-            "required": [name for name in needed if name not in self.defaults],
+            "properties": fields,
+            "required": list(filter(self.needs, self.fields)),
             "additionalProperties": False,
         }
 
-    def accept(self, value: Value) -> Value:
+    def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not dict:
-            raise TypeMismatch(self.name, preview_value(value))
-        for key in value:
-            if key not in self.fields and not (key == RECORD_MARK and value[key] == self.name):
-                raise TypeMismatch(
-                    f"a field of {self.name} ({', '.join(self.fields)})", preview_value(key), (key,)
-                )
-        spend(1 + len(self.fields) // 8)
-        found = {}
-        for key, wanted in self.fields.items():
-            if key in value:
-                item = value[key]
-                found[key] = (
-                    item if type(item) is wanted.exact else _accept_nested(wanted, key, item)
-                )
-            elif wanted.optional or key in self.defaults:
-                found[key] = self.defaults.get(key)
-            else:
-                raise TypeMismatch(wanted.name, "nothing", (key,))
+            raise mismatch(self.name, value)
+        fields, completes = self.fields, direction in (IN, OUT)
+        spend(1 + len(fields) // 8)
+        found, problems = {} if completes else value.copy(), []
+        if direction != OUT and not value.keys() <= fields.keys():
+            problems = self._remove_undeclared(value, found, direction)
+        for key, wanted in fields.items():
+            if key not in value:
+                if self.needs(key):
+                    problems.append(Problem(wanted.name, NOTHING, (key,)))
+                elif key in self.defaults or (completes and not self.partial):
+                    found[key] = self.defaults.get(key)
+            elif type(item := value[key]) is wanted.exact:
+                found[key] = item
+            elif len(problems) < MAX_PROBLEMS:
+                spend(1)
+                try:
+                    found[key] = wanted.convert(item, direction)
+                except TypeMismatch as error:
+                    problems += error.inside(key)
+        if problems:
+            raise TypeMismatch(*problems)
         return found
 
+    def _remove_undeclared(
+        self, value: dict[str, Value], found: dict[str, Value], direction: Direction
+    ) -> list[Problem]:
+        """Delete the undeclared fields that may be dropped from `found`, and report the others."""
+        problems = []
+        for key in (key for key in value if key not in self.fields):
+            tolerated = self._tolerates(key, value[key], direction)
+            if (key == RECORD_MARK and self.strict) or not tolerated:
+                found.pop(key, None)
+            if not tolerated and direction != RESULT:
+                wanted = f"a field of {self.name} ({', '.join(self.fields)})"
+                location = (key[:LONGEST_NAME],) if direction == IN else ()
+                problems.append(Problem(wanted, preview_value(key), location))
+                if len(problems) == MAX_PROBLEMS:
+                    break
+        return problems
+
+    def _tolerates(self, key: str, item: Value, direction: Direction) -> bool:
+        if direction == IN:  # a client may echo the mark, which a spread takes from another record
+            return key == RECORD_MARK and type(item) is str and item in self.marks
+        return key == RECORD_MARK or (item is None if direction == STORED else self.is_added(key))
+
     def read(self, word: str) -> Value:
-        return self.accept(_json(word, self.name))
+        return self.convert(json_in(word, self.name), IN)
 
 
 class OptionalType(Type):
@@ -367,121 +455,52 @@ class OptionalType(Type):
         self.plain = inner.plain
         self.exact = inner.exact
 
+    @property
+    def base(self) -> Type:
+        return self.inner.base
+
     def schema(self) -> Schema:
         found = self.inner.schema()
         if isinstance(found.get("type"), str):
             return {**found, "type": [found["type"], "null"]}
         return {"anyOf": [found, {"type": "null"}]} if found else found
 
-    def accept(self, value: Value) -> Value:
-        return None if value is None else self.inner.accept(value)
+    def convert(self, value: Value, direction: Direction) -> Value:
+        return None if value is None else self.inner.convert(value, direction)
 
     def read(self, word: str) -> Value:
         return self.inner.read(word)
 
-    def read_all(self, words: Sequence[str]) -> Value:
+    def read_all(self, words: Sequence[Value]) -> Value:
         return self.inner.read_all(words)
 
 
-ANYTHING = Type()
-_SCALARS: Mapping[str, type[Type]] = {
-    "String": StringType,
-    "Int": IntType,
-    "BigInt": IntType,
-    "Float": FloatType,
-    "Bool": BoolType,
-}
-
-
-BYTES = "Bytes"
-"""A record type of this name takes precedence, because programs may predate the builtin type."""
-
-
-Records = Mapping[str, Type]
-"""The types that depend on the program: its records, and `Decimal` unless that is documentation."""
-
-
-def records_of(
-    declared: Mapping[str, Fields],
-    decimals: bool = False,
-    defaults: Mapping[str, tuple[str, str]] | None = None,
-) -> Records:
-    """Build the record types of a program, which may be recursive or mutually recursive.
-
-    `defaults` is as in `StorageFacts.field_defaults`.
-    """
-    fields: dict[str, dict[str, Type]] = {name: {} for name in declared}
-    own = {name: RecordType(name, fields[name]) for name in declared}
-    for qualified, encoded in (defaults or {}).items():
-        record, _, member = qualified.partition(".")
-        own[record].defaults[member] = decode(*encoded)
-    records: dict[str, Type] = dict(own)
-    if decimals:
-        records["Decimal"] = DecimalType("Decimal")
-    for name, listed in declared.items():
-        fields[name].update((field, type_of(text, records)) for field, text in listed)
-    return records
-
-
-def type_of(declared: str, records: Records | None = None) -> Type:
-    """Parse a type declaration such as `Map<String, Int?>`."""
-    return _read(_WORD.findall(declared), records or {})
-
-
-def _read(words: list[str], records: Records) -> Type:
-    """Parse one type from the front of `words`, consuming its tokens."""
-    if not words:
-        return ANYTHING
-    name, items = words.pop(0), list[Type]()
-    if words[:1] == ["<"]:
-        while words and words.pop(0) != ">":
-            items.append(_read(words, records))
-    found = _named(name, items, records)
-    if words[:1] == ["?"]:
-        words.pop(0)
-        return OptionalType(found)
-    return found
-
-
-def _named(name: str, items: list[Type], records: Records) -> Type:
-    inner = items[-1] if items else ANYTHING
-    whole = f"{name}<{', '.join(item.name for item in items)}>" if items else name
-    if name == "List":
-        return ListType(whole, inner)
-    if name == "Map":
-        return MapType(whole, inner)
-    if name in _SCALARS:
-        return _SCALARS[name](name)
-    if name == BYTES and name not in records:
-        return BytesType(name)
-    return records.get(name) or Type(whole)
-
-
-def _all_accepted(wanted: Type, values: Iterable[Value]) -> bool:
+def _all_exact(wanted: Type, values: Iterable[Value]) -> bool:
     """Return whether all values pass unchanged, which takes no Python call for each."""
     return type(wanted) is Type or set(map(type, values)) <= {wanted.exact}
 
 
-def _accept_nested(wanted: Type, key: str | int, value: Value) -> Value:
-    spend(1)
-    try:
-        return wanted.accept(value)
-    except TypeMismatch as mismatch:
-        raise mismatch.inside(key) from None
-
-
-def _exact_float(number: int, name: str) -> float:
-    try:
-        found = float(number)
-    except OverflowError:
-        found = 0.0
-    if found != number:
-        raise TypeMismatch(name, preview_value(number))
+def convert_each(
+    parts: Iterable[tuple[str | int, Value]], convert: Callable[..., Value], *args: object
+) -> list[Value]:
+    """Convert the parts of a value, each given with its key. Raises TypeMismatch for them all."""
+    found, problems = [], list[Problem]()
+    for key, part in parts:
+        spend(1)
+        try:
+            found.append(convert(part, *args))
+        except TypeMismatch as error:
+            problems += error.inside(key)
+            if len(problems) >= MAX_PROBLEMS:
+                break
+    if problems:
+        raise TypeMismatch(*problems)
     return found
 
 
-def _json(word: str, name: str) -> Value:
+def json_in(word: str, wanted: str) -> Value:
+    """Return the value of a string that must be JSON. Raises TypeMismatch."""
     try:
         return parse_json(word, exact=True, request=True)
     except InvalidJSON:
-        raise TypeMismatch(name, preview_value(word)) from None
+        raise mismatch(wanted, word) from None

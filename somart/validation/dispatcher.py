@@ -13,6 +13,7 @@ from ..errors import SomaError, no_handler
 from ..model.program_spec import HandlerInfo
 from ..txn.program import ProgramSpec, served_cell
 from ..values import Value
+from .codecs import Codecs
 from .handler_signature import ContractRegistry, ValidationError, start_hook
 from .request_type import BUS, request_value, with_request
 
@@ -63,10 +64,10 @@ def visible_handlers(handlers: Mapping[str, HandlerInfo], is_served: bool) -> li
 class Dispatcher:
     """The handlers that a program publishes, by cell and name, and their contracts."""
 
-    def __init__(self, spec: ProgramSpec, served: str | None = None) -> None:
+    def __init__(self, spec: ProgramSpec, served: str | None = None, codecs: Codecs | None = None) -> None:
         default = served_cell(spec)
         self.served = served or ("" if default is None else default.soma_name)
-        self.contracts = ContractRegistry(spec)
+        self.contracts = ContractRegistry(spec, codecs)
         self.handlers: dict[tuple[str, str], HandlerInfo] = {}
         self._cells: list[str] = []
         for cell in spec.live:

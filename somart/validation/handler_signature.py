@@ -15,25 +15,13 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..errors import wrong_arity
+from ..model.stored_types import parse_type
 from ..values import I64_MAX, I64_MIN, Value
 from ..values.json_codec import keeping_digits
-from .declared_types import (
-    ANYTHING,
-    BoolType,
-    DecimalType,
-    ListType,
-    OptionalType,
-    Records,
-    RecordType,
-    Type,
-    TypeMismatch,
-    is_bytes,
-    is_string,
-    preview_value,
-    records_of,
-    required,
-    type_of,
-)
+from .codecs import Codecs
+from .declared_types import ANYTHING, BoolType, DecimalType, ListType, MapType, OptionalType, RecordType, Type, convert_each, is_bytes, is_string
+from .mismatch import LONGEST_NAME, NOTHING, Problem, TypeMismatch, mismatch, preview_value
+from .sum_types import SumType
 
 if TYPE_CHECKING:
     from ..model.program_spec import HandlerInfo
@@ -42,8 +30,7 @@ if TYPE_CHECKING:
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
 MAX_UNKNOWN_FIELDS = 20
 """Maximum unknown fields listed in one error, because finding a similar name is slow."""
-_LONGEST_NAME = 100
-NOTHING = "nothing"
+_OAUTH_FIELDS = frozenset({"grant_type", "scope", "client_id", "client_secret"})
 LOOSE = "loose"
 """The value of `[serve] types` that passes input on without validation."""
 CATCH_ALL = "request"
@@ -99,20 +86,31 @@ class Form(dict[str, list[Value]]):
     """The fields of a form or query, each with all its values: strings, or Maps for files."""
 
 
+class ScalarBody(NamedTuple):
+    """A body that is neither an object nor an array, for a contract with `exact_json`."""
+
+    value: Value
+    is_json: bool
+
+
 class HandlerContract:
     """The parameters of one handler, for validating calls. With `loose`, types are not checked."""
 
-    def __init__(self, handler: HandlerLike, records: Records, loose: bool = False) -> None:
+    def __init__(self, handler: HandlerLike, codecs: Codecs, loose: bool = False) -> None:
         self.name = handler.name
         self.params = handler.params
         self.defaults = handler.defaults
         self.least = handler.least
         declared = () if loose or handler.name == CATCH_ALL else handler.types
-        known = [type_of(text, records) for text in declared]
+        known = [codecs.of(text) for text in declared]
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
         self.strict = bool(declared)
+        self.exact_json = self.strict and codecs.types.strict
+        """Whether a JSON body must have the shape that OpenAPI describes."""
+        parts = (one for text in declared for one in codecs.types.reachable(parse_type(text)))
+        has_decimals = any(isinstance(codecs.of(one.text).base, DecimalType) for one in parts)
         self.reading: Callable[[], AbstractContextManager[None]] = (
-            keeping_digits if isinstance(records.get("Decimal"), DecimalType) else nullcontext
+            keeping_digits if has_decimals else nullcontext
         )
         """The context in which to parse and validate a request, so that Decimals are exact."""
         self.takes_bytes = any(map(is_bytes, self.types))
@@ -181,8 +179,8 @@ class HandlerContract:
 class ContractRegistry:
     """The contracts of a program's handlers, each created on first use."""
 
-    def __init__(self, spec: ProgramSpec) -> None:
-        self.records = records_of(spec.records, spec.decimals, spec.storage.field_defaults)
+    def __init__(self, spec: ProgramSpec, codecs: Codecs | None = None) -> None:
+        self.codecs = codecs or Codecs(spec.types)
         self.loose = spec.manifest.serve.types == LOOSE
         self._made: dict[int, tuple[HandlerInfo, HandlerContract]] = {}
 
@@ -190,7 +188,7 @@ class ContractRegistry:
         """Return the contract for the parameters that external callers pass to `handler`."""
         found = self._made.get(id(handler))
         if found is None:  # keep a reference to the handler so that its id is not reused
-            contract = HandlerContract(handler.given, self.records, self.loose)
+            contract = HandlerContract(handler.given, self.codecs, self.loose)
             found = self._made[id(handler)] = (handler, contract)
         return found[1]
 
@@ -241,12 +239,13 @@ class _ArgumentBinder:
         if len(names) == 1 and not embed:
             name, kind = names[0], dict(self._unbound_params)[names[0]]
             if not isinstance(body, dict) or self._is_whole_argument(name, kind, body):
-                self._bind_param(name, kind, _whole_form if type(body) is Form else _accept, body)
+                self._bind_param(name, kind, _whole_body, body)
                 return
         if isinstance(body, dict):
             self._bind_fields(body)
         else:
-            self._problems.append(FieldError("body", preview_value(body), "an object"))
+            sent = body.value if isinstance(body, ScalarBody) else body
+            self._problems.append(FieldError("body", preview_value(sent), "an object"))
 
     def in_order(self, convert: Callable[[Type, Any], Value], given: Sequence[Any]) -> list[Value]:
         for one in given:
@@ -284,10 +283,10 @@ class _ArgumentBinder:
     def _bind_body(self, body: Value | Form) -> None:
         waiting = self._unbound_params
         if not isinstance(body, dict):
-            self._bind_next(_accept, body)
+            self._bind_next(_whole_body, body)
             return
         if len(waiting) == 1 and self._is_whole_argument(*waiting[0], body):
-            self._bind_next(_whole_form if isinstance(body, Form) else _accept, body)
+            self._bind_next(_whole_body, body)
         else:
             self._bind_fields(body)
 
@@ -298,8 +297,9 @@ class _ArgumentBinder:
                 self._bind_form_field(name, kind, body)
             elif name in body:
                 self._bind_param(name, kind, _accept, body[name])
+        is_exact = self._contract.exact_json and not isinstance(body, Form)
         if waiting:
-            self._reject_unknown(name for name in body if name not in self._contract.params)
+            self._reject_unknown(_unknown(body, dict(waiting) if is_exact else self._contract.params))
 
     def _is_whole_argument(self, name: str, kind: Type, body: dict[str, Any]) -> bool:
         """Return whether the body is the value of the only unbound parameter.
@@ -307,11 +307,13 @@ class _ArgumentBinder:
         It is if the parameter takes a Map or a record. The exception is a body that only names
         parameters, as typed clients send it.
         """
+        declared = kind.base
+        if isinstance(declared, SumType):
+            return name not in body and not (declared.plain and body.keys().isdisjoint(declared.variants))
         if not takes_maps(kind):
             return False
         if name not in body:
-            return True
-        declared = required(kind)
+            return not (isinstance(body, Form) and self._is_omitted_file(name, declared, body))
         if isinstance(declared, RecordType) and name not in declared.fields:
             return False
         if isinstance(body, Form) or not self._contract.strict:
@@ -323,12 +325,20 @@ class _ArgumentBinder:
             type(declared) is Type or type(named) is dict or (named is None and kind.optional)
         )
 
+    def _is_omitted_file(self, name: str, kind: Type, form: Form) -> bool:
+        """Return whether a form's fields are for other parameters than the Map or record `name`."""
+        own = kind.fields if isinstance(kind, RecordType) else ()
+        if any(other in form and other not in own for other, _ in self._unbound_params):
+            return True
+        return not form and not own and not self._contract.waits_for(name)
+
     def _bind_form_field(self, name: str, kind: Type, form: Form) -> None:
         if name in form:
             if not self._is_left_blank(name, kind, form[name]):
                 self._bind_param(name, kind, _field, form[name])
         elif name not in self._contract.defaults:
-            self._given.update(_unsent_controls({name: kind}))
+            for value in _unsent_controls({name: kind}).values():
+                self._bind_param(name, kind, _accept, value)
 
     def _is_left_blank(self, name: str, kind: Type, values: list[Value]) -> bool:
         return not self._contract.waits_for(name) and _is_blank(kind, values)
@@ -341,14 +351,14 @@ class _ArgumentBinder:
         self._given[name] = None
         try:
             self._given[name] = convert(kind, given)
-        except TypeMismatch as mismatch:
-            location = ".".join(map(str, (name, *mismatch.location)))
-            self._problems.append(FieldError(location, mismatch.got, mismatch.wanted))
+        except TypeMismatch as error:
+            for wanted, got, location in error.inside(name):
+                self._problems.append(FieldError(".".join(map(str, location)), got, wanted))
 
     def _reject_unknown(self, names: Iterable[str]) -> None:
         params = self._contract.params
         for name in islice(names, MAX_UNKNOWN_FIELDS if self._contract.strict else 0):
-            name = name[:_LONGEST_NAME]
+            name = name[:LONGEST_NAME]
             meant = get_close_matches(name, params, 1) or [f"one of {', '.join(params)}"]
             self._problems.append(FieldError(name, "an unknown field", meant[0]))
 
@@ -394,14 +404,20 @@ def _read(kind: Type, word: str) -> Value:
 
 
 def _field(kind: Type, values: list[Value]) -> Value:
-    if all(type(value) is str for value in values):
-        return kind.read_all(values)
-    return kind.accept(values if isinstance(kind, ListType) else values[-1])
+    return kind.read_all(values)
+
+
+def _unknown(body: dict[str, Any], known: Container[str]) -> Iterable[str]:
+    """Return the fields to reject. An OAuth 2 token request may have any (RFC 6749 §3.2)."""
+    ignored: Container[str] = ()
+    if isinstance(body, Form):
+        ignored = body if "grant_type" in body else _OAUTH_FIELDS
+    return (name for name in body if name not in known and name not in ignored)
 
 
 def _is_blank(kind: Type, values: list[Value]) -> bool:
     """Return whether a field was left empty. For a String, that is the value `""`."""
-    return values == [""] and not is_string(kind) and type(required(kind)) is not Type
+    return values == [""] and not is_string(kind) and type(kind.base) is not Type
 
 
 def _unsent_controls(fields: Mapping[str, Type]) -> dict[str, Value]:
@@ -409,33 +425,52 @@ def _unsent_controls(fields: Mapping[str, Type]) -> dict[str, Value]:
     return {
         name: False if isinstance(kind, BoolType) else []
         for name, kind in fields.items()
-        if isinstance(kind, BoolType | ListType)
+        if isinstance(kind.base, BoolType | ListType) and not kind.optional
     }
 
 
+def _whole_body(kind: Type, body: Value | Form) -> Value:
+    if isinstance(body, Form):
+        return _whole_form(kind, body)
+    if not isinstance(body, ScalarBody):
+        return kind.accept(body)
+    if not body.is_json:
+        return kind.read_all([body.value])
+    if kind.plain:
+        raise mismatch("an object with this field", body.value)
+    return kind.accept(body.value)
+
+
 def _whole_form(kind: Type, form: Form) -> Value:
-    """Convert a form to a record field by field, or to a Map."""
-    record = required(kind)
+    """Convert a form to a record or a Map, field by field."""
+    record = kind.base
     if not isinstance(record, RecordType):
-        return kind.accept(last_values(form))
-    found = _unsent_controls(record.fields)
-    for name, values in form.items():
-        wanted = record.fields.get(name, ANYTHING)
+        item = record.item if isinstance(record, MapType) else ANYTHING
+        return kind.accept(dict(zip(form, convert_each(form.items(), item.read_all), strict=True)))
+    found = {} if record.partial else _unsent_controls(record.fields)
+    found |= {name: form[name][-1] for name in _unknown(form, record.fields)}
+    problems: list[Problem] = []
+    for name, wanted in record.fields.items():
         try:
-            if not (wanted.optional and _is_blank(wanted, values)):
-                found[name] = _field(wanted, values)
-        except TypeMismatch as mismatch:
-            raise mismatch.inside(name) from None
-    return record.accept(found)
+            if name in form and (record.needs(name) or not _is_blank(wanted, form[name])):
+                found[name] = wanted.read_all(form[name])
+            elif name in form and record.partial and wanted.optional:
+                found[name] = None
+        except TypeMismatch as error:
+            problems += error.inside(name)
+    try:
+        found = record.accept(found)
+    except TypeMismatch as error:
+        reported = {one.location[0] for one in problems}
+        problems += [one for one in error.problems if one.location[0] not in reported]
+    if problems:
+        raise TypeMismatch(*problems)
+    return found
 
 
 def takes_maps(kind: Type) -> bool:
     """Return whether a Map body can be the value of a parameter of this type."""
-    try:
-        kind.accept({})
-    except TypeMismatch as mismatch:
-        return bool(mismatch.location)  # a record with required fields
-    return True
+    return type(kind.base) in (Type, MapType, RecordType)
 
 
 def _segment(kind: Type, word: str) -> Value:

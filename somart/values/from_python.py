@@ -6,9 +6,13 @@ dicts, which ensures that stored data changes only in transactions.
 
 from __future__ import annotations
 
+from datetime import date, datetime
 from decimal import Decimal
+from enum import Enum
+from uuid import UUID
 
 from ..errors import type_error
+from .dates import datetime_text
 from .decimals import checked
 from .markup import is_markup, plain
 from .value_types import Lambda, Value, Variant
@@ -39,8 +43,22 @@ def from_python(given: object) -> Value:
         return checked(Decimal(given))
     if isinstance(given, int | float):
         return int(given) if isinstance(given, int) else float(given)
+    return from_python(given.value) if isinstance(given, Enum) else _formatted(given)
+
+
+def _formatted(given: object) -> str:
+    """Return the String that represents a UUID, a Date or a DateTime."""
+    if isinstance(given, datetime):
+        if given.utcoffset() is None:
+            raise type_error("a datetime without a time zone is not a Soma value: set its tzinfo")
+        try:
+            return datetime_text(given)
+        except OverflowError:
+            raise type_error(f"{given} is outside the years 1 to 9999 in UTC") from None
+    if isinstance(given, UUID | date):
+        return str(given)
     raise type_error(
-        f"{kind.__name__} is not a Soma value: pass None, a bool, int, float, str or bytes, "
+        f"{type(given).__name__} is not a Soma value: pass None, a bool, int, float, str or bytes, "
         "or a list or dict of these"
     )
 

@@ -27,8 +27,8 @@ _FIRST = re.compile(r"\((?:[A-Za-z][0-9]{1,26}|'[^\0- ]*)(?=[\0- ])")
 
 
 def fits(component: Value, declared: str) -> bool:
-    """Return whether a value can be a component of the type `Int` or `String`."""
-    if declared == "String":
+    """Return whether a value can be a component of a type. All but `Int` are stored as Strings."""
+    if declared != "Int":
         return type(component) is str
     return type(component) is int and abs(component) < _INT_BOUND
 

@@ -48,6 +48,17 @@ class Variant:
         self.items = items
         self.fields = fields
 
+    @property
+    def payload(self) -> dict[str, Value]:
+        """The fields by name. Those of a tuple variant are named by their positions."""
+        return self.fields or {str(at): item for at, item in enumerate(self.items or ())}
+
+    def with_payload(self, payload: dict[str, Value]) -> Variant:
+        """Return this variant with other values in its fields."""
+        if self.items is not None:
+            return Variant(self.type_name, self.name, tuple(payload.values()))
+        return Variant(self.type_name, self.name, None, payload) if payload else self
+
     def __eq__(self, other: object) -> bool:
         from .compare import equals_strictly
 

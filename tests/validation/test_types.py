@@ -4,10 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from somart.validation.declared_types import TypeMismatch, records_of, type_of
+from somart import ProgramSpec
+from somart.validation.codecs import Codecs
+from somart.validation.mismatch import TypeMismatch
 
-RECORDS = records_of(
-    {
+SPEC = ProgramSpec("app", (), records={
         "Order": (
             ("id", "String"),
             ("amount", "Int"),
@@ -17,6 +18,7 @@ RECORDS = records_of(
         "Line": (("item", "String"), ("parts", "List<Line>?")),
     }
 )
+type_of = Codecs(SPEC.types).of
 
 
 @pytest.mark.parametrize(
@@ -51,7 +53,7 @@ RECORDS = records_of(
     ],
 )
 def test_valid_values_are_converted(declared, sent, wanted):
-    found = type_of(declared, RECORDS).accept(sent)
+    found = type_of(declared).accept(sent)
     assert (found, type(found)) == (wanted, type(wanted))
 
 
@@ -88,9 +90,9 @@ def test_valid_values_are_converted(declared, sent, wanted):
 )
 def test_invalid_values_are_reported(declared, sent, place, message):
     with pytest.raises(TypeMismatch) as refused:
-        type_of(declared, RECORDS).accept(sent)
-    assert refused.value.location == place
-    assert str(refused.value) == message
+        type_of(declared).accept(sent)
+    wanted, got, location = refused.value.problems[0]
+    assert (location, f"expected {wanted}, got {got}") == (place, message)
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
 
@@ -16,10 +17,10 @@ from ...errors import type_error
 from ...model.program_spec import HandlerInfo
 from ...txn.replay_recording import observe_async
 from ...txn.transaction import check_final
-from ...validation.declared_types import Type, TypeMismatch, type_of
+from ...validation.mismatch import TypeMismatch
 from ...validation.handler_signature import ContractRegistry, ValidationError
 from ...values import Lambda, Value
-from ...values.from_python import to_python
+from ...values.from_python import from_python, to_python
 from ...values.response_marker import as_data
 from .function_loader import AllValues, InvalidResult, PythonFailure, Stopped
 from .supervised_call import CallRequest, CallTimeout, HandlerShare, SupervisedCall
@@ -62,6 +63,7 @@ async def call_python(
         check_final(handler)
 
     stream = dict(zip(info.params, given, strict=False)).get(_STREAM)
+    stream = from_python(stream)
     on_yield = partial(cell.soma_progress, stream) if isinstance(stream, str) else None
     seconds = None if limit is None else limit / 1000
 
@@ -85,9 +87,9 @@ class PythonBridge:
 
     def __init__(self, app: App) -> None:
         self.folder = app.spec.python_folder
-        self._contracts = ContractRegistry(app.spec)
+        self._codecs = app.codecs
+        self._contracts = ContractRegistry(app.spec, app.codecs)
         self._contracts.loose = False  # `[serve] types` only applies to external input
-        self._results: dict[str, Type] = {}
         self.loaded: set[str] = set()
         self._shares: WeakKeyDictionary[object, dict[tuple[str, str], HandlerShare]] = (
             WeakKeyDictionary()
@@ -108,23 +110,23 @@ class PythonBridge:
         if any(type(arg) is Lambda for arg in args):
             raise type_error(f"{info.name}(): a lambda cannot go to Python")
         try:
-            return [to_python(arg) for arg in self._contracts.of(info).values(args)]
+            valid = self._contracts.of(info).values(args)
         except ValidationError as invalid:
             raise type_error(f"{info.name}(): {invalid}") from None
+        typed = zip_longest(valid, info.given.types, fillvalue="")
+        return [self._codecs.python_objects(to_python(arg), declared) for arg, declared in typed]
 
     def result(self, info: HandlerInfo, target: str, value: Value) -> Value:
         """Return the function's result, validated against its declared type. Raises SomaError."""
-        wanted = self._results.get(info.returns)
-        if wanted is None:
-            wanted = self._results[info.returns] = type_of(info.returns, self._contracts.records)
         try:
-            found = wanted.accept(value)
-        except TypeMismatch as mismatch:
-            location = "".join(f"[{part!r}]" for part in mismatch.location)
-            raise type_error(
-                f"{target} has yielded {mismatch.got}{f' at {location}' if location else ''}, and"
-                f" {info.name}() declares {mismatch.wanted}"
-            ) from None
+            found = self._codecs.of(info.returns).accept(value)
+        except TypeMismatch as error:
+            messages = (
+                f"{target} has yielded {got}{' at ' * bool(path)}"
+                f"{''.join(f'[{part!r}]' for part in path)}, and {info.name}() declares {wanted}"
+                for wanted, got, path in error.problems
+            )
+            raise type_error("; ".join(messages)) from None
         return as_data(found) if type(found) is dict else found
 
 

@@ -1,0 +1,110 @@
+"""Describes a program's declared types for the runtime's codecs."""
+
+from __future__ import annotations
+
+import json
+from decimal import Decimal
+
+from somart.model.stored_types import TypeName
+from somart.storage.value_codec import encode
+from somart.values import Value
+from somart.values.dates import PARSERS
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.builtin_types import formatted_types
+from ..frontend.decimals import has_decimals
+from ..frontend.program import Program
+from ..resolve.constant_values import NotConstant, default_of
+from .literals import value_of
+
+
+def runtime_type(ref: n.TypeRef) -> str:
+    """Return a type with its constraints, as the runtime parses it."""
+    return _type_name(ref).text
+
+
+def _type_name(ref: n.TypeRef) -> TypeName:
+    # The first `=` in the declaration of a parameter begins its default.
+    constraints = tuple(
+        (one.name, json.dumps(value_of(one.args[0])).replace("=", r"\u003d") if one.args else "")
+        for one in ref.constraints
+    )
+    name = "" if ref.name == n.TUPLE else ref.name
+    return TypeName(name, tuple(map(_type_name, ref.args)), ref.optional, constraints)
+
+
+def canonical(value: Value, declared: n.TypeRef, program: Program) -> Value:
+    """Return a default in the canonical form of its type, if that is `UUID` or a time."""
+    if type(value) is str and declared.name in formatted_types(program):
+        return PARSERS[declared.name](value) or value
+    return value
+
+
+def param_default(param: n.Param, program: Program) -> Value:
+    """Return the value of a parameter that a call omits."""
+    default, name = param.default, param.type.name
+    if default is None:
+        return None
+    if name == "Decimal" and isinstance(default, n.Int | n.Float) and has_decimals(program):
+        return Decimal(getattr(default, "digits", "") or str(default.value))
+    if isinstance(default, n.Str) or (isinstance(default, n.Int) and not program.since("2028")):
+        return canonical(default.value, param.type, program)
+    try:
+        return default_of(param, program)
+    except NotConstant:  # it is `()`, or `check` has reported it
+        return None
+
+
+def declared_param(param: n.Param, program: Program) -> str:
+    """Return a parameter's declaration for `@handler`, with its default as stored JSON."""
+    found = f"{param.name}: {runtime_type(param.type)}"
+    if param.default is None:
+        return found
+    tag, stored = encode(value := param_default(param, program))
+    return f"{found} = {stored if tag in ('json', 'variant') else json.dumps(value)}"
+
+
+def type_facts(program: Program) -> dict[str, object]:
+    """Return the arguments of `StorageFacts` that configure the codecs."""
+    fields = {
+        f"{name}.{field.name}": runtime_type(field.type)
+        for name, record in program.records.items()
+        for field in record.fields
+    }
+    return {
+        "constrained": {name: declared for name, declared in fields.items() if "[" in declared},
+        "wire_names": {
+            f"{owner}.{name}": one.wire
+            for owner, variants in program.sums.items()
+            for name, one in variants.items()
+            if one.wire is not None
+        },
+        "patches": [name for name, record in program.records.items() if record.partial],
+        "formats": sorted(formatted_types(program)),
+        "strict_types": program.since("2028"),
+        "unchecked_sums": _unchecked_sums(program),
+    }
+
+
+def _unchecked_sums(program: Program) -> list[str]:
+    """Return the sum types that a program without an edition treats as Strings.
+
+    They were documentation, so code such as `plan == "Paid"` has worked on their parameters.
+    """
+    if program.edition is not None or not program.sums:
+        return []
+    strings = {
+        child.value.casefold()
+        for cell in program.cells
+        for node in walk(cell)
+        if isinstance(node, n.Binary | n.LiteralPattern | n.Method | n.Param)
+        for child in children(node)
+        if isinstance(child, n.Str)
+    }
+    return [
+        owner
+        for owner, variants in program.sums.items()
+        if all(one.wire is None for one in variants.values())
+        and not strings.isdisjoint(map(str.casefold, variants))
+    ]

@@ -1,0 +1,73 @@
+"""Prepares a handler's result for its client before the commit, so a wrong one changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial, wraps
+from inspect import iscoroutinefunction
+from typing import Any
+
+from ..model.normalizer import Convert
+from ..model.program_spec import HandlerInfo
+from ..model.stored_types import parse_type
+from ..validation.codecs import Codecs
+from ..validation.results import checked_result, pruned_body, with_body
+from ..values import Value, Variant
+from ..values.each_steps import Steps
+from ..values.markup import is_markup
+
+Body = Callable[..., Any]
+_NO_CONTENT = 204
+
+
+def wraps_strings(info: HandlerInfo, codecs: Codecs) -> bool:
+    """Return whether a String result is sent under `result` even if it contains JSON."""
+    is_declared = not info.inferred and parse_type(info.returns).name == "String"
+    return codecs.types.strict and info.route is not None and is_declared
+
+
+def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
+    """Return a method whose result has only what its type declares, in its wire form."""
+    steps = _restrictions(info, codecs)
+    wrapped = (Variant,) * codecs.to_wire.is_needed + (str,) * wraps_strings(info, codecs)
+    if wrapped and info.name != "ws":
+        steps.append(partial(with_body, convert=partial(_under_result, wrapped)))
+    if codecs.to_wire.is_needed:
+        steps.append(codecs.to_wire)
+    return _followed_by(method, steps, info.steps) if steps else method
+
+
+def _restrictions(info: HandlerInfo, codecs: Codecs) -> list[Convert]:
+    types, declared = codecs.types, parse_type(info.returns)
+    if info.inferred or declared.name == "Any" or (info.route and info.route.status == _NO_CONTENT):
+        return []
+    kind = codecs.of(info.returns)
+    if types.strict:
+        return [partial(checked_result, kind, info.name)]
+    found = [codecs.normalizer.of(declared)] * types.has_older_forms(declared)
+    if any(one.name in types.records for one in types.reachable(declared)):
+        found.append(partial(pruned_body, kind))
+    return [partial(with_body, convert=convert) for convert in found]
+
+
+def _under_result(kinds: tuple[type, ...], body: Value) -> Value:
+    """Wrap a single value that `response_builder` would otherwise take for an object."""
+    return {"result": body} if type(body) in kinds and not is_markup(body) else body
+
+
+def _followed_by(method: Body, steps: list[Convert], has_batches: bool) -> Body:
+    def encode(value: Value) -> Value:
+        if has_batches and type(value) is Steps:  # the result follows the last batch
+            value.rest = value.rest and _followed_by(value.rest, steps, has_batches)
+            return value
+        for step in steps:
+            value = step(value)
+        return value
+
+    async def awaiting(*args: Value) -> Value:
+        return encode(await method(*args))
+
+    def direct(*args: Value) -> Value:
+        return encode(method(*args))
+
+    return wraps(method)(awaiting if iscoroutinefunction(method) else direct)

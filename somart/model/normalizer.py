@@ -1,0 +1,96 @@
+"""Converts the forms in which earlier programs have stored values to their declared types.
+
+These are an Int for a Decimal or Float, a String for a variant, and a record with `_type`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from decimal import Decimal
+from operator import is_
+
+from ..values import Value, Variant
+from ..values.numbers import int_to_float
+from .stored_types import RECORD_MARK, StoredRecord, StoredTypes, TypeName
+
+Convert = Callable[[Value], Value]
+
+
+def unchanged(value: Value) -> Value:
+    """Return the value. This is the conversion of types that need none."""
+    return value
+
+
+class Normalizer:
+    """The conversions of a program's types. They never fail, and copy only what they change."""
+
+    def __init__(self, types: StoredTypes) -> None:
+        self._types = types
+        self._known: dict[TypeName, Convert] = {}
+
+    def of(self, declared: TypeName) -> Convert:
+        """Return the conversion for a type."""
+        if declared not in self._known:
+            # A recursive type refers to its conversion before that exists.
+            self._known[declared] = lambda value: self._known[declared](value)
+            self._known[declared] = self._build(declared)
+        return self._known[declared]
+
+    def _build(self, declared: TypeName) -> Convert:
+        name, types = declared.name, self._types
+        if not types.has_older_forms(declared):
+            return unchanged
+        if name in types.records:
+            return self._record(types.records[name])
+        if name in types.sums:
+            return self._sum(name)
+        if name in ("Decimal", "Float"):
+            widen = Decimal if name == "Decimal" else int_to_float
+            return lambda value: widen(value) if type(value) is int else value
+        return _collection(self.of(declared.item)) if name in ("List", "Map") else unchanged
+
+    def _record(self, record: StoredRecord) -> Convert:
+        every = {one.name: self.of(one.declared) for one in record.fields}
+        fields = [(name, convert) for name, convert in every.items() if convert is not unchanged]
+        drops_mark = self._types.strict and RECORD_MARK not in every
+
+        def normalize(value: Value) -> Value:
+            if type(value) is not dict:
+                return value
+            if drops_mark and RECORD_MARK in value:
+                value = {key: item for key, item in value.items() if key != RECORD_MARK}
+            for name, convert in fields:
+                if (new := convert(old := value.get(name))) is not old:
+                    value = {**value, name: new}
+            return value
+
+        return normalize
+
+    def _sum(self, name: str) -> Convert:
+        declared = self._types.sums[name]
+        strings = declared.by_string if self._types.is_enum(name) else {}
+        named = {word: Variant(name, one.name) for word, one in strings.items()}
+        payloads = {one.name: self._record(one) for one in declared.variants if one.fields}
+
+        def normalize(value: Value) -> Value:
+            if type(value) is str:
+                return named.get(value, value)
+            if type(value) is not Variant or value.name not in payloads or value.type_name != name:
+                return value
+            new = payloads[value.name](old := value.payload)
+            return value if new is old else value.with_payload(new)
+
+        return normalize
+
+
+def _collection(convert: Convert) -> Convert:
+    def normalize(value: Value) -> Value:
+        if type(value) not in (list, dict):
+            return value
+        old = value if type(value) is list else value.values()
+        new = list(map(convert, old))
+        if all(map(is_, old, new)):
+            return value
+        return new if type(value) is list else dict(zip(value, new, strict=True))
+
+    return normalize

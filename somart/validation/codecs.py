@@ -1,0 +1,178 @@
+"""The codecs of one program, each built once, and the checks that generated code calls."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextvars import ContextVar
+from dataclasses import replace
+from functools import cached_property, partial
+from typing import Any
+
+from ..errors import invalid_value, type_error
+from ..model.normalizer import Convert, Normalizer
+from ..model.program_spec import HandlerInfo
+from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
+from ..model.wire_form import WireForm
+from ..storage.interface import TableHandle
+from ..storage.value_codec import decode
+from ..txn.transaction import CURRENT
+from ..values import Value
+from ..values.response_marker import as_data
+from . import declared_types as t
+from .constraints import ConstrainedType
+from .declared_types import WITHIN, RecordType, Type
+from .mismatch import TypeMismatch
+from .results import checked_result
+from .sum_types import SumType
+
+_SCALARS: Mapping[str, type[Type]] = {
+    "String": t.StringType,
+    "Int": t.IntType,
+    "BigInt": t.IntType,
+    "Float": t.FloatType,
+    "Bool": t.BoolType,
+}
+
+
+class Codecs:
+    """The codecs of a program's types. `added` has the fields that any of its versions has added."""
+
+    def __init__(self, types: StoredTypes, added: TableHandle | None = None) -> None:
+        self.types = types
+        self.to_wire = WireForm(types)
+        self.normalizer = Normalizer(types)
+        self.declared: dict[str, RecordType | SumType] = {}
+        self._added = added
+        self._by_text: dict[str, Type] = {}
+        self._conversions: dict[str, Convert] = {}
+        # Types may be recursive, so all exist before any gets its fields.
+        for record, stored in [*self._declare_sums(), *self._declare_records()]:
+            record.fields = as_data({one.name: self._build(one.declared) for one in stored.fields})
+            record.defaults = {one.name: decode(*one.default) for one in stored.fields if one.default}
+
+    def _declare_sums(self) -> list[tuple[RecordType, StoredRecord]]:
+        found, types = [], self.types
+        for name in filter(types.is_enum, types.sums):
+            stored = types.sums[name]
+            payloads = {one.name: RecordType(one.name, types.strict) for one in stored.variants}
+            self.declared[name] = SumType(name, stored, payloads, types.prints_payloads(name))
+            found += [(payloads[one.name], one) for one in stored.variants]
+        return found
+
+    def _declare_records(self) -> list[tuple[RecordType, StoredRecord]]:
+        found, types = [], self.types
+        for name, stored in types.records.items():
+            record = self.declared[name] = RecordType(name, types.strict, stored.partial)
+            record.marks = () if types.strict else types.records
+            record.is_added = partial(_is_added, self._added, stored.stored)
+            found.append((record, stored))
+        return found
+
+    def of(self, declared: str) -> Type:
+        """Return the codec of a type such as `List<Int [ge(0)]>`. An unknown name is `Any`."""
+        if (found := self._by_text.get(declared)) is None:
+            found = self._by_text[declared] = self._build(parse_type(declared))
+        return found
+
+    def _build(self, declared: TypeName) -> Type:
+        found = self._unconstrained(declared._replace(optional=False))
+        if declared.constraints:
+            found = ConstrainedType(found, declared.constraints)
+        return t.OptionalType(found) if declared.optional else found
+
+    def _unconstrained(self, declared: TypeName) -> Type:
+        name, types = declared.name, self.types
+        if name == "List":
+            return t.ListType(str(declared), self._build(declared.item))
+        if name == "Map":
+            key = self._build(declared.key) if types.checks_keys(declared.key) else None
+            return t.MapType(str(declared), self._build(declared.item), key)
+        if name in _SCALARS:
+            return _SCALARS[name](name, types.strict)
+        if name in self.declared:  # programs may predate the remaining built-in names
+            return self.declared[name]
+        if name in types.formats:
+            return t.FormattedType(name)
+        if name == "Decimal" and (types.decimals or declared.constraints):
+            return t.DecimalType(name)
+        return t.BytesType(name, types.strict) if name == "Bytes" else Type(str(declared))
+
+    @cached_property
+    def with_decimals(self) -> Codecs:
+        """The codecs for files, in which `Decimal` has never been documentation."""
+        return self if self.types.decimals else Codecs(replace(self.types, decimals=True))
+
+    @cached_property
+    def python_objects(self) -> Callable[[Value, str], Value]:
+        """Gives a value of a type the `UUID`, `date` and `datetime` objects of Python."""
+        from ..model.python_objects import PythonObjects
+
+        sums = self.types.sums.items()
+        variants = {f"{name}.{one.name}": one for name, each in sums for one in each.variants}
+        parts = {**variants, **self.types.records}.items()
+        fields = {name: {one.name: one.type for one in part.fields} for name, part in parts}
+        return PythonObjects(self.types.formats, fields)
+
+    # --- values of the program --------------------------------------------------------------------
+
+    def checked(self, value: Value, slot: str, declared: str) -> Value:
+        """Return a value for a slot. Raises SomaError if it does not have the type `declared`."""
+        kind = self.of(declared)
+        try:
+            return kind.convert(value, WITHIN)
+        except TypeMismatch as error:
+            raise type_error(f"slot '{slot}' holds {kind.name}: {error}") from None
+
+    def key(self, value: Value, slot: str, declared: str) -> Value:
+        """Return a key of a slot in its canonical form. Raises SomaError."""
+        try:
+            return self.of(declared).convert(value, WITHIN)
+        except TypeMismatch as error:
+            raise invalid_value(f"a key of slot '{slot}': {error}") from None
+
+    def typed(self, value: Value, declared: str, what: str) -> Value:
+        """Return an argument or a variable's value in its declared type.
+
+        Raises SomaError for another value, if types are strict or this one has constraints.
+        """
+        if (convert := self._conversions.get(declared)) is None:
+            convert = self._conversions[declared] = self._conversion(declared)
+        try:
+            return convert(value)
+        except TypeMismatch as error:
+            raise type_error(f"{what}: {error}") from None
+
+    def _conversion(self, declared: str) -> Convert:
+        parsed = parse_type(declared)
+        if self.types.strict or any(one.constraints for one in self.types.reachable(parsed)):
+            return partial(self.of(declared).convert, direction=WITHIN)
+        return self.normalizer.of(parsed)
+
+    def arguments(self, info: HandlerInfo, args: Sequence[Value]) -> list[Value]:
+        """Return the arguments of a job or a test's call, each as `typed` does."""
+        named = zip(args, info.types, info.params, strict=False)
+        found = [self.typed(arg, kind, f"{info.name}(): {name}") for arg, kind, name in named]
+        return [*found, *args[len(found) :]]
+
+    def returned(self, value: Value, declared: str, handler: str) -> Value:
+        """Return a handler's result in its declared type. Raises SomaError if types are strict."""
+        if self.types.strict:
+            return checked_result(self.of(declared), handler, value, t.RESULT)
+        return self.normalizer.of(parse_type(declared))(value)
+
+
+def _is_added(table: TableHandle | None, record: str, field: str) -> bool:
+    if table is None or (transaction := CURRENT.get(None)) is None:
+        return False
+    return transaction.get(table, f"{record}.{field}") is not None
+
+
+NO_TYPES = Codecs(StoredTypes())
+TESTED_CODECS: ContextVar[Codecs] = ContextVar("somart_tested_codecs", default=NO_TYPES)
+"""The codecs for the body of a `test` block, which runs outside any transaction."""
+
+
+def current_codecs() -> Codecs:
+    """Return the codecs of the program that calls a builtin."""
+    transaction: Any = CURRENT.get(None)
+    return TESTED_CODECS.get() if transaction is None else transaction.app.codecs

@@ -1,0 +1,127 @@
+"""The codec of a type with constraints, such as `String [max_length(80)]`."""
+
+from __future__ import annotations
+
+import json
+import operator
+import re
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from typing import NamedTuple
+
+from ..model.stored_types import Constraint
+from ..values import Value
+from ..values.markup import plain
+from .declared_types import Direction, Schema, Type
+from .mismatch import Problem, TypeMismatch, preview_value
+from .work_budget import spend
+
+_BOUNDS = {
+    "ge": (operator.ge, ">=", "minimum"),
+    "gt": (operator.gt, ">", "exclusiveMinimum"),
+    "le": (operator.le, "<=", "maximum"),
+    "lt": (operator.lt, "<", "exclusiveMaximum"),
+}
+_SIZES = {
+    "String": ("character", "Length"),
+    "Bytes": ("byte", "Length"),
+    "List": ("item", "Items"),
+    "Map": ("key", "Properties"),
+}
+"""What a length counts, and how the keyword of JSON Schema ends."""
+
+_ATOM = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]++"
+_LABEL = r"(?!-)[A-Za-z0-9-]{1,63}+(?<!-)"
+_EMAIL = rf"(?=[^@]{{1,64}}@){_ATOM}(?:\.{_ATOM})*+@(?:{_LABEL}\.)++(?=[A-Za-z]){_LABEL}"
+_LONGEST_EMAIL = 254
+
+
+class _Rule(NamedTuple):
+    holds: Callable[[Value], bool]
+    wanted: str
+    schema: Schema
+
+
+class ConstrainedType(Type):
+    """The values of `inner` that satisfy all constraints."""
+
+    def __init__(self, inner: Type, constraints: Sequence[Constraint]) -> None:
+        super().__init__(inner.name)
+        self.inner = inner
+        self.constraints = constraints
+        self.optional, self.plain = inner.optional, inner.plain
+        self._rules = [_rule(inner.name, *constraint) for constraint in constraints]
+
+    @property
+    def base(self) -> Type:
+        return self.inner
+
+    def schema(self) -> Schema:
+        found = self.inner.schema()
+        for rule in self._rules:
+            if found.keys().isdisjoint(rule.schema):
+                found |= rule.schema
+            else:
+                found.setdefault("allOf", []).append(rule.schema)
+        return found
+
+    def convert(self, value: Value, direction: Direction) -> Value:
+        inner = self.inner
+        return self._checked(value if type(value) is inner.exact else inner.convert(value, direction))
+
+    def read(self, word: str) -> Value:
+        return self._checked(self.inner.read(word))
+
+    def read_all(self, words: Sequence[Value]) -> Value:
+        return self._checked(self.inner.read_all(words))
+
+    def _checked(self, value: Value) -> Value:
+        tested = plain(value)
+        for rule in self._rules:
+            if not rule.holds(tested):
+                broken = (one.wanted for one in self._rules if not one.holds(tested))
+                raise TypeMismatch(*(Problem(wanted, preview_value(value)) for wanted in broken))
+        return value
+
+
+def _rule(type_name: str, name: str, argument: str) -> _Rule:
+    if name == "email":
+        return _Rule(_is_email, "an e-mail address", {"format": "email"})
+    given = json.loads(argument)
+    if name == "pattern":
+        from .patterns import pattern_test
+
+        return _Rule(pattern_test(given), f"String that matches {given}", {"pattern": given})
+    if name in _BOUNDS:
+        compare, sign, keyword = _BOUNDS[name]
+        bound = Decimal(argument) if type_name == "Decimal" else given
+        return _Rule(lambda x: compare(x, bound), f"{type_name} {sign} {argument}", {keyword: given})
+    return _length_rule(type_name, name == "min_length", given)
+
+
+def _length_rule(type_name: str, is_least: bool, length: int) -> _Rule:
+    unit, ending = _SIZES[type_name.partition("<")[0]]
+    size = f"{length} {unit}{'s' * (length != 1)}"
+    shown = length
+    if type_name == "Bytes":  # the schema counts the characters of Base64, whose padding is optional
+        shown = (4 * length + 2) // 3 if is_least else (length + 2) // 3 * 4
+    if is_least:
+        wanted = f"{type_name} of at least {size}"
+        return _Rule(lambda x: len(x) >= length, wanted, {f"min{ending}": shown})
+    wanted = f"{type_name} of at most {size}"
+    return _Rule(lambda x: len(x) <= length, wanted, {f"max{ending}": shown})
+
+
+def _is_email(value: str) -> bool:
+    spend(2)
+    return len(value) <= _LONGEST_EMAIL and re.fullmatch(_EMAIL, value) is not None
+
+
+def implies(given: Sequence[Constraint], wanted: Constraint) -> bool:
+    """Return whether a value that satisfies the `given` constraints also satisfies another."""
+    name, argument = wanted
+    for sign, names in ((1, ("min_length", "ge", "gt")), (-1, ("max_length", "le", "lt"))):
+        if name in names:
+            bounds = [(sign * Decimal(arg), names.index(one)) for one, arg in given if one in names]
+            return any(bound >= (sign * Decimal(argument), names.index(name)) for bound in bounds)
+    return wanted in given

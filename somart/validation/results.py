@@ -1,0 +1,81 @@
+"""Restricts a handler's result to what its declared type contains."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ..errors import type_error
+from ..model.stored_types import RECORD_MARK
+from ..values import Value, Variant
+from ..values.json_codec import looks_like_json
+from ..values.markup import is_markup
+from ..values.response_marker import STATUS, STREAM, has_marker
+from .declared_types import OUT, Direction, ListType, MapType, RecordType, Type
+from .mismatch import TypeMismatch
+from .sum_types import SumType
+
+BODY = "_body"
+
+
+def is_response(value: Value) -> bool:
+    """Return whether a value comes from `response`, `html`, `redirect` or `sse`."""
+    return type(value) is dict and (has_marker(value, STATUS) or has_marker(value, STREAM))
+
+
+def with_body(result: Value, convert: Callable[[Value], Value]) -> Value:
+    """Convert a result, or the body of a `response(…)` that is neither an error nor a document."""
+    if not is_response(result):
+        return convert(result)
+    body, status = result.get(BODY), str(result.get(STATUS))
+    is_document = status >= "3" or any(
+        key.lower() in ("content-type", "_content_type") and "json" not in str(item)
+        for key, item in result.items()
+    )
+    if body in (None, "") or status >= "4" or is_markup(body):
+        return result
+    return result if is_document and type(body) in (str, bytes) else {**result, BODY: convert(body)}
+
+
+def checked_result(kind: Type, handler: str, result: Value, direction: Direction = OUT) -> Value:
+    """Return a result with only its declared fields. Raises SomaError if it has another type."""
+    if kind.base.name == "Map" and is_response(result):  # the type describes the response itself
+        return result
+    try:
+        return with_body(result, lambda body: kind.convert(body, direction))
+    except TypeMismatch as error:
+        # The message has no values, which may be just what the type was meant to hide.
+        problems = "; ".join(f"{one.prefix}expected {one.wanted}" for one in error.problems)
+        raise type_error(f"the result of {handler}() is not {kind.name}: {problems}") from None
+
+
+def pruned_body(kind: Type, body: Value) -> Value:
+    """Return a body without undeclared fields, for a program whose results may have other types.
+
+    Such programs also return `{error: …}`, other messages, and records as JSON text.
+    """
+    if type(body) is str and (parsed := looks_like_json(body)) is not body:
+        return body if (found := pruned_body(kind, parsed)) == parsed else found
+    record = kind.base
+    if isinstance(record, RecordType) and type(body) is dict:
+        is_whole = all(name in body for name in filter(record.needs, record.fields))
+        if body.keys().isdisjoint(record.fields) or (body.get("error") and not is_whole):
+            return body
+    return _pruned(kind, body)
+
+
+def _pruned(kind: Type, value: Value) -> Value:
+    kind = kind.base
+    if type(value) is list and isinstance(kind, ListType | RecordType):
+        return [_pruned(kind.item if isinstance(kind, ListType) else kind, one) for one in value]
+    if type(value) is dict and isinstance(kind, MapType):
+        return {key: _pruned(kind.item, item) for key, item in value.items()}
+    if type(value) is dict and isinstance(kind, RecordType):
+        fields = kind.fields
+        return {
+            key: _pruned(fields[key], item) if key in fields else item
+            for key, item in value.items()
+            if key in fields or (key == RECORD_MARK and item == kind.name)
+        }
+    if type(value) is Variant and isinstance(kind, SumType) and value.name in kind.payloads:
+        return value.with_payload(_pruned(kind.payloads[value.name], value.payload))
+    return value

@@ -1,0 +1,142 @@
+"""The codec of sum types. It reads what `model/wire_form.py` writes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from ..model.stored_types import StoredRecord, StoredSum
+from ..values import Value, Variant, quote
+from .declared_types import IN, STORED, Direction, RecordType, Schema, Type, convert_each, is_string, json_in
+from .mismatch import TypeMismatch, mismatch
+from .work_budget import spend
+
+_PRINTED = re.compile(r"(\w++)(?:\((.*)\)| \{ (.*) \})", re.DOTALL)
+_PRINTED_BRACKETS = 64
+"""The most opening brackets in a printed variant, which bounds the depth of its parsing."""
+_LISTED = 20
+"""The most variants that an error names."""
+
+
+class SumType(Type):
+    """A variant: its wire name, or `{name: fields}` if it has any.
+
+    `payloads` has a record for the fields of each variant. `printed` also admits `"Circle(1.0)"`.
+    """
+
+    optional = False
+
+    def __init__(
+        self, name: str, declared: StoredSum, payloads: Mapping[str, RecordType], printed: bool
+    ) -> None:
+        super().__init__(name)
+        self.payloads = payloads
+        self.variants = {one.wire_name: one for one in declared.variants}
+        self.plain = printed or not any(one.fields for one in declared.variants)
+        self._printed = printed
+        self._by_string = {word: Variant(name, v.name) for word, v in declared.by_string.items()}
+        self._by_wire = {w: Variant(name, v.name) for w, v in self.variants.items() if not v.fields}
+        forms = [f"{{{quote(w)}: …}}" if v.fields else quote(w) for w, v in self.variants.items()]
+        self._wanted = f"{name} ({', '.join(forms[:_LISTED])}{', …' * (len(forms) > _LISTED)})"
+
+    def schema(self) -> Schema:
+        return {"$ref": f"#/components/schemas/{self.name}"}
+
+    def definition(self) -> Schema:
+        """Return the definition that `schema` refers to."""
+        forms: list[Schema] = [{"type": "string", "enum": [*self._by_wire]}] * bool(self._by_wire)
+        for wire, one in self.variants.items():
+            if one.fields:
+                members = {"properties": {wire: self._payload_schema(one)}, "required": [wire]}
+                forms.append({"type": "object", **members, "additionalProperties": False})
+                forms += [{"type": "string", "pattern": f"^{wire}[ (]"}] * self._printed
+        return {"oneOf": forms} if forms[1:] else forms[0]
+
+    def _payload_schema(self, variant: StoredRecord) -> Schema:
+        record = self.payloads[variant.name]
+        if not variant.is_tuple:
+            return record.definition()
+        items = [kind.schema() for kind in record.fields.values()]
+        size = {"minItems": len(items), "maxItems": len(items)}
+        return {"type": "array", "prefixItems": items, **size} if items[1:] else items[0]
+
+    def convert(self, value: Value, direction: Direction) -> Value:
+        kind = type(value)
+        if kind is Variant and value.type_name == self.name and value.name in self.payloads:
+            record = self.payloads[value.name]
+            if not (record.fields or value.items or value.fields):
+                return value
+            return value.with_payload(record.convert(value.payload, direction))
+        if kind is str:
+            if found := (self._by_wire if direction == IN else self._by_string).get(value):
+                return found
+            if self._printed and direction != STORED and (found := self._from_printed(value)):
+                return found
+        elif kind is dict and len(value) == 1 and direction == IN:
+            ((wire, content),) = value.items()
+            if wire in self.variants and self.variants[wire].fields:
+                return convert_each([(wire, content)], self._from_json, self.variants[wire])[0]
+        raise mismatch(self._wanted, value)
+
+    def read(self, word: str) -> Value:
+        is_json = word.lstrip()[:1] == "{" and word not in self._by_wire
+        return self.convert(json_in(word, self._wanted) if is_json else word, IN)
+
+    def written(self, value: Value) -> str:
+        return next(wire for wire, one in self.variants.items() if one.name == value.name)
+
+    def _from_json(self, content: Value, variant: StoredRecord) -> Variant:
+        record, count = self.payloads[variant.name], len(variant.fields)
+        spend(3)
+        if not variant.is_tuple:
+            return Variant(self.name, variant.name, None, record.accept(content))
+        if count == 1:
+            return Variant(self.name, variant.name, (record.fields["0"].accept(content),))
+        if type(content) is not list or len(content) != count:
+            raise mismatch(f"a List of {count} items", content)
+        items = record.accept(dict(zip(record.fields, content, strict=True)))
+        return Variant(self.name, variant.name, tuple(items.values()))
+
+    def _from_printed(self, word: str) -> Variant | None:
+        """Parse a variant as it prints. Its Strings have no quotes, so that may be ambiguous."""
+        spend(10 + len(word) // 4)
+        found = _PRINTED.fullmatch(word)
+        variant = found and self.variants.get(found[1])
+        if not (found and variant) or sum(map(word.count, "([{")) > _PRINTED_BRACKETS:
+            return None
+        fields = self.payloads[variant.name].fields
+        if variant.is_tuple and found[2] is not None:
+            words = dict(zip(fields, _split(found[2], ", ", [*fields.values()]), strict=False))
+        elif found[3] is not None and not variant.is_tuple:
+            parts = _split(found[3], ",  ", [*fields.values()])
+            words = dict(part.partition(": ")[::2] for part in parts)
+        else:
+            return None
+        if not fields or words.keys() != fields.keys():
+            return None
+        try:
+            payload = {
+                name: None if kind.optional and words[name] == "null" else kind.read(words[name])
+                for name, kind in fields.items()
+            }
+        except TypeMismatch:
+            return None
+        return Variant(self.name, variant.name, () if variant.is_tuple else None).with_payload(payload)
+
+
+def _split(content: str, separator: str, kinds: list[Type]) -> list[str]:
+    """Return the printed form of each field, or nothing if they cannot be told apart."""
+    parts = content.split(separator) if kinds[1:] else [content]
+    if len(parts) > len(kinds):
+        groups, depth = list[list[str]](), 0
+        for part in parts:
+            if depth <= 0:
+                groups.append([])
+            groups[-1].append(part)
+            depth += sum(map(part.count, "([{")) - sum(map(part.count, ")]}"))
+        parts = list(map(separator.join, groups))
+    strings = [at for at, kind in enumerate(kinds) if is_string(kind)]
+    if len(strings) == 1 and len(parts) > len(kinds):
+        own = slice(strings[0], strings[0] + len(parts) - len(kinds) + 1)
+        parts[own] = [separator.join(parts[own])]
+    return parts if len(parts) == len(kinds) else []
