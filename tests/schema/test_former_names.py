@@ -147,7 +147,7 @@ def test_rows_literals_and_input_get_the_defaults_of_missing_fields(tmp_path):
         app.call("People", "put", ["x", "mx"])
         assert [app.call("People", "speakers", [lang]) for lang in ("en", "fr")] == [MANY, 1]
         contract = ContractRegistry(app.spec).of(app.People.soma_handlers["take_in"])
-        (user,) = contract.values([{"mail": "m", "bio": "", "links": []}])
+        (user,) = contract.values([{"mail": "m", "bio": "", "links": [], "role": "Guest"}])
         assert user["lang"] == "en"
 
 
