@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
-from typing import Final, NoReturn
+from decimal import Decimal
+from typing import Final, NoReturn, TypeVar
 
 from .errors import (
     SomaError,
@@ -30,7 +31,10 @@ from .values.arithmetic import (
 )
 from .values.compare import comparable, equal, incomparable, order
 from .values.each_steps import Steps, resumable, within, within_async
-from .values.field_access import argument, entry, field, index, method
+from .values.field_access import argument, entry, field, index, method, own_field
+from .values.decimals import checked
+from .values.numbers import int_to_float
+from .values.string_format import excerpt
 from .values.value_types import Lambda, Value
 
 __all__ = [
@@ -67,6 +71,7 @@ __all__ = [
     "ne",
     "neg",
     "not_",
+    "own_field",
     "page_end",
     "propagates",
     "record",
@@ -240,20 +245,30 @@ def loose_ne(a: Value, b: Value) -> bool:
 
 
 def truthy(v: Value) -> bool:
-    """Return the truth value of `v`. False are `false`, `()`, Int 0, `""`, `[]` and empty Bytes."""
+    """Return the truth value of `v`.
+
+    False are `false`, `()`, an Int or Decimal zero, `""`, `[]` and empty Bytes.
+    """
     kind = type(v)
     if kind is bool:
         return v  # type: ignore[no-any-return]
-    if kind is int or kind is str or kind is list or kind is bytes:
+    if kind is int or kind is str or kind is list or kind is bytes or kind is Decimal:
         return bool(v)
     return v is not None
 
 
 def not_(v: Value) -> bool:
-    """Evaluate `!v` for a Bool or an Int."""
-    if type(v) is bool or type(v) is int:
+    """Evaluate `!v` for a Bool, an Int or a Decimal."""
+    if type(v) is bool or type(v) is int or type(v) is Decimal:
         return not v
     raise type_error(f"expected Bool, got {debug(v)}")
+
+
+def condition(v: Value) -> bool:
+    """Return a dynamic value that is used as a condition, which must be a Bool."""
+    if type(v) is bool:
+        return v
+    raise type_error(f"a condition must be a Bool, got {excerpt(v)}; compare it, as in `x != ()`")
 
 
 def constraint(v: Value) -> bool:
@@ -272,6 +287,36 @@ def refused(status: int, value: Value) -> SomaError:
     error = require_failed(f"{text(value)}: constraint violated")
     error.status, error.value = status, value
     return error
+
+
+# --- declared types -------------------------------------------------------------------------------
+
+T = TypeVar("T")
+
+
+def typed(v: Value) -> T:  # type: ignore[type-var]
+    """Cast a value to the type that its destination declares. Only mypy needs this."""
+    return v  # type: ignore[no-any-return]
+
+
+def as_decimal(v: Value) -> Value:
+    """Convert an Int that stands for a Decimal. Other values are unchanged."""
+    return checked(Decimal(v)) if type(v) is int else v
+
+
+def as_float(v: Value) -> Value:
+    """Convert an Int that stands for a Float. Other values are unchanged."""
+    return int_to_float(v) if type(v) is int else v
+
+
+def by_int_keys(v: Value) -> Value:
+    """Return the entries of a `Map<Int, T>` under Int keys in numeric order, to list them."""
+    return {int(key): v[key] for key in sorted(v, key=int)}
+
+
+def unmarked(v: dict[str, Value]) -> Value:
+    """Return a record without the `_type` of the record that was spread into it."""
+    return {key: value for key, value in v.items() if key != "_type"}
 
 
 # --- control flow ---------------------------------------------------------------------------------
@@ -307,9 +352,14 @@ def matches(v: Value, literal: Value) -> bool:
     return equal(v, literal)
 
 
+def no_arm(v: Value) -> SomaError:
+    """Return the error of an exhaustive `match` whose subject has another type or version."""
+    return type_error(f"no arm of this `match` matches {excerpt(v)}")
+
+
 def in_range(v: Value, low: int, high: int) -> bool:
-    """Match an inclusive range pattern. Only Ints and Floats match."""
-    return (type(v) is int or type(v) is float) and low <= v <= high
+    """Match an inclusive range pattern. Only numbers match."""
+    return type(v) in (int, float, Decimal) and low <= v <= high
 
 
 def call(f: Value, argument: Value, name: str = "", meant: str | None = None) -> Value:

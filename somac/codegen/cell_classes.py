@@ -371,6 +371,7 @@ class CellLowering:
         out = CodeWriter(span)
         lowering = RoutineLowering(module, routine, out)
         lowering.begin()
+        lowering.convert_parameters()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)
         else:
@@ -386,13 +387,15 @@ class CellLowering:
     def _handler(self, name: str, handler: n.Handler) -> Handler:
         routine = self._routines.of(handler.body)
         public = self._names.handlers[name]
-        params = self._module.parameters.of(routine)
+        params = self._module.parameters.of(routine, self._module.use)
+        result = self._module.parameters.types.result(routine)
+        self._module.annotations.update(self._module.parameters.annotations(routine).values(), [result])
         native = specialized = None
         if routine.native:
             native = NativeLowering(self._module, routine, CodeWriter(handler.span)).lower(public)
             method = Method(public, params, [])
         else:
-            method = self._method(public, params, routine, handler.span)
+            method = self._method(public, params, routine, handler.span)._replace(result=result)
             specialized = self._specialization(public, routine, handler.span)
         self._note_loops(method, routine)
         return Handler(
@@ -441,7 +444,8 @@ class CellLowering:
         types = {routine.names.of(v): PYTHON_TYPES[kind] for v, kind in special.assumed.items()}
         params = [f"{name}: {annotation}" for name, annotation in types.items()]
         body = self._body(routine, span, special)
-        method = Method(specialized_method(public), params, body, routine.is_async)
+        result = self._module.parameters.types.result(routine)
+        method = Method(specialized_method(public), params, body, routine.is_async, result)
         return Specialization(method, types)
 
     def _invariants(self) -> Iterator[Invariant]:

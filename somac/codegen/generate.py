@@ -21,6 +21,7 @@ from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
 from .nesting_limits import check_nesting
 from .parameters import ParameterWriter
+from .python_types import MODULE, is_plain_type
 from .reserved_keys import slots_with_any_key, slots_without_reserved_keys
 from .response_types import ResponseAnalysis
 from .routines import Routines
@@ -31,7 +32,8 @@ from .type_inference import TypeInference
 if TYPE_CHECKING:
     from ..manifest import Manifest
 
-_OPS_BEFORE_ANY_QUOTE = re.compile(r"^ [^'\"\n]*\bops\.", re.MULTILINE)
+_USES = {name: re.compile(rf"^ [^'\"\n]*\b{name}\b", re.MULTILINE) for name in ("ops", "Value")}
+"""Matches a use of each name before any quote on its line."""
 
 
 class GeneratedModule(Frozen):
@@ -66,13 +68,16 @@ def generate(
     """
     routines = Routines(program)
     effects = EffectAnalysis(routines)
-    kinds = TypeInference(routines, effects)
+    kinds = TypeInference(routines, effects, validated=manifest.serve.types != "loose")
     parameters, responses = ParameterWriter(kinds), ResponseAnalysis(kinds)
     analyses = routines, effects, kinds, parameters, responses
     listed = slots_without_reserved_keys(program, manifest)
     any_key = slots_with_any_key(program, listed)
     context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
-    modules = [_cell_module(cell, context(), runtime) for cell in program.cells]
+    modules = [_cell_module(cell, context(), runtime) for cell in program.cells if not is_plain_type(cell)]
+    if parameters.types.cells:  # first, as modules are loaded into memory in this order
+        text = parameters.types.module(_file_name(program.source), runtime)
+        modules.insert(0, GeneratedModule(f"{MODULE}.py", text))
     modules.append(_program_module(program, manifest, routines, runtime))
 
     def client() -> str:
@@ -86,6 +91,7 @@ def generate(
 def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> GeneratedModule:
     classes = [CellLowering(context, one).lower() for one in _cells_postorder(cell)]
     imports = context.imports.union(*(one.runtime_names() for one in classes))
+    types, decimals = context.parameters.types.imports(context.annotations)
 
     def rendered() -> tuple[str, LineTable]:
         return render_mapped(
@@ -95,12 +101,12 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
             runtime=runtime,
             imports=sorted(imports - {"enforced_rules"}, key=_import_order),
             enforces="enforced_rules" in imports,
-            cells=classes,
+            cells=classes, types=types, decimals=decimals,
         )
 
     text, table = rendered()
-    if "ops" in imports and not _uses_ops(text):  # the lowering dropped every call that needed it
-        imports.remove("ops")
+    if unused := {name for name in imports & _USES.keys() if not _uses(text, name)}:
+        imports -= unused  # the lowering dropped every line that needed them
         text, table = rendered()
     if "preempt" in imports and "preempt." not in text:
         imports.remove("preempt")
@@ -117,14 +123,12 @@ def _cells_postorder(cell: n.Cell) -> Iterable[n.Cell]:
     yield cell
 
 
-def _uses_ops(module: str) -> bool:
-    """Return whether a module refers to `ops` outside of string literals."""
-    if "ops." not in module:
-        return False
-    if _OPS_BEFORE_ANY_QUOTE.search(module):
+def _uses(module: str, name: str) -> bool:
+    """Return whether a module refers to a name outside of string literals."""
+    if _USES[name].search(module):
         return True
     nodes = ast.walk(ast.parse(module))
-    return any(isinstance(node, ast.Name) and node.id == "ops" for node in nodes)
+    return any(isinstance(node, ast.Name) and node.id == name for node in nodes)
 
 
 def _import_order(name: str) -> tuple[int, str]:
@@ -151,7 +155,7 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
 def _program_module(
     program: Program, manifest: Manifest, routines: Routines, runtime: str
 ) -> GeneratedModule:
-    names = [routines.names.of(cell) for cell in program.cells]
+    names = [routines.names.of(cell) for cell in program.cells if not is_plain_type(cell)]
     text = render(
         "program.py.j2",
         source=_file_name(program.source),

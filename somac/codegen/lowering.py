@@ -70,6 +70,8 @@ from .py_expr import (
 from .record_pipelines import RecordPipeline
 from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
+from .type_facts import runtime_type
+from .typed_values import SCALARS, as_argument, as_result, converted, is_evident
 from .type_inference import INTS, SpecializedTypes, TypeInference
 
 
@@ -85,6 +87,12 @@ class ModuleContext:
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
     fully_listed: frozenset[str] = frozenset()  # slots that reject reserved keys
     any_key: frozenset[str] = frozenset()  # slots that have none
+    annotations: set[str] = field(default_factory=set)  # of the handlers so far
+
+    def use(self, name: str) -> str:
+        """Record that the module must import this runtime name, and return the name."""
+        self.imports.add(name.split(".")[0])
+        return name
 
 
 _NAMES = {
@@ -103,7 +111,7 @@ _NAMES = {
 
 _OPPOSITES = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
 _SMALL = 2**53  # Ints below this convert to Float exactly
-_PROPERTIES = HIDDEN_FIELDS | {"first", "last"}
+_FIELD_READERS = {"entry": "entry", "property": "field", "either": "own_field"}
 _BAD_PIPE = "pipe (|>) right side must be a function call"
 
 _COUNTS = {
@@ -130,6 +138,9 @@ class RoutineLowering:
         self.routines = module.routines
         self.effects = module.effects
         self.kinds = module.kinds
+        self.types = module.kinds.types
+        self.trusted = module.kinds.trusts(routine)
+        self.statics = module.parameters.annotations(routine)  # the types that mypy knows
         self.routine = routine
         self.out = writer
         self.function: FunctionScope = routine.scopes.function
@@ -153,6 +164,7 @@ class RoutineLowering:
         self.in_async = routine.is_async
         self.continuations: dict[str, Method] = {}  # of the `each` loops of a timer, by digest
         self.substitutes: dict[int, PyExpr] = {}  # for nodes whose value is already computed
+        self._synthetic: list[n.Node] = []  # kept alive, so that their ids stay unique
         self.row_readers: dict[int, str] = {}  # the `SlotRows` that record a statement's rows
 
     @cached_property
@@ -170,9 +182,7 @@ class RoutineLowering:
         return self.routine.names.of(var)
 
     def use(self, name: str) -> str:
-        """Record that the module must import this runtime name, and return the name."""
-        self.module.imports.add(name.split(".")[0])
-        return name
+        return self.module.use(name)
 
     def temp(self, hint: str) -> str:
         """Allocate a temporary whose name clashes with no variable."""
@@ -212,7 +222,9 @@ class RoutineLowering:
             self.out.add(ex.text)
             ex = UNIT
         if dest.kind == "return":
-            self.out.add(f"return {ex.text}")
+            is_method = self.function is self.routine.scopes.function
+            annotation = self.module.parameters.types.result(self.routine) if is_method else "Value"
+            self.out.add(f"return {as_result(ex, annotation, self.use)}")
             return True
         self.out.add(f"{dest.name} = {ex.text}")
         return False
@@ -225,8 +237,19 @@ class RoutineLowering:
             self.deliver(ex, DROP)
             return UNIT
         name = self.temp(hint)
-        self.out.add(f"{name} = {ex.text}")
+        self.out.add(f"{name}{self._dynamic(ex.kind)} = {ex.text}")
         return PyExpr(name, ex.kind, constant=True, pure=True)
+
+    def _dynamic(self, kind: str = k.ANY) -> str:
+        """Return the annotation that keeps mypy from inferring too narrow a type, or ""."""
+        return f": {self.use('Value')}" if self.routines.shows_types and kind not in SCALARS else ""
+
+    def _branch_target(self) -> str:
+        """Allocate a temporary that several branches assign."""
+        name = self.temp("value")
+        if annotation := self._dynamic():
+            self.out.add(name + annotation)
+        return name
 
     def operands(self, nodes: Sequence[n.Node]) -> list[PyExpr]:
         """Lower operands left to right, spilling those that precede one that emits statements."""
@@ -245,6 +268,28 @@ class RoutineLowering:
     # --- dispatch ---
 
     def expr(self, node: n.Node) -> PyExpr:
+        ex, how = self._unconverted(node), self.types.conversion(node)
+        if ex.error:
+            return ex
+        if how is not None:
+            return converted(ex, how, self.routine.name, self.use)
+        if ex.kind == k.ANY:
+            return ex._replace(kind=self.kinds.proved(self.routine, node))
+        return ex._replace(static=k.PYTHON_TYPES[ex.kind]) if is_evident(node, ex) else ex
+
+    def _convert_variable(self, var: Var | None, node: n.Param | n.Assign) -> None:
+        how = self.types.conversion(node)
+        if how is not None and var is not None and var.reads:
+            value = converted(PyExpr(self.py(var)), how, self.routine.name, self.use)
+            self.out.add(f"{self.py(var)} = {value.text}")
+
+    def convert_parameters(self) -> None:
+        """Emit the conversions of the arguments that come from a signal or a `delegate`."""
+        params = self.routine.handler.params if self.routine.handler else ()
+        for var, param in zip(self.statics, params, strict=True):
+            self._convert_variable(var, param)
+
+    def _unconverted(self, node: n.Node) -> PyExpr:
         if id(node) in self.substitutes:
             return self.substitutes[id(node)]
         rule = _EXPRESSIONS.get(type(node))
@@ -254,6 +299,8 @@ class RoutineLowering:
         return lowered
 
     def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
+        if self.types.conversion(node) is not None:
+            return self.deliver(self.expr(node), dest)
         if isinstance(node, n.Match):
             return self.deliver_match(node, dest)
         if isinstance(node, n.Try):
@@ -341,6 +388,8 @@ class RoutineLowering:
     def _type(self, var: Var) -> str:
         kind = self.kinds.variable(var)
         text = k.PYTHON_TYPES.get(kind, "Value")
+        if kind == k.MAP and self.routines.shows_types:
+            text = "Value"  # to mypy, a `TypedDict` is no `dict`
         if "Value" in text:
             self.use("Value")
         return text
@@ -351,7 +400,11 @@ class RoutineLowering:
             return ""
         self.annotated.add(var)
         kind = self.kinds.variable(var)
-        if kind in (k.LIST, k.MAP):
+        if self.routines.shows_types and var.writes <= 1 and ex.static and "None" not in ex.static:
+            self.statics[var] = ex.static
+            return ""
+        if kind in (k.LIST, k.MAP) or self.routines.shows_types:
+            self.statics[var] = self._type(var)
             return f": {self._type(var)}"
         if var.writes <= 1 or (ex.kind == kind and kind in k.PYTHON_TYPES):
             return ""
@@ -361,6 +414,11 @@ class RoutineLowering:
 
     def _assign(self, node: n.Assign, dest: Dest) -> bool:
         var = self.routine.scopes.var(node)
+        ends = self._assignment(node, var)
+        self._convert_variable(var, node)
+        return ends
+
+    def _assignment(self, node: n.Assign, var: Var | None) -> bool:
         form = self.routines.resolution.update(self.routine.source, node)
         if var is not None and form is not None:
             self._update(node, var, *form)
@@ -389,6 +447,8 @@ class RoutineLowering:
         return PyExpr(f"ops.assign_div({left.text}, {right.text})")
 
     def _combined(self, op: str, left: PyExpr, right: PyExpr, node: n.Assign) -> PyExpr:
+        if function := self.types.time_function(node):
+            return self._time_arithmetic(function, node, left, right)
         ex = self.arithmetic(op, left, right)
         if not ex.text.startswith("ops.") and left.kind not in (k.LIST,):
             return PyExpr(f"{left.text} {op}= {right.text}", ex.kind, -1)
@@ -456,7 +516,7 @@ class RoutineLowering:
         source = self._iterable(node.iterable)
         var = self.routine.scopes.var(node)
         name = self.py(var) if var is not None and var.reads else "_"
-        self._loop_type(var)
+        self._loop_type(var, source)
         result = self._loop_result(node, dest)
         with self.out.suite(f"for {name} in {source}:"):
             self.loops += 1
@@ -467,8 +527,11 @@ class RoutineLowering:
             return self.deliver(UNIT, dest)
         return self.deliver(PyExpr(result.name), dest) if dest != result else False
 
-    def _loop_type(self, var: Var | None) -> None:
-        if var is not None and var.writes > 1 and self.kinds.variable(var) == k.ANY:
+    def _loop_type(self, var: Var | None, source: str) -> None:
+        if var is None or not var.reads and var.writes <= 1:
+            return
+        is_mixed = var.writes > 1 or (self.trusted and "[" in source)
+        if is_mixed and self.kinds.variable(var) == k.ANY:
             self.out.add(f"{self.py(var)}: {self._type(var)}")
 
     def _loop_result(self, node: n.For, dest: Dest) -> Dest:
@@ -644,15 +707,18 @@ class RoutineLowering:
         condition = self._constraint(node.constraint)
         if condition.text == "True":
             return False
+        if condition.text == "False":
+            return self._refuse(node)
         with self.out.suite(f"if {self.negated(condition).text}:"):
-            if node.refusal is None:
-                message = string(f"{node.otherwise}: constraint violated")
-                self.deliver(self.fail(f"require_failed({message})"), DROP)
-            else:
-                fields = self.expr(node.refusal.value).text
-                error = f"{self.use('ops')}.refused({node.refusal.status}, {fields})"
-                self.deliver(PyExpr(error, error=error), DROP)
+            self._refuse(node)
         return False
+
+    def _refuse(self, node: n.Require) -> bool:
+        if node.refusal is None:
+            message = string(f"{node.otherwise}: constraint violated")
+            return self.deliver(self.fail(f"require_failed({message})"), DROP)
+        value = self.expr(node.refusal.value).text
+        return self.deliver(self.fail(f"ops.refused({node.refusal.status}, {value})"), DROP)
 
     def _constraint(self, node: n.Constraint) -> PyExpr:
         """Lower a `require` constraint. A variable must be truthy; other operands `== true`."""
@@ -663,7 +729,7 @@ class RoutineLowering:
             parts = [self._constraint(item).at(level + 1) for item in node.items]
             return PyExpr(word.join(parts), k.BOOL, level)
         var = self.routine.scopes.var(node) if isinstance(node, n.Name) else None
-        if var is not None:
+        if var is not None and not self.types.declarations.strict:
             if self.kinds.variable(var) == k.BOOL:
                 return PyExpr(self.py(var), k.BOOL)
             return self.negated(PyExpr(f"{self.use('ops')}.not_({self.py(var)})", k.BOOL))
@@ -704,9 +770,31 @@ class RoutineLowering:
         if node.op in ("&&", "||"):
             return self.logic(node)
         left, right = self.operands((node.left, node.right))
-        if node.op in COMPARISONS:
-            return self.compare(node.op, left, right, node)
-        return self.arithmetic(node.op, left, right, node)
+        if function := self.types.time_function(node):
+            return self._time_arithmetic(function, node, left, right)
+        operate = self.compare if node.op in COMPARISONS else self.arithmetic
+        ex = operate(node.op, left, right, node)
+        if ex.text.startswith("ops.") and ex.level == ATOM and ex.kind == k.ANY and node.op != "/":
+            return ex._replace(static="Value")
+        is_static = all(one.static == k.PYTHON_TYPES.get(one.kind) for one in (left, right))
+        if is_static and ex.kind in SCALARS and ex.level < ATOM:
+            return ex._replace(static=k.PYTHON_TYPES[ex.kind])
+        return ex
+
+    def _time_arithmetic(
+        self, function: str, node: n.Binary | n.Assign, left: PyExpr, right: PyExpr
+    ) -> PyExpr:
+        """Shift a Date or DateTime by a duration, or subtract one from another."""
+        other = node.right if isinstance(node, n.Binary) else node.value
+        if function == "time_between":  # keywords keep the order of evaluation
+            listed = f"end={left.text}, start={right.text}"
+        elif self.types.of(other).is_time:
+            listed = f"duration={left.text}, value={right.text}"
+        elif node.op[0] == "-":
+            listed = f"{left.text}, {self.use('ops')}.neg({right.text})"
+        else:
+            listed = f"{left.text}, {right.text}"
+        return PyExpr(f"{self.use('std')}.{function}({listed})")
 
     def arithmetic(
         self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
@@ -716,7 +804,7 @@ class RoutineLowering:
         if self._native(op, left, right, node):
             level = SUM if op in "+-" else PRODUCT
             text = f"{left.at(level)} {op} {right.at(level + 1)}"
-            return PyExpr(text, kind, level, pure=True)
+            return PyExpr(text, kind, level, pure=left.pure and right.pure)
         helper = _NAMES[op]
         if left.kind in INTS and right.kind in INTS:
             helper = {"/": "int_div", "%": "int_mod"}[op]
@@ -762,7 +850,9 @@ class RoutineLowering:
             return self._compared(op, left, right)
         helper = _NAMES[op]
         tuples = (isinstance(s, n.ListLit) and s.is_tuple for s in (node.left, node.right))
-        if op not in ("==", "!=") and (self.routines.has_tuple_keys or any(tuples)):
+        orders_lists = self.routines.has_tuple_keys or self.types.declarations.strict or any(tuples)
+        has_scalar = kinds & SCALARS or (self.trusted and self.types.of(node.left).kind == "Decimal")
+        if op not in ("==", "!=") and orders_lists and not has_scalar:
             helper = f"tuple_{helper}"
         if self.routine.bare and op in ("==", "!="):
             helper = f"loose_{helper}"
@@ -901,7 +991,7 @@ class RoutineLowering:
         if var is not None:
             once = var.writes <= 1 and var.origin != "assigned"
             kind, bound = self.kinds.variable(var) or k.ANY, var.origin in ("param", "lambda")
-            return PyExpr(self.py(var), kind, constant=once, pure=once or bound)
+            return PyExpr(self.py(var), kind, constant=once, pure=once or bound, static=self.statics.get(var, ""))
         found = self.routines.resolution.bare_slot(self.routine.source, node.name)
         if found is not None:
             waits = self.routines.shares(*found)
@@ -1005,26 +1095,38 @@ class RoutineLowering:
             part = self._partial_read(node)
             return self.slot_operation(found, node.name, ()) if part is None else part
         target = self.expr(node.target)
-        known = fields_of(target.kind).get(node.name)
-        if known is not None:
-            text = f"{self.atom(target)}[{string(node.name)}]"
-            return PyExpr(text, known or k.ANY, pure=target.pure)
-        if target.kind == k.MAP and node.name not in HIDDEN_FIELDS:
-            return PyExpr(f"{self.atom(target)}.get({string(node.name)})")
+        key, access = string(node.name), self.types.field_access(node)
+        if (declared := self._declared_field(node, target)) is not None:
+            return declared
+        if not self.trusted or target.text.isidentifier():  # mypy joins the entries of a display
+            known = fields_of(target.kind).get(node.name)
+            if known is not None:
+                return PyExpr(f"{self.atom(target)}[{key}]", known or k.ANY, pure=target.pure)
+            if target.kind == k.MAP and access == "entry" and not self.trusted:
+                return PyExpr(f"{self.atom(target)}.get({key})")
         if target.kind in (k.LIST, k.STRING) and node.name in ("len", "length"):
             return PyExpr(f"len({target.text})", k.NAT)
-        helper = "field" if node.name in _PROPERTIES else "entry"
-        text = f"{self.use('ops')}.{helper}({target.text}, {string(node.name)})"
-        return PyExpr(text, self._member_type(target, node.name))
+        helper = "field" if node.name in ("first", "last") else _FIELD_READERS[access]
+        return PyExpr(f"{self.use('ops')}.{helper}({target.text}, {key})", static="Value")
 
-    def _member_type(self, target: PyExpr, name: str) -> str:
-        return k.ANY
+    def _declared_field(self, node: n.Field, target: PyExpr) -> PyExpr | None:
+        """Lower a required field of a value that is proved to be a record, or return None."""
+        owner, python = self.types.of(node.target), self.module.parameters.types
+        if not self.trusted or owner.kind != "Record" or id(node.target) in self.types.facts.narrowed:
+            return None
+        found = (self.types.declarations.fields(owner) or {}).get(node.name)
+        if found is None or found.when_read.absence or found.dynamic:
+            return None
+        if not (isinstance(node.target, n.Name | n.Field) or target.static):
+            return None
+        static = {python.of(owner): python.of(found), "Value": "Value"}.get(target.static, "")
+        return PyExpr(f"{self.atom(target)}[{string(node.name)}]", pure=target.pure, static=static)
 
     def method(self, node: n.Method) -> PyExpr:
         found = self.routines.slot(self.routine, node.target)
         if found is not None:
             increment = self.increments.get(id(node))
-            if increment is not None:
+            if increment is not None and not found[1].type.args[-1].constraints:
                 return self._increment(found, node.args[0], increment)
             if not node.args and (part := self._partial_read(node)) is not None:
                 return part
@@ -1033,7 +1135,9 @@ class RoutineLowering:
         listed = ", ".join(a.text for a in args)
         if node.name in (n.INDEX, n.ARGUMENT):
             helper = "index" if node.name == n.INDEX else "argument"
-            return PyExpr(f"{self.use('ops')}.{helper}({target.text}, {listed})")
+            if helper == "argument" and getattr(node.target, "name", "").endswith(n.PARTS):
+                listed += ", pattern=True"
+            return PyExpr(f"{self.use('ops')}.{helper}({target.text}, {listed})", static="Value")
         text = f"{self.use('ops')}.method({target.text}, {string(node.name)}, [{listed}]"
         if isinstance(node.target, n.Name):
             text += f", {string(node.target.name)}"
@@ -1069,20 +1173,21 @@ class RoutineLowering:
             listed[0] = string("null")  # a literal `()` is intended; `set` rejects a computed one
         text = f"{self.slot_path(*found)}.{operation.name}({', '.join(listed)})"
         ex = self.awaited(text, self.routines.shares(*found), operation.result or k.ANY)
+        ex = ex._replace(static="Value") if operation.name == "get" else ex
         surplus = [v for v in values[needed:] if not v.pure]
         return self.before(ex, surplus) if surplus else ex
 
     def _stored(self, slot: n.Slot, value: PyExpr) -> str:
-        """Return a value for a slot. With an edition, it is checked unless its type is proved."""
-        program = self.routines.program
-        if program.edition is None:
-            return value.text
-        wanted = infer(program).declarations.type(slot.type).element
+        """Return a value for a slot. With an edition or constraints, it passes the slot's codec."""
+        declarations = self.types.declarations
+        wanted = declarations.type(slot.type).element
         proved = k.INT if value.kind in INTS else value.kind
-        if wanted.dynamic or (wanted.kind == proved and wanted.element.dynamic):
+        is_proved = wanted.kind == proved and wanted.element.dynamic and not declarations.strict
+        is_free = declarations.program.edition is None or is_proved
+        if wanted.ref is None or (is_free and not declarations.is_constrained(wanted.ref)):
             return value.text
-        declared = string(type_text(slot.type.args[-1]))
-        return f"self.app.slot_types.checked({value.text}, {string(slot.name)}, {declared})"
+        declared = string(runtime_type(wanted.ref))
+        return f"self.app.codecs.checked({value.text}, {string(slot.name)}, {declared})"
 
     # --- partial reads of slots -------------------------------------------------------------------
 
@@ -1202,7 +1307,7 @@ class RoutineLowering:
         """Lower a call by name. `node` is the AST node that holds the name."""
         if (first := self.firsts.get(id(node))) is not None:
             return self.first(first)
-        if name in HIGHER_ORDER and self.routines.program.records:
+        if name in HIGHER_ORDER and self.routines.program.records and not self.trusted:
             fused = RecordPipeline(self).lower(node, name, args)
             if fused is not None:
                 return fused
@@ -1259,18 +1364,25 @@ class RoutineLowering:
         method = self.routines.names.of(routine.cell).handlers[routine.source.name]
         if routine.in_steps:
             return self._call_in_steps(routine, name, values)
-        listed = ", ".join(v.text for v in values)
-        kinds = self.kinds
+        listed, kinds = self._handler_arguments(routine, values), self.kinds
+        static = self.module.parameters.types.result(routine)
         if (
             isinstance(kinds, SpecializedTypes)
             and kinds.routine is routine
             and kinds.fits([v.kind for v in values])
         ):
             text = f"self.{specialized_method(method)}({listed})"
-            return self.awaited(text, routine.is_async, kinds.result or k.ANY)
+            return self.awaited(text, routine.is_async, kinds.result or k.ANY)._replace(static=static)
         text = f"{self.cell_path(routine.cell)}.{method}({listed})"
-        kind = routine.result if routine.result == k.UNIT else routine.result or k.ANY
-        return self.awaited(text, routine.is_async, k.ANY if kind == k.UNIT else kind)
+        kind = kinds.call_result(routine)
+        kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
+        return self.awaited(text, routine.is_async, kind)._replace(static=static)
+
+    def _handler_arguments(self, callee: Routine, values: Sequence[PyExpr]) -> str:
+        if not self.routines.shows_types:
+            return self.argument_list(values)
+        pairs = zip(values, self.module.parameters.annotations(callee).values(), strict=False)
+        return ", ".join(as_argument(value, annotation, self.use) for value, annotation in pairs)
 
     def _call_in_steps(self, routine: Routine, name: str, values: Sequence[PyExpr]) -> PyExpr:
         """Lower a call to a handler that contains `each`.
@@ -1280,7 +1392,7 @@ class RoutineLowering:
         if self.routine.source.kind not in ("assert", "property"):
             return self.after(values, self.type_error(several_transactions(name).message))
         method = self.routines.names.of(routine.cell).handlers[routine.source.name]
-        text = f"{self.cell_path(routine.cell)}.{method}({self.argument_list(values)})"
+        text = f"{self.cell_path(routine.cell)}.{method}({self._handler_arguments(routine, values)})"
         if not routine.is_async:
             return PyExpr(f"{self.use('ops')}.within({text})")
         return self.awaited(f"{self.use('ops')}.within_async(await {text})", True)
@@ -1308,13 +1420,14 @@ class RoutineLowering:
         return PyExpr(f"{head}, ({listed}))", k.VARIANT)
 
     def record(self, node: n.Record) -> PyExpr:
-        """Lower a record literal to a Map whose first key is `_type`, or to a struct variant."""
+        """Lower a struct variant or a record literal, which has a `_type` before edition 2028."""
         info = self.routines.program.variants.get(node.name)
         values = self.operands([value for _, value in node.fields])
         names = [name for name, _ in node.fields]
         items = [f"{string(f)}: {v.text}" for f, v in zip(names, values, strict=True)]
         if info is None or info.decl.shape != "struct":
-            return PyExpr("{" + ", ".join([f'"_type": {string(node.name)}', *items]) + "}", k.ANY)
+            mark = [] if self.types.declarations.strict else [f'"_type": {string(node.name)}']
+            return PyExpr("{" + ", ".join([*mark, *items]) + "}", k.ANY)
         for name, _ in info.decl.fields:
             if name not in names:
                 message = f"variant '{node.name}' missing field '{name}'"
@@ -1338,13 +1451,12 @@ class RoutineLowering:
             return self._higher_order(target, name, args, piped)
         if name == "markup":
             return self.markup(args[0])
-        row = args[1] if name == "from_csv" and len(args) > 1 else None
-        if isinstance(row, n.Str) and row.names_record:
-            fields = self.routines.program.records[row.value].fields
-            types = ", ".join(f"{string(f.name)}: {string(type_text(f.type))}" for f in fields)
-            self.substitutes[id(row)] = PyExpr(f"{{{types}}}", k.MAP, pure=True)
+        declared = args[1] if len(args) > 1 else None
+        if isinstance(declared, n.Str) and declared.type is not None:  # as in `from_json(text, T)`
+            text = string(runtime_type(declared.type))
+            self.substitutes[id(declared)] = PyExpr(text, k.STRING, constant=True, pure=True)
             listed = self.argument_list(self.operands(args))
-            return PyExpr(f"{self.use('std')}.typed_from_csv({listed})", k.LIST)
+            return PyExpr(f"{self.use('std')}.typed_{name}({listed})", target.builtin.result or k.ANY)
         if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
             self.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
         values = self.operands(args)
@@ -1483,6 +1595,8 @@ class RoutineLowering:
         needed, message = _COUNTS[name]
         if len(values) < needed:
             return self.after(values, self.type_error(message))
+        if name in ("get_status", "valid_transitions"):
+            needed += self.routines.resolution.named_machine(self.routine.cell, args) is not None
         retained = values if name == "delegate" else values[:needed]
         waits = self.effects.context(self.routine, name, args)[0]
         listed = ", ".join(v.text for v in retained)
@@ -1519,7 +1633,7 @@ class RoutineLowering:
         kind = self.kind(node) or k.ANY
         branches = self._single(node.then), self._single(node.otherwise)
         if branches[0] is None or branches[1] is None:
-            name = self.temp("value")
+            name = self._branch_target()
             self._if_suites(condition, node, into(name))
             return PyExpr(name, kind, constant=True, pure=True)
         with self.out.capture() as first:
@@ -1530,7 +1644,7 @@ class RoutineLowering:
         if not (first or second or unit):
             text = f"{then.at(OR)} if {condition.at(OR)} else {other.text}"
             return PyExpr(text, kind, LOOSE)
-        name = self.temp("value")
+        name = self._branch_target()
         for head, lines, value in (
             (f"if {condition.text}:", first, then),
             ("else:", second, other),
@@ -1564,7 +1678,9 @@ class RoutineLowering:
     def coalesce(self, node: n.Binary) -> PyExpr:
         """Lower `a ?? b`, which evaluates `b` only if `a` is `()`."""
         left = self.expr(node.left)
-        if left.kind not in (k.ANY, k.NONE, k.UNIT):
+        # A key that the checker takes to be present may have been deleted in ways it cannot see.
+        is_assumed = self.trusted and isinstance(node.left, n.Name | n.Method)
+        if left.kind not in (k.ANY, k.NONE, k.UNIT) and not is_assumed:
             return left
         kind = self.kind(node) or k.ANY
         stable = left.constant and left.pure
@@ -1576,7 +1692,7 @@ class RoutineLowering:
             text = f"{name} if {first} is not None else {right.at(OR)}"
             return PyExpr(text, kind, LOOSE)
         name = self.temp("value") if stable else name
-        self.out.add(f"{name} = {left.text}")
+        self.out.add(f"{name}{self._dynamic()} = {left.text}")
         with self.out.suite(f"if {name} is None:"):
             self.out.replay(lines)
             self.deliver(right, into(name))
@@ -1624,7 +1740,7 @@ class RoutineLowering:
         name = self.temp("outcome")
         self.out.add(f"{name} = {value.text}")
         with self.out.suite(f"if {self.use('ops')}.propagates({name}):"):
-            self.out.add(f"return {name}")
+            self.deliver(PyExpr(name), RETURN)
         return PyExpr(f"ops.unwrap({name})")
 
     # --- lambdas ---
@@ -1685,22 +1801,36 @@ class RoutineLowering:
     # --- `match`: patterns become the tests and bindings of an if chain ---
 
     def match_value(self, node: n.Match) -> PyExpr:
-        name = self.temp("value")
+        name = self._branch_target()
         self.deliver_match(node, into(name))
         return PyExpr(name, self.kind(node) or k.ANY, constant=True, pure=True)
 
     def deliver_match(self, node: n.Match, dest: Dest) -> bool:
         subject = self.expr(node.subject)
         named = subject.text.isidentifier()  # Python warns about `5 is True`
+        named = named and (subject.static == "Value" or not self._dynamic(subject.kind))
         if not (named and subject.constant and subject.level == ATOM):
             if subject.kind == k.UNIT:
                 subject = self.spill(subject, "subject")
             else:
                 name = self.temp("subject")
-                typed = f": {self.use('Value')}" if subject.kind == k.MAP else ""
+                typed = f": {self.use('Value')}" if subject.kind == k.MAP else self._dynamic(subject.kind)
                 self.out.add(f"{name}{typed} = {subject.text}")
                 subject = PyExpr(name, subject.kind, constant=True, pure=True)
-        return self._arms(list(node.arms), subject, dest, chained=False)
+        arms = list(node.arms)
+        if self.types.must_match(node):
+            arms += self._failing_arms(node, subject)
+        return self._arms(arms, subject, dest, chained=False)
+
+    def _failing_arms(self, node: n.Match, subject: PyExpr) -> list[n.Arm]:
+        """Return the arms that end an exhaustive `match`, for a value of another type or version."""
+        failure = n.Unit(span=node.span)
+        self._synthetic.append(failure)
+        self.substitutes[id(failure)] = self.fail(f"ops.no_arm({subject.text})")
+        arms = [n.Arm((n.Wildcard(),), None, failure, span=node.span)]
+        if self.types.declarations.strict:
+            return arms
+        return [n.Arm((n.LiteralPattern(n.Unit()),), None, n.Block(()), span=node.span), *arms]
 
     def _arms(self, arms: Sequence[n.Arm], subject: PyExpr, dest: Dest, chained: bool) -> bool:
         """Lower the remaining arms. `chained` means that they continue an open `if` chain."""

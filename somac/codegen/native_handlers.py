@@ -307,7 +307,7 @@ class NativeLowering(RoutineLowering):
             return f"range({high.text})" if low.text == "0" else f"range({low.text}, {high.text})"
         return self.expr(node).text
 
-    def _loop_type(self, var: Var | None) -> None:
+    def _loop_type(self, var: Var | None, source: str) -> None:
         return None
 
     # --- conversions ---

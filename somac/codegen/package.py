@@ -76,7 +76,7 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
     """Return the distribution's files by path. `modules` maps file names to formatted sources."""
     runtime = "somart" if options.shared_runtime else f".{VENDORED_NAME}"
     inner: dict[str, str | bytes] = {
-        "__init__.py": _template("__init__.py", options, runtime),
+        "__init__.py": _template("__init__.py", options, runtime, has_types="types.py" in modules),
         "__main__.py": _template("__main__.py", options, runtime),
         "testing.py": _template("testing.py", options, runtime),
         "py.typed": "",
@@ -140,7 +140,7 @@ def _certificate(options: PackageOptions, files: Mapping[str, str | bytes]) -> s
     return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
 
 
-def _template(name: str, options: PackageOptions, runtime: str) -> str:
+def _template(name: str, options: PackageOptions, runtime: str, **more: object) -> str:
     return render(
         f"{name}.j2",
         compiler=__version__,
@@ -150,7 +150,7 @@ def _template(name: str, options: PackageOptions, runtime: str) -> str:
         description=options.description or f"{options.project}, a Soma program",
         source=options.source,
         runtime=runtime,
-        shared=options.shared_runtime,
+        shared=options.shared_runtime, **more,
     )
 
 

@@ -1,9 +1,12 @@
-"""Renders a handler's parameters for its decorator and for its method signature."""
+"""Renders a handler's parameters for its method signature."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from decimal import Decimal
+
+from somart.values import Variant
 
 from ..frontend import nodes as n
 from ..frontend.printer import type_text
@@ -11,7 +14,10 @@ from ..frontend.program import Program
 from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import HandlerCall
 from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
-from .literals import literal, value_of
+from .literals import dict_of, tuple_of, literal, value_of
+from ..resolve.scopes import Var
+from .python_types import PythonTypes
+from .type_facts import param_default
 from .routines import Routine
 from .type_inference import PYTHON_TYPES, TypeInference
 
@@ -22,35 +28,51 @@ _BRANCHING = (n.IfExpr, n.Match, n.Try)
 class ParameterWriter:
     """Renders method parameters, annotated with the Python equivalents of their declared types.
 
-    Calls within a program do not convert arguments. A parameter is therefore annotated as `Value`
-    if the handler assigns to it or some call passes it a value of another type.
+    A parameter is annotated as `Value` if the handler assigns to it, or if types are not enforced
+    and some call passes it a value of another type.
     """
 
     def __init__(self, kinds: TypeInference) -> None:
-        self._program = kinds.routines.program
+        self.types = PythonTypes(kinds.routines)
+        self._declarations = kinds.types.declarations
         self._assigned = kinds.variables
-        self._free = set(_mistyped_parameters(kinds))
+        self._free = set() if kinds.routines.program.edition else set(_mistyped_parameters(kinds))
 
-    def of(self, routine: Routine) -> list[str]:
-        """Return the parameters of a routine's method. Optional ones have a default."""
-        handler = routine.handler
-        variables = [v for v in routine.scopes.function.variables if v.origin == "param"]
-        if handler is None:
-            return [f"{routine.names.of(v)}: Value" for v in variables]
-        found = []
-        for at, (var, param) in enumerate(zip(variables, handler.params, strict=True)):
-            free = var in self._assigned or (id(handler.body), at) in self._free
-            kind = "Value" if free else python_type(param.type, self._program)
-            default = f" = {default_text(param)}" if at >= handler.least else ""
-            found.append(f"{routine.names.of(var)}: {kind}{default}")
+    def annotations(self, routine: Routine) -> dict[Var, str]:
+        """Return the annotation of each parameter of a handler."""
+        variables = (v for v in routine.scopes.function.variables if v.origin == "param")
+        params = routine.handler.params if routine.handler else ()
+        found = {}
+        for at, (var, param) in enumerate(zip(variables, params, strict=False)):
+            free = var in self._assigned or (id(routine.body), at) in self._free
+            found[var] = "Value" if free else self.types.of(self._declarations.type(param.type))
+        return found
+
+    def of(self, routine: Routine, use: Callable[[str], str]) -> list[str]:
+        """Return the parameters of a handler's method. `use` imports a name of the runtime."""
+        handler, found = routine.handler, []
+        assert handler is not None
+        for at, (var, kind) in enumerate(self.annotations(routine).items()):
+            found.append(f"{routine.names.of(var)}: {kind}")
+            if at >= handler.least:
+                default = param_default(handler.params[at], self._declarations.program)
+                found[-1] += f" = {_value_text(default, use)}"
         return found
 
 
-def python_type(ref: n.TypeRef, program: Program) -> str:
-    """Return the annotation for a declared type, or `Value` for a type that is not enforced."""
-    kind = MAP if ref.name in program.records else DECLARED.get(ref.name, ANY)
-    found = PYTHON_TYPES.get(kind, "Value")
-    return f"{found} | None" if ref.optional and found != "Value" else found
+def _value_text(value: object, use: Callable[[str], str]) -> str:
+    """Return a Python expression for a constant."""
+    if isinstance(value, Decimal):
+        return f"{use('std')}.decimal({literal(str(value))})"
+    if isinstance(value, Variant):
+        payload = (value.items, value.fields) if value.items or value.fields else ()
+        return f"{use('Variant')}{_value_text((value.type_name, value.name, *payload), use)}"
+    if isinstance(value, list | tuple):
+        items = [_value_text(item, use) for item in value]
+        return tuple_of(items) if isinstance(value, tuple) else f"[{', '.join(items)}]"
+    if isinstance(value, dict):
+        return dict_of({key: _value_text(item, use) for key, item in value.items()})
+    return literal(value)
 
 
 def _mistyped_parameters(kinds: TypeInference) -> Iterator[tuple[int, int]]:

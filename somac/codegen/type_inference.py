@@ -1,14 +1,14 @@
 """Type inference: proves the types of expressions so that lowering can use Python's operators.
 
 The analysis is flow-insensitive, with one type per variable, and is a fixpoint over the whole
-program. Declared parameter types are not enforced on calls within a program, so a parameter's type
-is unknown except in a specialization of the handler that has checked it. `NAT` is a non-negative
-Int.
+program. Before edition 2028, declared types are not enforced on calls within a program, so a
+parameter's type is unknown unless it has been checked. Since then, the types of `somac.typecheck`
+hold at run time, and fill the gaps. `NAT` is a non-negative Int.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -16,9 +16,13 @@ from ..frontend.ast_walk import walk
 from ..frontend.builtins import HIGHER_ORDER
 from ..frontend.operators import BOOLEAN_OPERATORS
 from ..frontend.slot_operations import OPERATIONS
-from ..resolve.call_syntax import pipe_parts
+from ..resolve.call_syntax import calls, pipe_parts
+from ..resolve.jobs import job_calls
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, VariantCall
 from ..resolve.scopes import Var
+from ..typecheck import infer
+from ..typecheck.conversions import Action
+from ..typecheck.model import Type
 from .collection_types import (
     ANY,
     BOOL,
@@ -103,11 +107,17 @@ _BINDING = (n.Let, n.Assign, n.For, n.Binding, n.Lambda, n.PrefixPattern)
 class TypeInference:
     """The inferred types of variables and results. `expr` returns the type of an expression."""
 
-    def __init__(self, routines: Routines, effects: EffectAnalysis) -> None:
+    def __init__(self, routines: Routines, effects: EffectAnalysis, validated: bool = True) -> None:
+        """`validated` says that the arguments of requests are checked against their types."""
         self.routines = routines
+        self.types = infer(routines.program)
+        self.enforced = validated and self.types.are_enforced
+        # Markup passes for a String, but is no `str`.
+        has_markup = any(name == "markup" for one in routines for name, *_ in calls(one.nodes))
+        self._provable = {INT, FLOAT, BOOL, LIST} | (set() if has_markup else {STRING})
         self.effects = effects
         self.variables: dict[Var, str] = {}
-        self.assumed: dict[Var, str] = {}  # the types of checked parameters
+        self.assumed = dict(self._checked_parameters()) if validated else {}
         self._known: dict[int, str] = {}
         self._applied: dict[int, LambdaApplication] = {}
         self._piped: set[int] = set()
@@ -118,6 +128,50 @@ class TypeInference:
             for routine in routines:
                 self.visit(routine)
         self._known.clear()
+
+    # --- declared types ---
+
+    def trusts(self, routine: Routine) -> bool:
+        """Return whether a routine's values have their checked types. Tests may break them."""
+        return self.enforced and routine.cell.kind != "test"
+
+    def proved(self, routine: Routine, node: n.Node) -> str:
+        """Return the type that the checker guarantees for a node before its conversion, or ANY."""
+        if not self.trusts(routine) or id(node) in self.types.facts.narrowed:
+            return ANY
+        conversion = self.types.conversion(node)
+        return ANY if conversion is not None else self._exactly(self.types.of(node))
+
+    def _exactly(self, found: Type) -> str:
+        is_exact = not (found.absence or found.inexact)
+        return found.kind if is_exact and found.kind in self._provable else ANY
+
+    def _checked_parameters(self) -> Iterator[tuple[Var, str]]:
+        for routine in self.routines:
+            if routine.handler is not None and not routine.native:
+                variables = (v for v in routine.scopes.function.variables if v.origin == "param")
+                declared = self.types.declarations.accepted(routine.handler)
+                if self.trusts(routine) or self._is_only_requested(routine):
+                    yield from zip(variables, map(self._exactly, declared), strict=True)
+
+    def _is_only_requested(self, routine: Routine) -> bool:
+        """Return whether a route is called only from outside, where its arguments are validated.
+
+        In older editions, `soma run` validates only for a handler that changes something.
+        """
+        if not (routine.handler and routine.handler.routes and routine.changes):
+            return False
+        jobs = job_calls(self.routines.program)
+        deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
+        callers = self.routines.graph.callers(routine.source)
+        is_well_typed = self.routines.program.edition is not None and not self.types.mismatches
+        return is_well_typed and all(edge.caller.is_test for edge in callers) and all(body.root is not routine.body for body in deferred)
+
+    def _converted(self, routine: Routine, node: n.Node, found: str) -> str:
+        conversion = self.types.conversion(node)
+        if conversion is None:
+            return self.proved(routine, node) if found == ANY else found
+        return BOOL if conversion.action is Action.CONDITION else ANY
 
     # --- variables and results ---
 
@@ -229,6 +283,8 @@ class TypeInference:
 
     def assigned(self, routine: Routine, node: n.Assign) -> str:
         """Return the type of `x` after `x = e` or `x += e`."""
+        if self.types.conversion(node) or self.types.time_function(node):
+            return ANY
         if node.op == "=":
             value = node.value
             if self.routines.program.truncates(node) and isinstance(value, n.Binary):
@@ -285,7 +341,8 @@ class TypeInference:
         found = self._known.get(id(node))
         if found is None:
             rule = _RULES.get(type(node))
-            found = self._known[id(node)] = rule(self, routine, node) if rule else ANY
+            found = rule(self, routine, node) if rule else ANY
+            found = self._known[id(node)] = self._converted(routine, node, found)
         return found
 
     def forget(self) -> None:
@@ -317,6 +374,8 @@ class TypeInference:
         if node.op == "??":
             if left == UNIT:
                 return right
+            if self.trusts(routine):
+                return join(left, right)
             return left if left not in (ANY, NONE, VARIANT) else join(left, right)
         return arithmetic(node.op, left, right)
 
@@ -354,12 +413,21 @@ class TypeInference:
         target = self.routines.call(routine, node, name, args)
         if isinstance(target, HandlerCall):
             callee = self.routines.of(target.body.root)
-            return callee.result if callee.source.takes(len(args)) else ANY
+            return self.call_result(callee) if callee.source.takes(len(args)) else ANY
         if isinstance(target, VariantCall):
             return VARIANT
         if isinstance(target, BuiltinCall):
             return ANY if routine.native else self.builtin(routine, target, name, args)
         return ANY
+
+    def call_result(self, callee: Routine) -> str:
+        """Return the type of a call, unless that says more than the method's annotation."""
+        declared = self.types.declarations.result(callee.source)
+        if not self.routines.shows_types or declared.dynamic or callee.native or callee.result == NONE:
+            return callee.result
+        if declared.absence or declared.kind != (INT if callee.result in INTS else callee.result):
+            return ANY
+        return {LIST: LIST, MAP: ANY}.get(callee.result, callee.result)
 
     def builtin(
         self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
@@ -410,6 +478,8 @@ class TypeInference:
         if kind == NONE:
             return NONE
         if isinstance(node, n.Field) and kind == MAP:
+            if node.name in _MEMBERS and self.types.field_access(node) != "property":
+                return ANY
             fields = fields_of(kind)
             return fields[node.name] if node.name in fields else _MEMBERS.get(node.name, ANY)
         if isinstance(node, n.Field) and kind in (LIST, STRING) and node.name in ("len", "length"):
@@ -436,6 +506,7 @@ class SpecializedTypes(TypeInference):
 
     def __init__(self, base: TypeInference, routine: Routine, assumed: dict[Var, str]) -> None:
         self.routines = base.routines
+        self.types, self.enforced, self._provable = base.types, base.enforced, base._provable
         self.effects = base.effects
         self.variables = {}
         self.assumed = assumed
@@ -477,7 +548,7 @@ class SpecializedTypes(TypeInference):
 def specialized_types(kinds: TypeInference, routine: Routine) -> SpecializedTypes | None:
     """Infer types for the specialization of a handler that loops or recurses, or return None."""
     handler = routine.handler
-    if handler is None or routine.native or not handler.params:
+    if handler is None or routine.native or not handler.params or kinds.trusts(routine):
         return None
     declared = {"Int": INT, "Float": FLOAT, "String": STRING, "Bool": BOOL}
     wanted = [None if p.type.optional else declared.get(p.type.name) for p in handler.params]

@@ -6,7 +6,7 @@ from dataclasses import fields
 
 from .nodes import Node
 
-_UNSHOWN = frozenset(("span", "name_span", "error", "digits", "is_tuple", "names_record"))
+_UNSHOWN = frozenset(("span", "name_span", "error", "digits", "is_tuple"))
 
 
 def dump(node: Node) -> str:

@@ -246,7 +246,7 @@ class _CellRewriter:
                 is_type = name in self.program.records or (is_json and self._is_type(name))
                 if is_type and not (self._is_variable(named) or name in self.program.variants):
                     ref = n.TypeRef(name, optional=named is not given[0], span=given[0].span)
-                    return [replace(shorthands.type_value(ref), names_record=not is_json)]
+                    return [shorthands.type_value(ref)]
         return given
 
     def _is_type(self, name: str) -> bool:

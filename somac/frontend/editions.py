@@ -22,12 +22,14 @@ ERRORS: Mapping[str, str] = {
     **dict.fromkeys(("W108", "W109"), "2027"),  # `unique` without effect
     "W167": "2027",  # `reference` without effect
     **dict.fromkeys(("A341", "A370", "A371", "A372"), "2027"),  # types
+    **dict.fromkeys(("A440", "A442", "A443", "A444", "A445", "A447", "A449"), "2028"),  # types
+    **dict.fromkeys(("A450", "W294"), "2028"),  # units of time
     **dict.fromkeys(("W168", "W190", "W232", "W254"), "2028"),  # effects
     **dict.fromkeys(("A107", "A410", "W101"), "2028"),  # unknown and contradictory annotations
 }
 """The codes that are warnings in older editions, and the edition that makes each an error."""
 
-CHANGED: Mapping[str, str] = dict.fromkeys(("A411", "A412", "A413", "A414"), "2028")
+CHANGED: Mapping[str, str] = dict.fromkeys(("A411", "A412", "A413", "A414", "A441"), "2028")
 """The warnings about code whose meaning an edition changes in a way that `soma fix` cannot keep."""
 
 

@@ -41,7 +41,6 @@ class Str(Node):
     value: str
     parts: tuple[str | Hole, ...] = ()  # literal text and interpolations; adjacent text is merged
     triple: bool = False
-    names_record: bool = field(default=False, repr=False)  # the `Row` of `from_csv(file, Row)`
     type: TypeRef | None = None  # set if this stands for a type: `from_json(text, List<Row>)`
 
 

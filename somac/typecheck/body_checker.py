@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.limits import LOOP_PASSES, RETYPED_LOOPS, TYPED_DEPTH
+from ..frontend.limits import LOOP_PASSES, RETYPED_LOOPS, TYPE_SIZE, TYPED_DEPTH
 from ..resolve.scopes import Var
 from . import calls, members, operators, patterns
 from . import model as t
 from .builtin_calls import list_literal
 from .context import BodyContext
+from .conversions import Action, Conversion, is_widened
+from .exhaustiveness import Coverage
+from .findings import INEXHAUSTIVE, NodeFacts
+from .narrowing import always_fails
 from .flow import Changes
 from .model import Absence, Type
 
@@ -32,51 +37,123 @@ class _Loop:
         self.breaks = False
 
 
+class _Closure(NamedTuple):
+    """A lambda, with the types that its outer variables had when it was created."""
+
+    node: n.Lambda
+    captured: dict[Var, Type | None]
+
+
 class BodyChecker:
     """Infers the type of each node of a body, and collects the mismatches in its context."""
 
     def __init__(self, context: BodyContext) -> None:
         self.context, self.flow, self.narrowing = context, context.flow, context.narrowing
-        context.infer, context.apply = self.infer, self.apply
+        context.infer, context.apply, context.call_lambda = self.infer, self.apply, self.call_lambda
+        self._strict = context.strict
         self._depth = 0
         self._loops: list[_Loop] = []
-        self._returned: list[Type] | None = None  # the early results of the enclosing lambda
+        self._returned: list[n.Node] | None = None  # the early results of the enclosing lambda
         self._result = context.declarations.result(context.body)
+        self._results: list[Type] = []  # what the handler returns, apart from its declared type
+        self._annotated: dict[Var | None, Type] = {}
+        self._discarded: set[int] = set()  # the nodes whose value is not used
+        self._closures: dict[str, _Closure] = {}
+        self._lambda_calls = 0
+        self._is_trial = False  # whether the facts about nodes are thrown away
 
-    def run(self) -> None:
-        body, declarations = self.context.body, self.context.declarations
-        given = _IMPLICIT
-        if body.handler is not None:
-            given = dict(zip(body.params, declarations.parameters(body.handler), strict=True))
-        for var in self.context.scopes.function.variables:
+    def run(self) -> Type:
+        """Check the body, and return the type of a call of it."""
+        context, body = self.context, self.context.body
+        given = _IMPLICIT if body.handler is None else self._parameters(body.handler)
+        for var in context.scopes.function.variables:
             if var.origin == "param":
                 kind = given.get(var.name, t.ANY)
                 self.flow.set(var, kind._replace(cause=id(var)) if kind.absence else kind)
+        if body.handler is None and isinstance(body.root, n.Block):
+            self._discard(body.root)
         self.infer(body.root)
+        if not isinstance(body.root, n.Block):
+            context.condition(body.root)
         self._check_result(body.root)
+        if context.declarations.result_ref(body) is None:
+            return t.detached(t.join_all(self._results))
+        return t.detached(t.join_all([self._result, *(self._results if self._strict else ())]))
+
+    def _parameters(self, handler: n.Handler) -> dict[str, Type]:
+        """Return the types of the parameters, and convert those that no call site converts."""
+        context, signatures = self.context, self.context.signatures
+        found = context.declarations.parameters(handler, signatures.is_authenticated(context.body))
+        is_indirect = signatures.is_called_indirectly(context.body)
+        for param, wanted in zip(handler.params, found, strict=True):
+            how = Conversion(Action.CHECK, wanted, f"parameter '{param.name}' of '{handler.name}'")
+            if is_indirect:
+                context.coerce(param, t.ANY, how)
+        return dict(zip(context.body.params, found, strict=True))
 
     def _check_result(self, node: n.Node) -> None:
-        label = f"result of '{self.context.body.name}'"
-        self.context.expect(node, self._result, label, returned=True)
+        if self._result.dynamic:
+            self._results.append(self.context.type(node))
+        else:
+            self._results.append(self.context.expect_result(node, self._result))
 
     def infer(self, node: n.Node) -> Type:
         """Type a node, record the type and return it. A statement has the type of its value."""
+        facts = self.context.facts
+        facts.reset(node)
         found = _LITERALS.get(type(node))
         if found is None:
             if self._depth > TYPED_DEPTH:
+                facts.is_complete = False
                 return t.ANY
             self._depth += 1
             rule = _RULES.get(type(node))
             found = rule(self.context, node) if rule else _FLOW.get(type(node), _other)(self, node)
             self._depth -= 1
-            if (found.cause or found.absence is Absence.CHECKED) and isinstance(node, _PATHS):
-                found = self._narrowed(node, found)
-        self.context.types[id(node)] = found
+        if self._strict and not found.dynamic and found.kind != "Unit":
+            is_checked = found.absence and not self.context.body.is_test
+            found = (found.optional() if is_checked else found)._replace(declared=True)
+        if (found.cause or found.absence is Absence.CHECKED) and isinstance(node, _PATHS):
+            found = self._narrowed(node, found)
+        facts.types[id(node)] = found
+        if found.inexact and not self._is_trial:
+            found = facts.types[id(node)] = self._widened(node, found)
         return found
+
+    def _widened(self, node: n.Node, found: Type) -> Type:
+        """Convert a number that may be an Int, where it is read.
+
+        An exact quotient of Ints stays an Int until it is given to a declared Float.
+        """
+        context = self.context
+        if not is_widened(context.declarations, found) or found.quotient:
+            return found
+        for leaf, kind in context.results(node):
+            if kind.may_be_int:
+                context.convert(leaf, Action.WIDEN, found)
+        return found._replace(inexact=False)
+
+    def _test(self, node: n.Node) -> None:
+        self.infer(node)
+        self.context.condition(node)
+
+    def _discard(self, node: n.Node | None) -> None:
+        """Record that the value of a statement is not used, nor that of its branches."""
+        pending = [node]
+        while pending:
+            match pending.pop():
+                case n.Block((*_, last)) | n.ExprStmt(last):
+                    pending.append(last)
+                case n.If(_, then, otherwise) | n.IfExpr(_, then, otherwise):
+                    pending += [then, otherwise]
+                case n.Match() as found:
+                    self._discarded.add(id(found))
+                    pending += [arm.body for arm in found.arms]
 
     def _narrowed(self, node: n.Node, found: Type) -> Type:
         """Return the type of a value that may be `()`, given the tests that precede it."""
         if self.narrowing.holds(self.narrowing.path(node)):
+            self.context.facts.narrowed.add(id(node))
             return found.present if found.absence is Absence.CHECKED else found._replace(cause=0)
         return found._replace(cause=id(node)) if found.cause in (0, t.LOOKUP) else found
 
@@ -85,6 +162,8 @@ class BodyChecker:
     def _name(self, node: n.Name) -> Type:
         var = self.context.scopes.var(node)
         if var is not None:
+            if var in self.narrowing.tested and var.origin != "let":
+                self.context.facts.narrowed.add(id(node))
             return self.flow.get(var) or t.ANY
         info = self.context.resolution.program.variants.get(node.name)
         if info is None or info.decl.shape != "unit":
@@ -100,6 +179,11 @@ class BodyChecker:
 
     def _let(self, node: n.Let) -> Type:
         found = self.infer(node.value)
+        if node.type is not None:
+            wanted = self.context.declarations.type(node.type)
+            self._annotated[self.context.scopes.var(node)] = wanted
+            self.context.expect(node.value, wanted, f"variable '{node.name}'")
+            found = wanted
         var = self._write(node, found)
         if var is not None and found.kind == "Bool":
             self.narrowing.name_condition(var, node.value)
@@ -112,16 +196,22 @@ class BodyChecker:
         divisor = found if node.op == "/=" else None
         if node.op != "=":
             context.untested.add(before.cause)
-            if before.absence is Absence.CHECKED:
+            if before.absence is Absence.CHECKED or (self._strict and before.kind == "Unit"):
                 message = f"`{node.op}`: `{node.name}` may be `()`, as its type is {before}"
                 context.reject(node, message, "give it a default with `??`")
             right = context.present(value, f"`{node.op}`")
+            context.facts.operands[id(node)] = before
             found = operators.arithmetic(context, node, node.op[0], before.present, right)
         elif isinstance(value, n.Binary) and (value.op, value.left) == ("/", n.Name(node.name)):
             divisor = context.type(value.right)
         truncates = divisor is not None and context.resolution.program.edition is None
         if truncates and divisor is not None and before.kind == divisor.kind == "Int":
             found = before.present
+        if (wanted := self._annotated.get(context.scopes.var(node))) is not None:
+            how = Conversion(Action.CHECK, wanted, f"variable '{node.name}'")
+            context.coerce(node, found, how)
+            context.fits(value if node.op == "=" else node, found, how)
+            found = wanted if found.absence or found.kind in ("Unit", "Any") else wanted.present
         self._write(node, found)
         return t.UNIT
 
@@ -132,11 +222,13 @@ class BodyChecker:
         for statement in node.statements:
             if not self.flow.reachable:
                 break
+            if statement is not node.statements[-1]:
+                self._discard(statement)
             found = self.infer(statement)
         return found if self.flow.reachable else t.NEVER
 
     def _if(self, node: n.If | n.IfExpr) -> Type:
-        self.infer(node.condition)
+        self._test(node.condition)
         mark, results, branches = self.flow.mark(), [], []
         for truth, branch in ((True, node.then), (False, node.otherwise)):
             self.narrowing.assume(node.condition, truth)
@@ -154,9 +246,9 @@ class BodyChecker:
             open_ended = any(isinstance(p, n.Wildcard | n.Binding) for p in arm.patterns)
             takes_unit = any(map(patterns.matches_unit, arm.patterns))
             present = not takes_unit and (unit_is_covered or not open_ended)
-            if present:
+            if present or (node.sugar and len(node.arms) == 1):  # `x ?? fail(…)`
                 self.narrowing.set_present(node.subject)
-            if subject.members:
+            if subject.members and not node.sugar:
                 self.narrowing.forget(node.subject)
             for pattern in arm.patterns:
                 patterns.bind(self.context, pattern, subject.present if present else subject)
@@ -164,16 +256,35 @@ class BodyChecker:
                 covered += arm.patterns
                 unit_is_covered |= takes_unit
             else:
-                self.infer(arm.guard)
+                self._test(arm.guard)
                 self.narrowing.assume(arm.guard, True)
-            results.append(self.infer(arm.body))
+            found = self.infer(arm.body)
+            results.append(found if self.flow.reachable else t.NEVER)
             branches.append(self.flow.undo(mark))
         found = t.join_all(results)
-        if not patterns.is_exhaustive(subject, covered):
+        if self._may_find_no_arm(node, covered, found):
             found = found.optional(Absence.CHECKED if subject.declared else Absence.UNCHECKED)
             branches.append({})
         self.flow.merge(branches)
         return found
+
+    def _may_find_no_arm(self, node: n.Match, covered: list[n.Node], result: Type) -> bool:
+        """Return whether a `match` may give `()` for want of an arm, and note if it must fail."""
+        context, subject = self.context, self.context.type(node.subject)
+        rows = [[pattern] for pattern in covered]
+        is_total = Coverage(context.declarations).covers(rows, [subject])
+        is_used = id(node) not in self._discarded and (result.kind not in ("Unit", "Never") or not self._result.dynamic)
+        if is_used and not is_total:
+            message = f"this `match` has no arm for some values of type {subject}, and its result is used"
+            context.trap(INEXHAUSTIVE, node, subject, message, "add the missing arms, or `_ -> …`")
+        if self._strict:
+            must_match = is_total or is_used
+        else:
+            is_sum = any(isinstance(pattern, n.VariantPattern) for pattern in covered)
+            must_match = is_sum and Coverage(context.declarations).covers(rows, [subject.present])
+        if must_match:
+            context.facts.total.add(id(node))
+        return not (must_match if self._strict else patterns.is_exhaustive(subject, covered))
 
     def _require(self, node: n.Require) -> Type:
         if isinstance(node.constraint, n.Binary) and node.constraint.op in operators.ORDERINGS:
@@ -192,12 +303,13 @@ class BodyChecker:
     def _constraint(self, node: n.Node) -> None:
         """Type the condition of a `require`, which is compared with `true`."""
         found = self.infer(node)
-        if found.declared and all(one.kind != "Bool" for one in found.options):
+        self.context.condition(node)
+        if not self._strict and found.declared and all(one.kind != "Bool" for one in found.options):
             fix = "compare the value, as in `x != ()`"
             self.context.reject(node, f"`require` takes a Bool, got {found}", fix)
 
     def _ensure(self, node: n.Ensure) -> Type:
-        self.infer(node.condition)
+        self._test(node.condition)
         self.narrowing.assume(node.condition, True)
         return t.UNIT
 
@@ -211,19 +323,31 @@ class BodyChecker:
         return t.shape({"value": value, "error": t.STRING.optional(Absence.UNCHECKED)})
 
     def _propagate(self, node: n.Propagate) -> Type:
-        found = self.infer(node.value)
-        fields = self.context.declarations.fields(found)
+        context, found = self.context, self.infer(node.value)
+        errors = [
+            one for one in found.options
+            if one.kind in ("Any", "Map") or "error" in (context.declarations.fields(one) or ())
+        ]
+        if errors and self._returned is not None:
+            self._returned.append(node.value)
+        elif errors:
+            self._results += errors
+            if context.declarations.misfit(t.shape({"error": t.STRING}), self._result):
+                context.error_result(node, self._result)
+        found = found.only(lambda one: not always_fails(one)) if self._strict and found.members else found
+        fields = context.declarations.fields(found)
         if fields is not None and "value" in fields:
-            return fields["value"].present
-        unknown = found.members or found.kind in ("Map", "Shape")
+            value = fields["value"]
+            return value if self._strict and value.absence is Absence.CHECKED else value.present
+        unknown = found.members or found.kind == "Map" or (found.kind == "Shape" and not self._strict)
         return t.ANY if unknown else found
 
     def _return(self, node: n.Return) -> Type:
-        found = self.infer(node.value)
-        if self._returned is None:
+        self.infer(node.value)
+        if self._returned is not None:
+            self._returned.append(node.value)
+        elif self.flow.reachable:
             self._check_result(node.value)
-        else:
-            self._returned.append(found)
         return self._leave()
 
     def _leave(self) -> Type:
@@ -246,16 +370,17 @@ class BodyChecker:
     def _item(self, iterable: n.Expr) -> Type:
         found = self.context.present(iterable, "`for`")
         if found.kind in t.MAPS:
-            key = t.STRING._replace(key_of=self.narrowing.container(iterable))
+            key = members.listed_key(self.context, iterable, found)
             return t.shape({"key": key, "value": found.element}, name=found.name and "entry")
-        if found.declared and found.kind in (*t.NUMBERS, "Bool"):
+        scalars = (*t.NUMBERS, "Bool", *(("Variant", "Bytes") if self._strict else ()))
+        if found.declared and found.kind in scalars:
             message = f"`for` takes a List, a Map or a String, got {found}"
             return self.context.reject(iterable, message, "to count, write `range(0, n)`")
         return found._replace(key_of=None) if found.kind == "String" else found.element
 
     def _while(self, node: n.While) -> Type:
         def iteration() -> None:
-            self.infer(node.condition)
+            self._test(node.condition)
             self.narrowing.assume(node.condition, True)
             self.infer(node.body)
 
@@ -272,16 +397,21 @@ class BodyChecker:
         mismatches of every pass are kept, because reporting one makes its variable dynamic.
         """
         passes = LOOP_PASSES if len(self._loops) < RETYPED_LOOPS else 1
+        assignments = [inner for inner in walk(node.body) if isinstance(inner, n.Assign)]
+        self._discard(node.body)
         for left in reversed(range(passes)):
-            for inner in () if left else walk(node.body):
-                if isinstance(inner, n.Assign):
-                    self._write(inner, t.ANY)
+            for inner in assignments:
+                var = self.context.scopes.var(inner)
+                if not left:
+                    self._write(inner, self._annotated.get(var, t.ANY))
+                elif self._strict and var is not None:
+                    self.narrowing.invalidate(var)
             loop = _Loop(self.flow.mark())
             self._loops.append(loop)
             iteration()
             self._loops.pop()
             changed = self.flow.merge([{}, *loop.exits, self.flow.undo(loop.mark)])
-            if not any(isinstance(var, Var) and id(node) not in var.loops for var in changed):
+            if not any(id(node) not in var.loops if isinstance(var, Var) else self._strict for var in changed):
                 break
         return loop.breaks
 
@@ -308,33 +438,90 @@ class BodyChecker:
             self.flow.set(copy, self.flow.get(outer))
         return self._write(node, argument)
 
-    def apply(self, node: n.Lambda, argument: Type) -> tuple[Type, Type]:
-        """Return the type of a lambda's result, and that of the arguments for which it is true."""
+    def apply(self, node: n.Lambda, argument: Type, tests: bool = False) -> tuple[Type, Type]:
+        """Return the type of a lambda's result, and that of the arguments for which it is true.
+
+        If it `tests` its argument, its result is a condition.
+        """
         mark, outer = self.flow.mark(), self._returned
         returned = self._returned = []
         var = self._enter(node, argument)
-        result = t.join_all([self.infer(node.body), *returned])
+        result = t.join_all([self.infer(node.body), *map(self.context.type, returned)])
+        for value in (node.body, *returned) if tests else ():
+            self.context.condition(value)
         passed = argument
         if var is not None and var.writes == 1 and not isinstance(node.body, n.Block):
             self.narrowing.assume(node.body, True)
             passed = self._with_present_fields(var, self.flow.get(var) or argument)
-        self.flow.undo(mark)
+        for fact, known in (self.flow.undo(mark) or {}).items():
+            if known is None and self._strict and not isinstance(fact, Var):
+                self.flow.set(fact, None)  # the lambda may have deleted that key
         self._returned = outer
-        self.context.types[id(node)] = t.LAMBDA
+        self.context.facts.types[id(node)] = t.LAMBDA
         return result, passed
 
     def _with_present_fields(self, var: Var, kind: Type) -> Type:
         fields = self.context.declarations.fields(kind) or {}
         tested = {
-            name: field.present
+            name: field.when_read.present
             for name, field in fields.items()
-            if field.absence and self.narrowing.has_field(var, name)
+            if field.when_read.absence and self.narrowing.has_field(var, name)
         }
         return t.shape({**fields, **tested}, kind.origin, kind.name) if tested else kind
 
     def _lambda(self, node: n.Lambda) -> Type:
+        """Type a lambda that is not applied on the spot. Its code must work for any argument."""
         self.apply(node, t.ANY)
-        return t.LAMBDA
+        if not self._strict:
+            return t.LAMBDA
+        function, name = self.context.scopes.functions[id(node)], str(id(node))
+        captured = {var: self.flow.get(var) for var in (*function.captures, *function.copies)}
+        self._closures[name] = _Closure(node, captured)
+        return t.LAMBDA._replace(name=name)
+
+    def call_lambda(self, function: Type, argument: Type, tests: bool) -> Type:
+        """Check a stored lambda again for the argument of one call, and return its result type."""
+        context, closure = self.context, self._closures.get(function.name)
+        self._lambda_calls += 1
+        if closure is None or self._lambda_calls > TYPE_SIZE:
+            return t.ANY
+        facts, was_trial, mark = context.facts, self._is_trial, self.flow.mark()
+        context.facts, self._is_trial = NodeFacts(), True
+        for var, kind in closure.captured.items():
+            self.flow.set(var, kind)
+        result, _ = self.apply(closure.node, argument, tests)
+        self.flow.undo(mark)
+        trial, context.facts, self._is_trial = context.facts, facts, was_trial
+        for trap in (one for traps in trial.traps.values() for one in traps.values()):
+            if trap.message:
+                context.trap(*trap)
+        if tests:
+            context.condition(closure.node.body)
+        if any(one.is_time or one.key for one in trial.types.values()):
+            self._check_dynamic_meaning(closure.node, trial)
+        return t.ANY if result.dynamic else result
+
+    def _check_dynamic_meaning(self, function: n.Lambda, trial: NodeFacts) -> None:
+        """Report an operation in a stored lambda that only works on a value of known type."""
+        for node in walk(function.body):
+            operands = children(node) if isinstance(node, n.Binary) and node.op in "+-" else []
+            kinds = [trial.types.get(id(one), t.ANY) for one in operands]
+            is_timed = isinstance(node, n.Binary) and kinds and operators.time_function(node.op, *kinds)
+            conversion = trial.conversions.get(id(node))
+            is_keyed = conversion is not None and conversion.action is Action.INT_KEYS
+            if (is_timed or is_keyed) and self.context.type(node).kind != trial.types[id(node)].kind:
+                fix = "write a handler with declared parameters instead"
+                self.context.reject(node, "a stored lambda does not know the type of this value", fix)
+
+    def _list(self, node: n.ListLit) -> Type:
+        items = [self.infer(item) for item in node.items]
+        if node.is_tuple and self.context.signatures.infers:
+            return t.tuple_of(items)
+        return list_literal(items)
+
+    def _not(self, node: n.Not) -> Type:
+        self._test(node.operand)
+        return t.BOOL
 
     def _string(self, node: n.Str) -> Type:
         found = Type("String", t.JSON_STRING.name if node.value.startswith("{") else "")
@@ -365,12 +552,13 @@ _RULES: dict[type[n.Node], Callable[..., Type]] = {
     n.Later: calls.later,
     n.Cancel: calls.later,
     n.Emit: calls.emit,
-    n.ListLit: lambda context, node: list_literal([context.infer(item) for item in node.items]),
     n.ExprStmt: lambda context, node: context.infer(node.value),
 }
 
 _FLOW: dict[type[n.Node], Callable[..., Type]] = {
     n.Name: BodyChecker._name,
+    n.ListLit: BodyChecker._list,
+    n.Not: BodyChecker._not,
     n.Str: BodyChecker._string,
     n.Let: BodyChecker._let,
     n.Assign: BodyChecker._assign,

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.builtins import HIGHER_ORDER, Builtin
+from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin
+from ..frontend.ast_walk import walk
+from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
-from ..resolve.call_syntax import literal_string
+from ..resolve.call_syntax import calls, literal_string
 from . import members, operators
 from . import model as t
 from .context import BodyContext
 from .declarations import conversion
+from .conversions import Action, action_for, is_widened
+from .findings import ERASING_SPREAD, UNORDERED
 from .model import Absence, Type
 
 _ACCEPTED: dict[str, tuple[str, tuple[str, ...]]] = {
@@ -20,6 +25,8 @@ _ACCEPTED: dict[str, tuple[str, tuple[str, ...]]] = {
     "b": ("a String or Bytes", ("String", "Bytes")),
     "i": ("an Int", ("Int",)),
     "n": ("a number", t.NUMBERS),
+    "d": ("a String or a number", ("String", *t.NUMBERS)),
+    "t": ("a time", ("String", "Int")),
     "k": ("a String or a number", ("String", "Variant", *t.NUMBERS)),
     "l": ("a List", ("List",)),
     "m": ("a Map", t.MAPS),
@@ -40,7 +47,7 @@ _PARAMETERS = {
         "ii": "range",
         "c": "len contains index_of",
         "s": """lowercase uppercase trim str_len hash_password check_password env base64_decode
-            redirect http_get http_post read_file write_file read_csv normalize""",
+            redirect http_get http_post read_file write_file read_csv normalize url_decode to_uuid""",
         "sss": "replace regex_replace",
         "ss": """split starts_with ends_with http_request regex_test regex_match regex_count
             regex_find regex_find_all regex_split""",
@@ -52,7 +59,7 @@ _PARAMETERS = {
         "qiI": "slice",
         "q": "reverse",
         "l": """push flatten enumerate first last distinct join to_csv filter find any all count
-            reduce""",
+            reduce sum""",
         "li": "nth top take drop bottom",
         "ll": "zip inner_join left_join",
         "ls": """sort sort_by filter_by group_by agg sum_by avg_by min_by max_by count_by pluck
@@ -60,11 +67,18 @@ _PARAMETERS = {
         "m": "with without",
         "MM": "merge",
         "i": "response",
+        "t": "date datetime date_parts",
+        "tiS": "add_days add_months",
+        "ttS": "days_between",
         "k": "get_status valid_transitions forget sign_in",
         "kk": "transition",
     }.items()
     for name in names.split()
 }
+
+_STRICT_PARAMETERS = {"reverse": "l", "min": "nn", "max": "nn", "random": "ii", "decimal": "dIS"}
+_FORMATS = {"uuid": "UUID", "today": "Date", "date": "Date", "utc_now": "DateTime", "datetime": "DateTime"}
+_DATE_PARTS = ("year", "month", "day", "hour", "minute", "second", "weekday")
 
 _RESULTS = {
     **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
@@ -72,13 +86,14 @@ _RESULTS = {
 }
 _STRINGS = t.list_of(t.STRING)
 _FIXED = {
-    **dict.fromkeys(("response", "html", "redirect", "sse", "sse_progress"), t.RESPONSE),
-    **dict.fromkeys(("env", "call_key"), t.STRING.optional(Absence.UNCHECKED)),
+    **dict.fromkeys(("html", "redirect", "sse", "sse_progress"), t.RESPONSE),
+    "env": t.STRING.optional(Absence.UNCHECKED),
     **dict.fromkeys(("to_json", "base64_decode"), t.JSON_STRING),
     "split": _STRINGS._replace(filled=True),
     **dict.fromkeys(("valid_transitions", "regex_split"), _STRINGS),
     "range": t.list_of(t.INT),
     "bytes": t.BYTES,
+    "date_parts": t.shape(dict.fromkeys(_DATE_PARTS, t.INT)),
     "decimal": t.DECIMAL,
     "transition": t.shape(dict.fromkeys(("id", "from", "to"), t.STRING)),
 }
@@ -99,7 +114,7 @@ class Call(NamedTuple):
     @property
     def items(self) -> Type:
         """The type of the List that is the first argument."""
-        return self.type(0)._replace(filled=False) if self.type(0).kind == "List" else t.LIST
+        return self.type(0)._replace(filled=False, parts=(), key_of=None) if self.type(0).kind == "List" else t.LIST
 
     @property
     def item(self) -> Type:
@@ -129,14 +144,34 @@ def builtin_call(
     if builtin.name == "map" and applies and literal_string(args[0]) is not None:
         applies = False
         context.infer(args[1])
-    fits = _check_arguments(call, "l" if applies else _PARAMETERS.get(builtin.name, ""))
+    if context.strict and builtin.name in HIGHER_ORDER and len(args) > 1 and not applies:
+        applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
+    fits = _check_arguments(call, "l" if applies else _parameters(call, builtin))
     if applies:
         return _higher_order(call)
     if not fits:
         return t.ANY
-    if builtin.name in _RULES:
-        return _RULES[builtin.name](call)
-    return _FIXED.get(builtin.name) or _RESULTS.get(builtin.result or "", t.ANY)
+    rule = _same_kind if builtin is ROUND_PLACES else _RULES.get(builtin.name)
+    found = rule(call) if rule else _FIXED.get(call.name) or _RESULTS.get(builtin.result or "", t.ANY)
+    if found.is_response:
+        context.signatures.responding.add(id(context.body.root))
+    if call.name in ("with", "merge"):
+        _drop_stale_mark(call, found)
+    return found
+
+
+def _parameters(call: Call, builtin: Builtin) -> str:
+    if builtin is ROUND_PLACES:
+        return "ni"
+    if call.name == "format_time" and call.type(0).kind == "String" and (call.type(0).is_time or _is_date_call(call.args[0])):
+        return "tSS"
+    strict = _STRICT_PARAMETERS if call.context.strict else {}
+    return strict.get(call.name) or _PARAMETERS.get(call.name, "")
+
+
+def _is_date_call(node: n.Node) -> bool:
+    """Return whether a String is a time, in an edition that has no type for that."""
+    return isinstance(node, n.Call) and node.name in (*_FORMATS, "add_days", "add_months")
 
 
 def _check_arguments(call: Call, letters: str) -> bool:
@@ -159,11 +194,9 @@ def _check_arguments(call: Call, letters: str) -> bool:
 
 
 def _higher_order(call: Call) -> Type:
-    function = call.args[-1]
-    assert isinstance(function, n.Lambda)
     if call.name == "reduce":
-        return _reduce(call, function)
-    result, passed = call.context.apply(function, call.item)
+        return _reduce(call)
+    result, passed = _applied(call, call.item)
     if call.name == "map":
         mapped = t.list_of(t.ANY if result.dynamic else result)
         declared = mapped.declared or call.items.declared
@@ -175,12 +208,30 @@ def _higher_order(call: Call) -> Type:
     return t.INT if call.name == "count" else t.BOOL
 
 
-def _reduce(call: Call, step: n.Lambda) -> Type:
-    """Type `reduce`. A start value that is not a scalar, such as `[]`, says too little."""
-    start = call.context.type(call.args[1])
-    stable = start if start.kind in t.SCALARS else t.ANY
-    result, _ = call.context.apply(step, t.shape({"acc": stable, "val": call.item}))
-    return t.join(start, result) if stable is start else t.ANY
+def _applied(call: Call, argument: Type) -> tuple[Type, Type]:
+    """Return the result type of the last argument, and the type of the values that pass it."""
+    context, function, tests = call.context, call.args[-1], call.name not in ("map", "reduce")
+    if not isinstance(function, n.Lambda):
+        return context.call_lambda(context.type(function), argument, tests), argument
+    return context.apply(function, argument, tests)
+
+
+def _reduce(call: Call) -> Type:
+    """Type `reduce`, again while the result widens the accumulator.
+
+    Before edition 2028, a start value that is not a scalar, such as `[]`, is dynamic.
+    """
+    context = call.context
+    found = context.type(call.args[1])
+    is_nested = any(name == "reduce" for name, *_ in calls(walk(call.args[-1])))
+    passes = 1 if is_nested else LOOP_PASSES  # the passes of nested calls would multiply
+    for _ in range(passes if context.strict or found.kind in t.SCALARS else 0):
+        result, _passed = _applied(call, t.shape({"acc": found, "val": call.item}))
+        before, found = found, t.join(found, result)
+        if found == before or not context.signatures.infers:
+            return found
+    _applied(call, t.shape({"acc": t.ANY, "val": call.item}))
+    return t.ANY
 
 
 # --- Maps ----------------------------------------------------------------------------------------
@@ -210,7 +261,9 @@ def _with(call: Call) -> Type:
     base = call.type(0)
     if base.kind == "Map" and not base.element.dynamic:
         values = map(call.context.type, call.args[2::2])
-        return t.map_of(t.join_all([base.element, *values]))
+        for key in call.args[1::2] if base.key else ():
+            call.context.expect(key, call.context.declarations.type(n.TypeRef("Int")), "key")
+        return t.map_of(t.join_all([base.element, *values]))._replace(key=base.key)
     known = call.context.declarations.fields(base.options[0])
     if added is None or known is None:
         return t.MAP
@@ -222,17 +275,41 @@ def _with(call: Call) -> Type:
     return t.join_all(_updated(call, one, added) for one in base.options)
 
 
-def _updated(call: Call, base: Type, added: dict[str, Type]) -> Type:
+def _updated(call: Call, base: Type, added: Mapping[str, Type]) -> Type:
+    """Return the type of `base` with the fields in `added`, of which some may be absent."""
     declarations = call.context.declarations
     known = declarations.fields(base)
     if known is None:
         return t.MAP
-    if base.kind == "Record" and all(
-        name in known and not known[name].absence and not declarations.misfit(value, known[name])
-        for name, value in added.items()
-    ):
-        return base
-    return t.shape({**known, **added}, base.origin, base.name)
+    fields, is_same = dict(known), base.kind == "Record"
+    for name, value in added.items():
+        old = known.get(name)
+        if old is None:
+            fields[name], is_same = value, False
+            continue
+        is_narrower = old.when_read.absence and not value.omissible
+        unconstrained = old._replace(ref=old.ref and replace(old.ref, constraints=()))
+        changes = declarations.misfit(value, old) or action_for(declarations, value, unconstrained)
+        is_same = is_same and not (is_narrower or changes)
+        if value.omissible:
+            fields[name] = t.join(old, value)._replace(omissible=old.omissible)
+        elif value.kind == "Int" and is_widened(declarations, old) and base.name and call.context.signatures.infers:
+            fields[name] = old._replace(inexact=True, absence=value.absence, omissible=False)
+        else:
+            fields[name] = value
+    return base if is_same else t.shape(fields, base.origin, base.name)
+
+
+def _drop_stale_mark(call: Call, found: Type) -> None:
+    """Remove the `_type` of a record that is spread into one with other fields."""
+    declarations = call.context.declarations
+    fields = declarations.fields(found)
+    if call.context.strict or fields is None or not getattr(call.node, "sugar", False):
+        return
+    spread = (call.type(0), call.type(1)) if call.name == "merge" else (call.type(0),)
+    for name in {one.name for one in spread} & call.context.signatures.marked:
+        if fields.keys() != {field.name for field in declarations.program.records[name].fields}:
+            call.context.convert(call.node, Action.UNMARK)
 
 
 def _without(call: Call) -> Type:
@@ -247,10 +324,40 @@ def _without(call: Call) -> Type:
 
 
 def _merge(call: Call) -> Type:
-    added = call.context.declarations.fields(call.type(1))
-    if added is None or any(call.context.type(side).absence for side in call.args):
+    context, base, update = call.context, call.type(0), call.type(1)
+    _check_erasure(call)
+    if any(context.type(side).absence for side in call.args):
         return t.MAP
-    return _updated(call, call.type(0), dict(added))
+    if context.strict and base.kind == update.kind == "Map":
+        return t.join(base, update)
+    added = context.declarations.fields(update)
+    if added is None or (base.members and not context.signatures.infers):
+        return t.MAP
+    return t.join_all(_updated(call, one, added) for one in base.options)
+
+
+def _check_erasure(call: Call) -> None:
+    """Report input that is spread over a record although its omitted fields have been filled in."""
+    context, update = call.context, call.type(1)
+    record = context.resolution.program.records.get(update.name)
+    params = context.body.handler.params if context.body.handler else ()
+    if record is None or record.partial or all(p.type.name != update.name for p in params):
+        return
+    source = call.args[1]
+    while isinstance(source, n.Call) and source.name in ("with", "without") and source.args:
+        source = source.args[0]
+    given = context.declarations.fields(update) or {}
+    bases = [context.declarations.fields(one) for one in call.type(0).options]
+    erased = [
+        field.name
+        for field in record.fields
+        if field.may_be_missing and field.name in given and given[field.name].origin is None
+        if any(base is None or field.name in base for base in bases)
+    ]
+    if erased and isinstance(source, n.Name):
+        message = f"this spread of '{update.name}' overwrites fields that the caller omitted: {', '.join(erased)}"
+        fix = f"declare `{source.name}: Patch<{update.name}>`, in which omitted fields stay absent"
+        context.trap(ERASING_SPREAD, source, update, message, fix)
 
 
 # --- Lists ---------------------------------------------------------------------------------------
@@ -276,14 +383,18 @@ def _push(call: Call) -> Type:
 
 
 def _flatten(call: Call) -> Type:
-    return call.item.present._replace(filled=False) if call.item.kind == "List" else t.LIST
+    if call.item.kind != "List" or (call.context.strict and call.item.absence):
+        return t.LIST
+    return call.item.present._replace(filled=False, parts=())
 
 
 def _by_column(result: Callable[[Call], Type]) -> Callable[[Call], Type]:
     """Return a rule that checks the field that the second argument names."""
 
     def rule(call: Call) -> Type:
-        call.column()
+        key = call.column()
+        if call.name != "group_by" and call.args[1:]:
+            _check_order(call, key, call.args[1])
         return result(call)
 
     return rule
@@ -299,7 +410,10 @@ def _matching(call: Call) -> Type:
 def _total(call: Call) -> Type:
     column = call.column().present
     if column.kind in t.NUMBERS:
-        return column if call.name == "sum_by" else t.ANY
+        if call.name == "sum_by":  # of no rows, it is the Int 0
+            return column._replace(inexact=column.kind != "Int", key_of=None)
+        mean = column if column.kind == "Decimal" else t.FLOAT._replace(inexact=True, quotient=True)
+        return mean.optional() if call.context.strict else t.ANY
     if column.declared and column.kind != "String":  # numeric Strings are read as numbers
         message = f"`{call.name}` takes a numeric field, got {column}"
         call.context.reject(call.args[1], message, "use a numeric field")
@@ -335,20 +449,53 @@ def _sort(call: Call) -> Type:
     if call.item.kind in t.MAPS and call.item.declared:
         message = f"`sort` takes numbers or Strings, got {call.items}"
         call.context.reject(call.args[0], message, 'write `sort_by("field")`')
+    _check_order(call, call.item, call.args[0])
     return call.items
 
 
-def _csv_rows(call: Call) -> Type:
-    named = (arg.value for arg in call.args if isinstance(arg, n.Str) and arg.names_record)
-    return next((t.list_of(call.context.declarations.type(n.TypeRef(x))) for x in named), t.LIST)
+def _decoded(call: Call) -> Type:
+    """Type `from_csv(text, Row)` and `from_json(text, T)`."""
+    named = next((arg.type for arg in call.args if isinstance(arg, n.Str) and arg.type), None)
+    found = call.context.declarations.type(named)
+    is_list = call.name == "from_csv" or (call.name == "read_csv" and named is not None)
+    return t.list_of(found)._replace(declared=True) if is_list else found
+
+
+def _check_order(call: Call, key: Type, node: n.Node) -> None:
+    """Report a sort key that has no order. Rows with a missing field are sorted last."""
+    is_missing = call.name == "sort" and key.absence
+    if is_missing or not (key.dynamic or key.kind in (*t.SCALARS, "Unit")):
+        message = f"`{call.name}` cannot order values of type {key}"
+        fix = "sort by a number or a String, such as a rank that a `match` computes"
+        call.context.trap(UNORDERED, node, key, message, fix)
+
+
+def _sum(call: Call) -> Type:
+    if call.item.dynamic:
+        return t.ANY
+    if call.item.kind not in t.NUMBERS or call.item.absence:
+        message = f"`sum` takes a List of numbers, got {call.items}"
+        return call.context.reject(call.args[0], message, "use `map` to get a number for each item")
+    return t.join(t.INT, call.item)
+
+
+def _distinct(call: Call) -> Type:
+    if not call.args[1:]:
+        return call.items
+    return t.list_of(call.column() if call.context.strict else call.column().present)
 
 
 def _end_item(call: Call) -> Type:
+    if call.context.strict and call.column().absence:  # `min_by` skips rows without the field
+        return call.item.optional()
     return members.end_item(call.context, call.args[0], call.type(0)) if call.args else t.ANY
 
 
 def _same_kind(call: Call) -> Type:
-    return call.type(0)._replace(filled=False, key_of=None)
+    return t.join_all(
+        one._replace(filled=False, key_of=None, parts=(), name="" if one.format else one.name)
+        for one in call.type(0).options
+    )
 
 
 # --- scalars -------------------------------------------------------------------------------------
@@ -365,7 +512,34 @@ def _converted(call: Call) -> Type:
 
 def _widest(call: Call) -> Type:
     found = t.join_all(call.type(at) for at in range(len(call.args)))
-    return found if found.kind in t.NUMBERS else t.ANY
+    if found.members and call.context.strict:
+        message = f"`{call.name}` cannot mix Decimal and Float"
+        return call.context.reject(call.node, message, conversion(t.FLOAT, t.DECIMAL))
+    return found._replace(key_of=None) if found.kind in t.NUMBERS else t.ANY
+
+
+def _response(call: Call) -> Type:
+    """Type `response`. The body of a successful one in JSON is the route's result."""
+    status = call.args[0] if len(call.args) > 1 else None
+    headers = [(literal_string(name) or "content-type").lower() for name in call.args[2::2]]
+    if isinstance(status, n.Int) and 200 <= status.value < 204 and "content-type" not in headers:
+        body = call.context.type(call.args[1])
+        return t.RESPONSE._replace(parts=t.tuple_of([body]).parts, size=t.list_of(body).size)
+    return t.RESPONSE
+
+
+def _is_type(call: Call) -> Type:
+    members.record_test(call.context, call.node, call.type(0))
+    return t.BOOL
+
+
+def _call_key(call: Call) -> Type:
+    return t.STRING if call.context.signatures.is_job(call.context.body) else _FIXED["env"]
+
+
+def _shifted(call: Call) -> Type:
+    time = call.type(0)
+    return t.ANY if time.dynamic else call.context.declarations.formatted("DateTime" if time.kind == "Int" else time.format)
 
 
 def _joined(call: Call) -> Type:
@@ -388,12 +562,19 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "nth": lambda call: call.item.optional(Absence.UNCHECKED)._replace(cause=t.LOOKUP),
     "enumerate": lambda call: t.list_of(t.shape({"index": t.INT, "value": call.item})),
     "zip": lambda call: t.list_of(t.shape({"left": call.item, "right": call.type(1).element})),
-    "distinct": lambda call: t.list_of(call.column().present) if call.args[1:] else call.items,
+    "distinct": _distinct,
     "pluck": lambda call: t.list_of(call.column()),
     "sort_by": _by_column(lambda call: call.items),
     "group_by": _by_column(lambda call: t.map_of(call.items._replace(filled=True))),
     "random": lambda call: t.INT if call.args else t.FLOAT,
-    "from_csv": _csv_rows,
+    "sum": _sum,
+    "response": _response,
+    "call_key": _call_key,
+    "to_uuid": lambda call: call.context.declarations.formatted("UUID").optional(),
+    **dict.fromkeys(_FORMATS, lambda call: call.context.declarations.formatted(_FORMATS[call.name])),
+    **dict.fromkeys(("add_days", "add_months"), _shifted),
+    **dict.fromkeys(("from_csv", "read_csv", "from_json"), _decoded),
+    **dict.fromkeys(("is_type", "is_a"), _is_type),
     "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
     **dict.fromkeys(("first", "last"), _end_item),
     **dict.fromkeys(("min_by", "max_by"), _by_column(_end_item)),

@@ -7,10 +7,11 @@ from collections.abc import Sequence
 from ..frontend import nodes as n
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string, pipe_parts
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, VariantCall
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from . import model as t
 from .builtin_calls import builtin_call
 from .context import BodyContext
+from .conversions import Action, Conversion
 from .model import Type
 
 
@@ -26,18 +27,25 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
     for argument in args:
         context.infer(argument)
     if isinstance(target, HandlerCall):
-        found = _handler_call(context, target.body, args)
-        if _always_fails(target.body):
+        found = _handler_call(context, target.body, args, converts=True)
+        if found.kind == "Never" or _always_fails(target.body):
             context.flow.reachable = False
             return t.NEVER
         return found
+    if isinstance(target, LocalCall) and args:
+        given = context.type(args[0]) if len(args) == 1 else t.tuple_of(map(context.type, args))
+        function = context.flow.get(target.var) or t.ANY
+        if context.strict and any(one.kind not in ("Lambda", "Any") for one in function.options):
+            return context.reject(callee, f"cannot call a value of type {function}", "use a lambda")
+        return context.call_lambda(function, given, False)
     if isinstance(target, VariantCall):
         for argument, ref in zip(args, target.info.decl.types, strict=False):
             context.expect(argument, context.declarations.type(ref), f"value of '{name}'")
         return Type("Variant", target.info.type_name, declared=True)
     if isinstance(target, BuiltinCall) and None not in map(literal_string, args[:2]):
         for body in context.resolution.delegates(context.body.cell, args):
-            return _handler_call(context, body, args[2:])
+            found = _handler_call(context, body, args[2:])
+            return t.ANY if found.dynamic else found
     return t.ANY
 
 
@@ -47,16 +55,35 @@ def _always_fails(callee: Body) -> bool:
     return any(isinstance(one, n.Require) and one.constraint == n.Bool(False) for one in first)
 
 
-def _handler_call(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:
-    """Check the arguments up to the first wrong one, as swapping two is a single mistake."""
-    handler = callee.handler
-    if handler is None or not handler.takes(len(args)):
+def _handler_call(
+    context: BodyContext, callee: Body, args: Sequence[n.Expr], converts: bool = False
+) -> Type:
+    if not callee.takes(len(args)):
         return t.ANY
+    _check_arguments(context, callee, args, converts)
+    signatures = context.signatures
+    if id(callee.root) in signatures.responding:
+        signatures.responding.add(id(context.body.root))
+    for slot in tuple(signatures.deleted.get(id(callee.root), ())):
+        context.note_deletion(slot)
+    found = signatures.result(callee)
+    if context.body.is_test and not found.dynamic:  # a test knows which outcome it has arranged
+        is_declared = context.declarations.result_ref(callee) is not None
+        return t.ANY if found.members or not is_declared else found
+    return found
+
+
+def _check_arguments(
+    context: BodyContext, callee: Body, args: Sequence[n.Expr], converts: bool = False
+) -> None:
+    """Report the first wrong argument only, as swapping two is a single mistake."""
+    handler, fits = callee.handler, True
+    if handler is None or not handler.takes(len(args)):
+        return
     accepted = context.declarations.accepted(handler)
     for argument, param, wanted in zip(args, handler.params, accepted, strict=False):
-        if not context.expect(argument, wanted, f"parameter '{param.name}' of '{handler.name}'"):
-            break
-    return context.declarations.result(callee)
+        label = f"parameter '{param.name}' of '{handler.name}'"
+        fits = fits and context.expect(argument, wanted, label, converts)
 
 
 def record(context: BodyContext, node: n.Record) -> Type:
@@ -70,7 +97,7 @@ def record(context: BodyContext, node: n.Record) -> Type:
             wanted = declarations.type(declared.get(name))
             context.expect(value, wanted, f"field '{name}' of '{node.name}'")
         return Type("Variant", info.type_name, declared=True)
-    found = context.types[id(node)] = t.shape(fields, node.span)
+    found = context.facts.types[id(node)] = t.shape(fields, node.span)
     if node.name not in program.records:
         return found
     wanted = declarations.type(n.TypeRef(node.name))
@@ -84,7 +111,7 @@ def later(context: BodyContext, node: n.Later) -> Type:
         context.infer(argument)
     callee = context.resolution.handler(context.body.cell, node.name)
     if callee is not None:
-        _handler_call(context, callee, node.args)
+        _check_arguments(context, callee, node.args)
     for option in node.options:
         context.infer(option.value)
         if option.word in ("in", "at") and context.type(option.value).kind != "String":

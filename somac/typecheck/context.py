@@ -11,49 +11,67 @@ from ..frontend.spelling import misspelt, nearest
 from ..resolve.bodies import Body
 from ..resolve.name_resolution import Resolution
 from . import model as t
-from .declarations import Declarations
+from .conversions import Action, Conversion, action_for
+from .findings import ABSENT, CONDITION, ERROR_RESULT, FIELD, MISMATCH, Mismatch, NodeFacts, Trap
+from .signatures import Signatures
 from .flow import Flow
 from .model import Absence, Type
 from .narrowing import Narrowing
 
-FIELD, MISMATCH, ABSENT = "field", "mismatch", "absent"
 _QUOTED_CHARACTERS = 40
-
-
-class Mismatch(NamedTuple):
-    """A type error. `kind` is FIELD, MISMATCH or ABSENT."""
-
-    kind: str
-    span: Span
-    message: str
-    fix: str
-    cause: int = 0
+_FALSE_VALUES = {"Int": "0", "Decimal": "0", "String": '""', "List": "[]"}
 
 
 class BodyContext:
     """What the typing rules share while they check one body.
 
     `infer` types an expression, and `apply` the body of a lambda that gets an argument of a given
-    type. Both are supplied by the `BodyChecker`.
+    type. `call_lambda` types a call of a lambda in a variable. They are supplied by the `BodyChecker`.
     """
 
     infer: Callable[[n.Node], Type]
-    apply: Callable[[n.Lambda, Type], tuple[Type, Type]]
+    apply: Callable[[n.Lambda, Type, bool], tuple[Type, Type]]
+    call_lambda: Callable[[Type, Type, bool], Type]
 
-    def __init__(
-        self, resolution: Resolution, declarations: Declarations, body: Body, types: dict[int, Type]
-    ) -> None:
-        self.resolution, self.declarations, self.body = resolution, declarations, body
-        self.scopes = resolution.scopes(body)
-        self.types = types
+    def __init__(self, signatures: Signatures, body: Body, facts: NodeFacts) -> None:
+        self.signatures, self.body, self.facts = signatures, body, facts
+        self.resolution, self.declarations = signatures.graph.resolution, signatures.declarations
+        self.strict = self.declarations.strict
+        self.scopes = self.resolution.scopes(body)
         self.flow = Flow()
-        self.narrowing = Narrowing(resolution, body, self.flow)
+        self.narrowing = Narrowing(self.scopes, self.flow, self.declarations, self.type)
         self.mismatches: list[Mismatch] = []
         self.untested: set[int] = set()
 
     def type(self, node: n.Node) -> Type:
         """Return the type that has been inferred for `node`."""
-        return self.types.get(id(node), t.ANY)
+        return self.facts.types.get(id(node), t.ANY)
+
+    def trap(self, code: str, node: n.Node, found: Type, message: str = "", fix: str = "") -> None:
+        self.facts.traps.setdefault(id(node), {})[code] = Trap(code, node, found, message, fix)
+
+    def convert(self, node: n.Node, action: Action, wanted: Type = t.ANY) -> None:
+        self.facts.conversions[id(node)] = Conversion(action, wanted)
+
+    def condition(self, node: n.Node) -> None:
+        """Require a Bool of a value that has been typed."""
+        for leaf, found in self.results(node):
+            if found.kind == "Bool" and not found.absence:
+                continue
+            if self.strict:
+                self.convert(leaf, Action.CONDITION)
+            if found.dynamic:
+                self.trap(CONDITION, leaf, found)
+                continue
+            message = f"a condition must be a Bool, but `{quoted(leaf)}` is {found}"
+            test = (truth_test(found) or "{} != ()").format(quoted(leaf))
+            self.trap(CONDITION, leaf, found, message, f"write `{test}`")
+
+    def note_deletion(self, slot: str) -> None:
+        """Forget which keys a slot has, here and after every call of this body."""
+        self.signatures.deleted.setdefault(id(self.body.root), set()).add(slot)
+        if self.strict:
+            self.narrowing.forget_keys(slot)
 
     def report(self, kind: str, node: n.Node, message: str, fix: str, cause: int = 0) -> None:
         if self.flow.reachable:
@@ -70,7 +88,7 @@ class BodyContext:
         found = self.type(node)
         if self.flow.reachable:
             self.untested.add(found.cause)
-        if found.absence is Absence.CHECKED:
+        if found.absence is Absence.CHECKED or (self.strict and found.kind == "Unit"):
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"
             fix = f"test `{text} != ()` with `if` or `require` first, or give a default with `??`"
@@ -78,27 +96,98 @@ class BodyContext:
             self.narrowing.set_present(node)
         return found.present
 
-    def expect(self, node: n.Node, wanted: Type, label: str, returned: bool = False) -> bool:
+    def expect(self, node: n.Node, wanted: Type, label: str, converts: bool = True) -> bool:
         """Report unless the value of `node` fits `wanted`, and return whether it does.
 
-        A handler may always return an HTTP response, or an error for `?`.
+        The value is converted here, unless its receiver does that and `converts` is false.
         """
-        if wanted.dynamic:
-            return True
-        for leaf, found in self._results(node):
-            if returned:
-                results = t.join_all(one for one in found.options if not _is_failure(one))
-                if results.kind != "Never":
-                    results = results._replace(absence=found.absence, cause=found.cause)
-                found = results
-            if not self._fits(leaf, found, wanted, label):
-                return False
-        return True
+        how = Conversion(Action.CHECK, wanted, label)
+        results = [] if wanted.dynamic else list(self.results(node))
+        for leaf, found in results if converts else ():
+            self.coerce(leaf, found, how)
+        return all(self.fits(leaf, found, how) for leaf, found in results)
 
-    def _fits(self, node: n.Node, found: Type, wanted: Type, label: str) -> bool:
-        if isinstance(node, n.ListLit) and wanted.kind == "List":
-            return all(self.expect(item, wanted.element, label) for item in node.items)
-        misfit = self.declarations.misfit(found, wanted)
+    def expect_result(self, node: n.Node, wanted: Type) -> Type:
+        """Check a value that the handler returns. Return the types that it may have instead.
+
+        A handler may return an HTTP response, and a job an error. A route may return wider records.
+        """
+        body, signatures = self.body, self.signatures
+        how = Conversion(Action.CHECK, wanted, f"result of '{body.name}'", signatures.omits(body))
+        is_job, responds = signatures.is_job(body), id(body.root) in signatures.responding
+        others, fits = [], True
+        for leaf, found in self.results(node):
+            own = found.only(lambda one: not self._is_failure(one, wanted))
+            failures = [one.present for one in found.options if self._is_failure(one, wanted)]
+            for one in failures:
+                self._check_failure(leaf, one, how)
+            is_open = any(one.kind in ("Any", "Map") for one in own.options)
+            may_fail = is_job and own is not t.NEVER and (is_open or bool(failures))
+            if isinstance(leaf, n.PythonCall):  # its result passes the codec anyway
+                continue
+            others += [t.ANY] if may_fail or (is_open and responds) else failures
+            if not may_fail:
+                self.coerce(leaf, own, how._replace(returned=how.omit or responds))
+            fits = fits and self.fits(leaf, own, how)
+        return t.join_all(others)
+
+    def _is_failure(self, found: Type, wanted: Type) -> bool:
+        if found.is_error:
+            return self.declarations.misfit(found.present, wanted) is not None
+        return found.is_response
+
+    def _check_failure(self, node: n.Node, found: Type, how: Conversion) -> None:
+        if not found.is_response:
+            self.error_result(node, how.wanted)
+        elif self.strict and how.omit and found.parts and t.is_specific(how.wanted):
+            self.fits(node, found.parts[0], how)
+
+    def error_result(self, node: n.Node, wanted: Type) -> None:
+        """Report a Map with an `error` that is returned in place of a `wanted`."""
+        if not self.signatures.is_job(self.body):
+            message = f"'{self.body.name}' may return `{{ error }}`, which its callers take for {wanted}"
+            self.trap(ERROR_RESULT, node, wanted, message, "fail with `require … else` or `fail(…)`")
+
+    def coerce(self, node: n.Node, found: Type, how: Conversion) -> None:
+        """Record the conversion, if any, that makes the value of `node` a `how.wanted`."""
+        if self.declarations.misfit(found, how.wanted, how.omit) is not None:
+            action = Action.CHECK if self.strict and how.wanted.ref else None  # it may still be run
+        else:
+            action = action_for(self.declarations, found, how.wanted)
+            if action and (parts := self._literal_parts(node, found, how)):
+                for part, inner in parts:
+                    for leaf, kind in self.results(part):
+                        self.coerce(leaf, kind, inner)
+                return
+        if action is not None:
+            self.facts.conversions[id(node)] = how._replace(action=action)
+
+    def _literal_parts(
+        self, node: n.Node, found: Type, how: Conversion
+    ) -> list[tuple[n.Expr, Conversion]]:
+        """Return the fields of a record literal, if converting them converts the record."""
+        if found.fields is None or how.wanted.kind != "Record":
+            return []
+        values: dict[str, n.Expr] = {}
+        if isinstance(node, n.Record):
+            values = dict(node.fields)
+        elif isinstance(node, n.Call) and node.sugar and node.name == "map":
+            values = dict(zip(found.fields, node.args[1::2], strict=True))
+        fields = self.declarations.fields(how.wanted) or {}
+        if not self.declarations.defaulted(how.wanted.name) <= values.keys() <= fields.keys():
+            return []
+        return [
+            (value, how._replace(wanted=fields[name], label=f"field '{name}' of '{how.wanted.name}'"))
+            for name, value in values.items()
+        ]
+
+    def fits(self, node: n.Node, found: Type, how: Conversion) -> bool:
+        """Report at `node` unless `found` fits `how.wanted`, and return whether it does."""
+        wanted, label = how.wanted, how.label
+        if isinstance(node, n.ListLit) and wanted.kind == "List" and not wanted.parts:
+            inner = how._replace(wanted=wanted.element)
+            return all(self.fits(*one, inner) for item in node.items for one in self.results(item))
+        misfit = self.declarations.misfit(found, wanted, how.omit)
         if misfit is None:
             return True
         kind, span = ABSENT if misfit.absent else MISMATCH, misfit.origin or node.span
@@ -107,30 +196,32 @@ class BodyContext:
         self.narrowing.forget(node)
         return False
 
-    def _results(self, node: n.Node) -> Iterator[tuple[n.Node, Type]]:
+    def results(self, node: n.Node) -> Iterator[tuple[n.Node, Type]]:
         """Yield the innermost nodes that can give `node` its value, with their types."""
         found = self.type(node)
-        if found.kind == "Never" or id(node) not in self.types:
+        if found.kind == "Never" or id(node) not in self.facts.types:
             return
         if isinstance(node, n.Block) and node.statements:
-            yield from self._results(node.statements[-1])
+            yield from self.results(node.statements[-1])
         elif isinstance(node, n.ExprStmt):
-            yield from self._results(node.value)
+            yield from self.results(node.value)
         elif isinstance(node, n.If | n.IfExpr):
-            yield from self._results(node.then)
-            yield from self._results(node.otherwise) if node.otherwise else [(node, t.UNIT)]
+            yield from self.results(node.then)
+            yield from self.results(node.otherwise) if node.otherwise else [(node, t.UNIT)]
         elif isinstance(node, n.Match):
             for arm in node.arms:
-                yield from self._results(arm.body)
-            if found.absence is Absence.CHECKED:
+                yield from self.results(arm.body)
+            if found.absence is Absence.CHECKED and not self.strict:
                 yield node, found
+        elif self.strict and isinstance(node, n.For):
+            yield node, t.UNIT  # the value of a loop without iterations
         else:
             yield node, found
 
     def field(self, owner: Type, name: str, node: n.Node, subject: n.Node | None = None) -> Type:
         """Return the type of a field of a Map, and report at `node` if it cannot have that field.
 
-        A Shape that is made of literals is undeclared, so there only a misspelling is reported.
+        Before edition 2028, only a misspelling is reported in a Shape that is made of literals.
         """
         found: list[Type] = []
         known: dict[str, Type] = {}
@@ -142,14 +233,19 @@ class BodyContext:
                 return self._common_field(owner, name)
             else:
                 known |= fields
-        strict = not found and any(member.name for member in owner.options)
+        is_closed = self.strict and subject is not None and bool(known)
+        strict = not found and (is_closed or any(member.name for member in owner.options))
         near = nearest(name, known) if strict else misspelt(name, known)
         if (strict or (near and owner.declared)) and not name.startswith("_"):
             self.unknown_field(owner, name, near, node, subject)
         return found[0].optional(Absence.UNCHECKED) if len(owner.options) == 1 and found else t.ANY
 
     def _common_field(self, owner: Type, name: str) -> Type:
-        found = [(self.declarations.fields(one) or {}).get(name, t.ANY) for one in owner.options]
+        found = []
+        for one in owner.options:
+            fields = self.declarations.fields(one)
+            is_known = self.strict and (fields is not None or one.is_response)
+            found.append((fields or {}).get(name, t.UNIT if is_known else t.ANY).when_read)
         return t.join_all(found)._replace(origin=None)
 
     def unknown_field(
@@ -167,11 +263,13 @@ class BodyContext:
             self.report(FIELD, node, f"{message} (did you mean '{near}'?)", fix)
 
 
-def _is_failure(kind: Type) -> bool:
-    """Return whether a type is that of an HTTP response or of an error."""
-    if kind.fields is not None:
-        return "error" in kind.fields or "_status" in kind.fields
-    return kind.kind == "Map" and kind.name == t.RESPONSE.name
+def truth_test(found: Type) -> str | None:
+    """Return the Bool that a value `{}` stands for in a condition, unless that needs a decision."""
+    if found.kind == "Bool":
+        return "{} == true"
+    if (empty := _FALSE_VALUES.get(found.kind)) is not None:
+        return f"({{}} ?? {empty}) != {empty}" if found.absence else f"{{}} != {empty}"
+    return "{} != ()" if found.absence and found.kind in (*t.MAPS, "Variant") else None
 
 
 def quoted(node: n.Node) -> str:

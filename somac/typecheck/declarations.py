@@ -7,10 +7,12 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtin_types import formatted_types, has_int_keys
 from ..frontend.decimals import has_decimals
 from ..frontend.program import REQUEST, Program, sections
 from ..frontend.source import Span
-from ..frontend.spelling import nearest
+from ..frontend.spelling import misspelt, nearest
 from ..resolve.bodies import Body
 from . import model as t
 from .model import Absence, Type
@@ -19,7 +21,7 @@ RECORD_MARK = "_type"
 
 _BUILT_IN = {kind: Type(kind, declared=True) for kind in t.SCALARS} | {"BigInt": t.INT}
 _UNCHECKED_STRING = t.STRING.optional(Absence.UNCHECKED)
-_REQUEST = t.shape(
+_REQUEST = (
     {
         **dict.fromkeys(("via", "method", "path", "base64", "ip"), t.STRING),
         **dict.fromkeys(("query", "headers", "cookies"), t.MAP),
@@ -45,10 +47,12 @@ class Declarations:
 
     def __init__(self, program: Program) -> None:
         self.program = program
+        self.strict = program.since("2028")
+        self._formats = formatted_types(program)
         self._sums = {info.type_name for info in program.variants.values()}
         self._has_decimals = has_decimals(program)
         self._fields = {
-            name: {field.name: self.type(field.type) for field in record.fields}
+            name: self._record_fields(record)
             for name, record in program.records.items()
         }
         self._signals = {
@@ -58,22 +62,38 @@ class Declarations:
             for item in face.declarations
             if isinstance(item, n.Signature) and item.kind == "signal"
         }
-        self._omissible: set[tuple[str, str]] = set()
-        self._compared: dict[tuple[str, str], Misfit | None] = {}
+        self._compared: dict[tuple[str, str, bool], Misfit | None] = {}
 
-    @contextmanager
-    def storing(self) -> Iterator[None]:
-        """Let literals omit the fields that have a default, which a slot adds when it is read."""
-        self._omissible = {
-            (name, field.name)
-            for name, record in self.program.records.items()
-            for field in record.fields
-            if field.default is not None
-        }
-        try:
-            yield
-        finally:
-            self._omissible = set()
+    def _record_fields(self, record: n.RecordFields) -> dict[str, Type]:
+        return {f.name: self.type(f.type)._replace(omissible=record.partial) for f in record.fields}
+
+    def defaulted(self, record: str) -> set[str]:
+        """Return the names of a record's fields that have a default."""
+        return {f.name for f in self.program.records[record].fields if f.default is not None}
+
+    def is_constrained(self, ref: n.TypeRef) -> bool:
+        """Return whether a type has a constraint, however deep inside."""
+        pending: list[n.Node] = [ref]
+        seen = set()
+        while pending:
+            for node in walk(pending.pop()):
+                if isinstance(node, n.Property):
+                    return True
+                if isinstance(node, n.TypeRef) and node.name not in seen:
+                    seen.add(node.name)
+                    pending += self.program.sums.get(node.name, {}).values()
+                    pending += filter(None, [self.program.records.get(node.name)])
+        return False
+
+    def formatted(self, name: str) -> Type:
+        """Return the type UUID, Date or DateTime, or String if the program lacks it."""
+        return t.STRING._replace(name=name) if name in self._formats else t.STRING
+
+    def slot_key(self, slot: n.Slot) -> Type:
+        """Return the type of a slot's keys. Before edition 2028, a single key is a String."""
+        is_keyed = self.strict and len(slot.type.args) == 2
+        found = self.type(slot.type.args[0]) if is_keyed else t.STRING
+        return found if found.format or found.kind in ("Int", "Variant", "List") else t.STRING
 
     def type(self, ref: n.TypeRef | None) -> Type:
         """Return the type that `ref` names. A name that is no type is documentation: `Any`."""
@@ -82,6 +102,11 @@ class Declarations:
         if ref.name in ("List", "Map"):
             item = self.type(ref.args[-1]) if ref.args else t.ANY
             found = (t.list_of if ref.name == "List" else t.map_of)(item)._replace(declared=True)
+            found = found._replace(key=t.INT) if has_int_keys(self.program, ref) else found
+        elif ref.name == n.TUPLE:
+            found = t.tuple_of(map(self.type, ref.args))._replace(declared=True)
+        elif ref.name in self._formats:
+            found = self.formatted(ref.name)
         elif ref.name in self.program.records:
             found = Type("Record", ref.name, declared=True)
         elif ref.name in self._sums:
@@ -90,7 +115,9 @@ class Declarations:
             found = t.ANY
         else:
             found = _BUILT_IN.get(ref.name, t.ANY)
-        return found.optional() if ref.optional and not found.dynamic else found
+        if found.dynamic:
+            return found
+        return (found.optional() if ref.optional else found)._replace(ref=ref)
 
     def accepted(self, handler: n.Handler) -> list[Type]:
         """Return the types of the arguments that a handler accepts."""
@@ -99,31 +126,39 @@ class Declarations:
             found[2] = t.ANY  # the body, which the server passes without validating it
         return found
 
-    def parameters(self, handler: n.Handler) -> list[Type]:
+    def parameters(self, handler: n.Handler, authenticated: bool) -> list[Type]:
         """Return the types that a handler's parameters have in its body."""
+        request = t.shape({**_REQUEST, "user": t.STRING} if authenticated else _REQUEST)
         return [
-            _REQUEST if kind.dynamic and param.type.name == REQUEST else kind
+            request if kind.dynamic and param.type.name == REQUEST else kind
             for param, kind in zip(handler.params, self.accepted(handler), strict=True)
         ]
 
     def result(self, body: Body) -> Type:
         """Return the result type that a handler or its signal in the face declares."""
+        return self.type(self.result_ref(body))
+
+    def result_ref(self, body: Body) -> n.TypeRef | None:
+        """Return the declaration of a handler's result type, if it has one."""
         if body.handler is None:
-            return t.ANY
-        return self.type(body.handler.returns or self._signals.get((id(body.cell), body.name)))
+            return None
+        return body.handler.returns or self._signals.get((id(body.cell), body.name))
 
     def fields(self, kind: Type) -> Mapping[str, Type] | None:
         """Return the fields of a Record or Shape, or None for any other type."""
         return self._fields[kind.name] if kind.kind == "Record" else kind.fields
 
-    def misfit(self, value: Type, wanted: Type) -> Misfit | None:
-        """Return why a value of type `value` may not be a `wanted`, or None if it fits."""
+    def misfit(self, value: Type, wanted: Type, wider: bool = False) -> Misfit | None:
+        """Return why a value of type `value` may not be a `wanted`, or None if it fits.
+
+        With `wider`, records may have more fields than are wanted.
+        """
         if value.dynamic or wanted.dynamic:
             return None
         if value.kind == "Unit":
             return None if wanted.absence else _different(value, wanted)
         for member in value.options:
-            found = self._present_misfit(member, wanted)
+            found = self._present_misfit(member, wanted, wider)
             if found is not None:
                 return found
         if value.absence is Absence.CHECKED and not wanted.absence:
@@ -131,58 +166,59 @@ class Declarations:
             return Misfit(f"expected {wanted}, got {value}", fix, absent=value)
         return None
 
-    def _present_misfit(self, value: Type, wanted: Type) -> Misfit | None:
+    def _present_misfit(self, value: Type, wanted: Type, wider: bool) -> Misfit | None:
         if wanted.kind == "Record" and value.kind in t.MAPS:
-            return self._record_misfit(value, wanted)
+            return self._record_misfit(value, wanted, wider)
         if wanted.kind == "Map" and value.kind in ("Record", "Shape"):
             for name, field in (self.fields(value) or {}).items():
-                if found := self.misfit(field, wanted.element):
+                if found := self.misfit(field, wanted.element, wider):
                     return _inside(f"entry '{name}'", found, field)
             return None
         if value.kind != wanted.kind:
             widens = value.kind == "Int" and wanted.kind in t.NUMBERS
             return None if widens else _different(value, wanted)
+        if value.parts and wanted.kind == "List" and self.strict:
+            parts = wanted.parts or (wanted.element,) * len(value.parts)
+            if len(parts) != len(value.parts) or any(map(self.misfit, value.parts, parts)):
+                return _different(value, wanted)
         if wanted.item is not None:
-            found = self.misfit(value.element, wanted.item)
+            found = self.misfit(value.element, wanted.item, wider)
             if found is None or found.origin is not None:
                 return found
             return found._replace(problem=f"expected {wanted}, got {value}")
-        different = wanted.kind == "Variant" and value.name != wanted.name
+        different = (wanted.kind == "Variant" or wanted.format) and value.name != wanted.name
         return _different(value, wanted) if different else None
 
-    def _record_misfit(self, value: Type, wanted: Type) -> Misfit | None:
+    def _record_misfit(self, value: Type, wanted: Type, wider: bool) -> Misfit | None:
         if value.kind == "Map":
-            return None
+            return _different(value, wanted) if self.strict and value.is_response else None
         if value.kind == "Shape":
-            return next(self.field_misfits(value, wanted.name), None)
-        pair = value.name, wanted.name
+            return next(self.field_misfits(value, wanted.name, wider), None)
+        pair = value.name, wanted.name, wider
         if value.name != wanted.name and pair not in self._compared:
             self._compared[pair] = None  # assumed while comparing, as records may be recursive
-            if next(self.field_misfits(value, wanted.name), None) is not None:
+            if next(self.field_misfits(value, wanted.name, wider), None) is not None:
                 self._compared[pair] = _different(value.present, wanted.present)
         return self._compared.get(pair)
 
-    def field_misfits(self, value: Type, record: str) -> Iterator[Misfit]:
+    def field_misfits(self, value: Type, record: str, wider: bool = False) -> Iterator[Misfit]:
         """Yield the mismatched, unknown and missing fields of a value that must be a `record`."""
         misspelled = set()
         given, fields = self.fields(value) or {}, self._fields[record]
         for name, field in given.items():
             if name in fields:
-                if found := self.misfit(field, fields[name]):
+                if found := self.misfit(field, fields[name], wider):
                     yield _inside(f"field '{name}' of '{record}'", found, field)
-            elif name != RECORD_MARK:
+            elif name != RECORD_MARK and (not wider or misspelt(name, fields.keys() - given.keys()) and not value.name):
                 near = nearest(name, fields)
                 suggestion = f" (did you mean '{near}'?)" if near else ""
                 fix = f"use a field of {record}: {', '.join(fields)}"
                 misspelled.add(near)
                 yield Misfit(f"'{record}' has no field '{name}'{suggestion}", fix, field.origin)
+        excused = misspelled | self.defaulted(record)
         for name, field in fields.items():
-            is_omissible = value.kind == "Shape" and (record, name) in self._omissible
-            if (
-                name not in given
-                and name not in misspelled
-                and not (field.absence or field.dynamic or is_omissible)
-            ):
+            is_given = name in given and not given[name].omissible
+            if not (is_given or name in excused or field.when_read.absence or field.dynamic):
                 problem = f"field '{name}' of '{record}' is missing"
                 yield Misfit(problem, f"add '{name}', of type {field}", value.origin)
 
@@ -199,6 +235,11 @@ def conversion(value: Type, wanted: Type) -> str:
     """Return the suggested fix for a `value` that stands where a `wanted` is needed."""
     if value.kind == "Unit":
         return f"give a value of type {wanted}, or declare the type as `{wanted}?`"
+    if value.is_response:
+        return "reject a request with `require … else` or `fail(…)`, instead of returning a response"
+    if wanted.format:
+        function = "to_uuid" if wanted.format == "UUID" else wanted.format.lower()
+        return f"convert the value with `{function}(…)`"
     if (value.kind, wanted.kind) == ("Float", "Int"):
         return "use `round(…)`, or `idiv(a, b)` for integer division"
     if value.kind in ("Float", "String") and wanted.kind == "Decimal":

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from ..frontend import nodes as n
 from ..frontend.printer import type_text
-from ..frontend.slot_operations import OPERATIONS
+from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.spelling import nearest
 from ..resolve.call_syntax import literal_string
 from ..resolve.key_queries import tuple_key
 from . import model as t
-from .context import FIELD, BodyContext, quoted
+from .context import BodyContext, quoted
+from .conversions import Action
+from .declarations import RECORD_MARK
+from .findings import FIELD, RECORD_TEST, SHADOWED
 from .model import Absence, Type
 
 _LENGTHS = ("len", "length")
@@ -40,16 +43,23 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         return _slot_operation(context, node, slot[1], args)
     if node.name == n.INDEX:
         return _index(context, node.target, args[0], context.present(node.target, "`[…]`"))
-    if node.name == n.ARGUMENT:
-        return _lambda_argument(context.type(node.target), args)
+    if isinstance(node, n.Method) and node.name == n.ARGUMENT:
+        return _lambda_argument(context, node, context.type(node.target))
     owner = context.present(node.target, f"`.{node.name}`")
+    if isinstance(node, n.Field) and (own := _own_field(context, node, owner)) is not None:
+        return own
     if owner.dynamic:
         return t.INT if node.name in _LENGTHS else t.ANY
     for one in owner.members:
         if one.kind not in t.MAPS:
             if isinstance(node, n.Field):
                 _other_field(context, node, one)
-            return t.ANY
+            elif context.strict:
+                _method(context, node, one)
+            if not context.strict:
+                return t.ANY
+    if any(one.kind not in t.MAPS for one in owner.members):
+        return t.ANY
     if isinstance(node, n.Method):
         return _method(context, node, owner)
     if owner.options[0].kind in t.MAPS:
@@ -57,19 +67,61 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
     return _other_field(context, node, owner)
 
 
-def _lambda_argument(whole: Type, args: tuple[n.Expr, ...]) -> Type:
-    """Return the type of one of a lambda's parameters. `args` are its index and their number."""
-    at, count = (argument.value for argument in args if isinstance(argument, n.Int))
+def _own_field(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
+    """Return the type of a field that wins over the built-in property of its name, or None."""
+    has_field = any(node.name in (context.declarations.fields(one) or ()) for one in owner.options)
+    if node.name == RECORD_MARK and owner.kind == "Record" and not has_field:
+        record_test(context, node, owner)
+    if node.name not in HIDDEN_FIELDS or not (has_field or may_have_any_field(owner)):
+        return None
+    if context.strict:
+        return context.field(owner, node.name, node) if has_field else t.ANY
+    gives = node.name if node.name in ("keys", "values") else "number of fields"
+    message = f"`{quoted(node)}` gives the {gives} of the record, not its field '{node.name}'"
+    fix = f'write `{quoted(node.target)}["{node.name}"]` for the field'
+    context.trap(SHADOWED, node, owner, message if has_field or node.name == "size" else "", fix)
+    return None
+
+
+def may_have_any_field(owner: Type) -> bool:
+    """Return whether a value may be an undeclared record. The keys of a typed Map are only data."""
+    return owner.dynamic or any(
+        one.kind == "Map" and one.element.dynamic and not (one.ref and one.ref.args)
+        for one in owner.options
+    )
+
+
+def record_test(context: BodyContext, node: n.Node, found: Type) -> None:
+    """Report code that reads the name of a record's type."""
+    message = f"`{quoted(node)}` reads `_type`, which records do not have since edition 2028"
+    context.trap(RECORD_TEST, node, found, message, "tell values apart with variants and `match`")
+
+
+def listed_key(context: BodyContext, target: n.Expr, owner: Type) -> Type:
+    """Return the type of the keys of a Map whose entries are listed."""
+    if owner.key is not None:
+        context.convert(target, Action.INT_KEYS)
+    return (owner.key or t.STRING)._replace(key_of=context.narrowing.container(target))
+
+
+def _lambda_argument(context: BodyContext, node: n.Method, whole: Type) -> Type:
+    """Return the type of one of a lambda's parameters, given its index and their number."""
+    at, count = (argument.value for argument in node.args if isinstance(argument, n.Int))
     if whole.fields is not None and tuple(whole.fields) in _PAIRS and count == 2:
         return list(whole.fields.values())[at]
+    if context.strict:
+        context.present(node.target, f"{count} names")
+    if whole.kind == "List" and len(whole.parts) == count:
+        return whole.parts[at]
+    if context.strict and (whole.parts or whole.kind not in ("List", "Map", "Any", "Never")):
+        return context.reject(node, f"cannot unpack {whole} into {count} names", "use one name")
     return whole.element if whole.kind == "List" else t.ANY
 
 
 def _map_field(context: BodyContext, node: n.Field | n.Method, owner: Type) -> Type:
-    if node.name == "keys":
-        return t.list_of(t.STRING._replace(key_of=context.narrowing.container(node.target)))
-    if node.name == "values":
-        return t.list_of(owner.element)
+    if node.name in ("keys", "values"):
+        key = listed_key(context, node.target, owner)
+        return t.list_of(key if node.name == "keys" else owner.element)
     if node.name in (*_LENGTHS, "size"):
         return t.INT
     return context.field(owner, node.name, node, node.target)
@@ -81,7 +133,7 @@ def _other_field(context: BodyContext, node: n.Field, owner: Type) -> Type:
         if node.name in ("first", "last"):
             return end_item(context, node.target, owner)
         return t.STRING if node.name in ("text", "base64") else t.INT
-    if owner.declared and owner.name != t.JSON_STRING.name:
+    if owner.declared and (context.strict or owner.name != t.JSON_STRING.name):
         fix = f"use a record here, or one of: {', '.join(known)}" if known else "use a record here"
         if owner.kind == "Variant":
             fix = "read the fields of a variant with `match`"
@@ -104,6 +156,8 @@ def _method(context: BodyContext, node: n.Method, owner: Type) -> Type:
         return found.optional(Absence.UNCHECKED) if owner.kind == "List" else found
     if node.name in ("keys", "values"):
         return _map_field(context, node, owner)
+    if node.name == "split" and node.args and context.strict:
+        context.expect(node.args[0], t.STRING, "separator")
     return {"has": t.BOOL, "split": t.list_of(t.STRING), "get": t.ANY}.get(node.name, t.INT)
 
 
@@ -111,10 +165,18 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
     """Return the type of `target[key]`, where `owner` is the type of `target`."""
     if owner.kind in ("List", "String"):
         context.expect(key, t.INT, "index")
+        if owner.parts and isinstance(key, n.Int):
+            if -len(owner.parts) <= key.value < len(owner.parts):
+                return owner.parts[key.value]
+            return context.reject(key, f"{owner} has no index {key.value}", "count from 0")
         return owner.element if owner.kind == "List" else t.STRING
     if owner.kind == "Map":
         return _entry(context, target, key, owner.element)
-    if owner.kind in (*t.NUMBERS, "Bool", "Variant") and owner.declared:
+    if owner.kind == "Bytes" and context.strict:
+        context.expect(key, t.INT, "index")
+        return t.INT
+    options = owner.options if context.strict else (owner,)
+    if owner.declared and any(one.kind in (*t.NUMBERS, "Bool", "Variant") for one in options):
         return context.reject(
             target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
         )
@@ -125,7 +187,7 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
 def looked_up(item: Type) -> Type:
     """Return the type of a search that may find nothing.
 
-    A missing Bool reads as false in a condition, so it needs no test.
+    Before edition 2028, a missing Bool reads as false in a condition, so it needs no test.
     """
     checked = t.is_specific(item) and item.kind != "Bool"
     found = t.ANY if item.dynamic else item
@@ -155,22 +217,27 @@ def _slot_operation(
     if operation is None or len(args) < operation.arguments:
         return t.ANY
     stored = context.declarations.type(slot.type).element
-    item = t.JSON_STRING.optional(stored.absence) if stored.kind == "String" else stored
+    item = t.JSON_STRING.optional(stored.absence) if stored.kind == "String" and not context.strict else stored
+    if context.strict:
+        context.facts.types[id(node.target)] = t.map_of(item)
     keyed = operation.name in ("get", "has", "delete", "set")
     fits = not keyed or _check_key(context, slot, args[0], operation.name == "set")
     if operation.name in ("set", "append"):
         if fits:
-            with context.declarations.storing():
-                context.expect(args[operation.arguments - 1], stored, f"slot '{slot.name}'")
-        if operation.name == "set":
+            is_unchecked = context.resolution.program.edition is None
+            value = args[operation.arguments - 1]
+            context.expect(value, stored, f"slot '{slot.name}'", converts=is_unchecked)
+        if operation.name == "set" and not (context.strict and stored.absence):
             context.narrowing.establish(context.narrowing.entry(node.target, args[0]))
         return t.UNIT
     if operation.name == "get":
         return _entry(context, node.target, args[0], item) if fits else t.ANY
     if operation.name == "delete":
         context.narrowing.delete(node.target, args[0])
+        context.note_deletion(slot.name)
     if operation.name == "keys":
-        key = t.LIST if tuple_key(slot) else t.STRING
+        key = context.declarations.slot_key(slot)
+        key = t.LIST if tuple_key(slot) and not context.strict else key
         return t.list_of(key._replace(key_of=context.narrowing.container(node.target)))
     if operation.name in ("values", "list"):
         return t.list_of(item)._replace(declared=True)
@@ -180,8 +247,10 @@ def _slot_operation(
 def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, label: str) -> bool:
     if isinstance(key, n.ListLit) and len(key.items) == len(wanted.args):
         parts = map(context.declarations.type, wanted.args)
-        return all(context.expect(*pair, label) for pair in zip(key.items, parts, strict=True))
+        return all(context.expect(*pair, label, converts=False) for pair in zip(key.items, parts, strict=True))
     found = context.type(key)
+    if context.strict and not isinstance(key, n.ListLit):
+        return context.expect(key, context.declarations.type(wanted), label, converts=False)
     if not isinstance(key, n.ListLit) and (found.dynamic or found.kind in ("List", "Union")):
         return True
     message = f"{label}: expected {type_text(wanted)}, got `{quoted(key)}`"
@@ -195,6 +264,10 @@ def _check_key(context: BodyContext, slot: n.Slot, key: n.Expr, written: bool) -
     found = context.present(key, label) if written else context.type(key)
     if tuple_key(slot):
         return _check_tuple_key(context, slot.type.args[0], key, label)
+    wanted = context.declarations.slot_key(slot)
+    if wanted is not t.STRING and key not in (n.Name("_id"), n.Name("_key")):  # a key as text
+        wanted = wanted.optional() if context.type(key).absence else wanted
+        return context.expect(key, wanted, label, converts=False)
     if found.kind not in t.MAPS or not found.declared:
         return True
     context.reject(key, f"{label}: expected a String or a number, got {found}", "use its id")

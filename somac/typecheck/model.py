@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from enum import IntEnum
 from typing import NamedTuple
 
 from ..frontend.limits import TYPE_SIZE, UNION_MEMBERS
+from ..frontend.nodes import TypeRef
 from ..frontend.source import Span
 
 NUMBERS = ("Int", "Float", "Decimal")
@@ -40,6 +41,11 @@ class Type(NamedTuple):
     identifies the slot or Map in which a value is known to be a key, and a `filled` List is
     known to have an item. `cause` identifies the expression that made the type optional, which is
     reported only once. A lookup has one even if its absence is unchecked, until it is tested.
+
+    A String's `name` is its format, such as "Date". An `inexact` Float or Decimal may still be an
+    Int at run time. An `omissible` field, as in a patch, may be absent. `key` is the type of a
+    Map's keys unless they are Strings. `parts` are the components of a tuple, or the body of a
+    successful response. `ref` is the declaration that the type was made from.
     """
 
     kind: str
@@ -54,6 +60,48 @@ class Type(NamedTuple):
     filled: bool = False
     cause: int = 0
     size: int = 1
+    inexact: bool = False
+    quotient: bool = False  # whether it is inexact because Ints were divided
+    omissible: bool = False
+    key: Type | None = None
+    parts: tuple[Type, ...] = ()
+    ref: TypeRef | None = None
+
+    @property
+    def format(self) -> str:
+        """The name of a UUID, Date or DateTime, and otherwise ""."""
+        return self.name if self.kind == "String" and self.name != JSON_STRING.name else ""
+
+    @property
+    def is_time(self) -> bool:
+        return self.format in ("Date", "DateTime")
+
+    @property
+    def may_be_int(self) -> bool:
+        return self.kind == "Int" or self.inexact
+
+    @property
+    def is_response(self) -> bool:
+        """Whether this is an HTTP response."""
+        built = self.kind == "Map" and self.name == RESPONSE.name
+        return built or "_status" in (self.fields or ())
+
+    @property
+    def is_error(self) -> bool:
+        """Whether this is a Map with an `error`, which `?` propagates."""
+        return "error" in (self.fields or ())
+
+    @property
+    def when_read(self) -> Type:
+        """The type of reading a field, which gives `()` if the field is absent."""
+        return self._replace(omissible=False).optional() if self.omissible else self
+
+    def only(self, keep: Callable[[Type], bool]) -> Type:
+        """Return the type without the members of a union that `keep` rejects."""
+        if all(map(keep, self.options)):
+            return self
+        found = join_all(filter(keep, self.options))
+        return found if found is NEVER else found._replace(absence=self.absence, cause=self.cause)
 
     @property
     def element(self) -> Type:
@@ -91,10 +139,14 @@ class Type(NamedTuple):
         if self.fields is not None:
             shown = ", ".join(f"{name}: {kind}" for name, kind in self.fields.items())
             return f"{{ {shown} }}{mark}" if shown else f"Map{mark}"
+        if self.is_response:
+            return f"Response{mark}"
+        if self.parts:
+            return f"({', '.join(map(str, self.parts))}){mark}"
         if not self.element.dynamic:
-            key = "String, " if self.kind == "Map" else ""
+            key = f"{self.key or STRING}, " if self.kind == "Map" else ""
             return f"{self.kind}<{key}{self.item}>{mark}"
-        if self.kind in ("Record", "Variant"):
+        if self.kind in ("Record", "Variant") or self.format:
             return self.name + mark
         return "()" if self.kind == "Unit" else self.kind + mark
 
@@ -120,6 +172,30 @@ def list_of(item: Type) -> Type:
 def map_of(item: Type) -> Type:
     """Return the type of Maps with any keys and values of type `item`."""
     return _collection("Map", item)
+
+
+def tuple_of(parts: Iterable[Type]) -> Type:
+    """Return the type of Lists with exactly these components."""
+    listed = tuple(parts)
+    item, size = join_all(listed), _LEVEL + sum(part.size for part in listed)
+    if size > TYPE_SIZE:
+        return LIST
+    mixed = item.members or item.inexact
+    return list_of(ANY if mixed else item)._replace(parts=listed, filled=True, size=size)
+
+
+def detached(kind: Type) -> Type:
+    """Return a type without what refers to the body in which it was inferred."""
+    return kind._replace(
+        name="" if kind.kind == "Lambda" else kind.name,
+        item=kind.item and detached(kind.item),
+        fields=kind.fields and {name: detached(field) for name, field in kind.fields.items()},
+        members=tuple(map(detached, kind.members)),
+        parts=tuple(map(detached, kind.parts)),
+        origin=None,
+        key_of=None,
+        cause=0,
+    )
 
 
 def _collection(kind: str, item: Type) -> Type:
@@ -198,7 +274,7 @@ def _merge(a: Type, b: Type) -> Type | None:
     declared = a.declared or b.declared
     if a.kind != b.kind:
         if "Int" in (a.kind, b.kind) and a.kind in NUMBERS and b.kind in NUMBERS:
-            return (b if a.kind == "Int" else a)._replace(declared=declared)
+            return (b if a.kind == "Int" else a)._replace(declared=declared, inexact=True)
         return None
     if a.fields is not None and b.fields is not None:
         if a.fields.keys() != b.fields.keys():
@@ -207,14 +283,21 @@ def _merge(a: Type, b: Type) -> Type | None:
         return shape(fields, a.origin, a.name if a.name == b.name else "")
     key_of = a.key_of if a.key_of == b.key_of else None
     if a.kind == "String":
-        return a._replace(declared=declared, name=a.name or b.name, key_of=key_of)
-    if a.name != b.name:
+        name = (a.name or b.name) if a.format == b.format else ""
+        return a._replace(declared=declared, name=name, key_of=key_of)
+    if a.name != b.name or a.key != b.key:
         return None
     if a.item is not None:
         found, filled = _collection(a.kind, join(a.item, b.element)), a.filled and b.filled
-        return found._replace(declared=declared, name=a.name, filled=filled, key_of=key_of)
-    return a._replace(declared=declared)
+        return found._replace(declared=declared, name=a.name, filled=filled, key_of=key_of, key=a.key, parts=_join_parts(a, b), ref=a.ref, size=max(found.size, a.size, b.size))
+    return a._replace(declared=declared, inexact=a.inexact or b.inexact, quotient=a.quotient or b.quotient, key_of=key_of)
+
+
+def _join_parts(a: Type, b: Type) -> tuple[Type, ...]:
+    if len(a.parts) == len(b.parts):
+        return tuple(map(join, a.parts, b.parts))
+    return (a.parts or b.parts) if a.is_response else ()
 
 
 def _join_field(a: Type, b: Type) -> Type:
-    return join(a, b)._replace(origin=a.origin or b.origin)
+    return join(a, b)._replace(origin=a.origin or b.origin, omissible=a.omissible or b.omissible)

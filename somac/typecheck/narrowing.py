@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Hashable
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable
+from operator import eq, ge, gt, le, lt, ne
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
@@ -11,13 +12,16 @@ from ..frontend.limits import TYPED_DEPTH
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string, pipe_parts
 from ..resolve.name_resolution import Resolution
-from ..resolve.scopes import Var
+from ..resolve.scopes import Scopes, Var
 from . import model as t
+from .declarations import Declarations
 from .flow import PRESENT, Flow
 
 _TYPE_TESTS = ("type_of", "is_type", "is_a")
 _HAS = ("has", "contains")
 _OPPOSITE = {"==": "!=", "!=": "=="}
+_MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
+_TESTS = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
 
 
 class Narrowing:
@@ -28,11 +32,15 @@ class Narrowing:
     depend on it.
     """
 
-    def __init__(self, resolution: Resolution, body: Body, flow: Flow) -> None:
-        self._flow = flow
-        self._scopes = resolution.scopes(body)
+    def __init__(
+        self, scopes: Scopes, flow: Flow, declarations: Declarations, type_of: Callable[[n.Node], t.Type]
+    ) -> None:
+        self._flow, self._scopes, self._type = flow, scopes, type_of
+        self._declarations, self._strict = declarations, declarations.strict
         self._versions: Counter[Hashable] = Counter()
-        self._conditions: dict[Var, n.Expr] = {}
+        self._conditions: dict[Var, tuple[n.Expr, Hashable]] = {}
+        self._entries: defaultdict[Hashable, set[Hashable]] = defaultdict(set)  # by container
+        self.tested: set[Var] = set()  # the variables that a test has narrowed somewhere
 
     def variable(self, node: n.Node) -> Var | None:
         """Return the variable that `node` is, if it is a plain name."""
@@ -47,6 +55,11 @@ class Narrowing:
         self._flow.set(self.entry(container, key), None)
         self._set_key_of(key, None)
 
+    def forget_keys(self, slot: str) -> None:
+        """Forget the tests of a slot's keys, as a deleted key may equal any of them."""
+        for path in self._entries[slot, 0]:
+            self._flow.set(path, None)
+
     def container(self, node: n.Node) -> Hashable:
         """Return what identifies a slot or Map in `Type.key_of`. Updates keep its keys."""
         return self.variable(node) or self.path(node)
@@ -54,7 +67,7 @@ class Narrowing:
     def name_condition(self, var: Var, value: n.Expr) -> None:
         """Let a test of `var` narrow like a test of `value`, as after `let known = u != ()`."""
         if var.writes == 1:
-            self._conditions[var] = value
+            self._conditions[var] = value, self.path(value)
 
     def path(self, node: n.Node, depth: int = 0) -> Hashable:
         """Return the key of the facts about an expression."""
@@ -83,6 +96,8 @@ class Narrowing:
 
     def establish(self, path: Hashable) -> None:
         self._flow.set(path, PRESENT)
+        if isinstance(path, tuple) and path[0] == "entry":
+            self._entries[path[1]].add(path)
 
     def has_field(self, var: Var, name: str) -> bool:
         """Return whether `var.name` is known not to be `()`."""
@@ -96,14 +111,22 @@ class Narrowing:
         """Record that an expression is not `()`."""
         var = self.variable(node)
         known = self._flow.get(var)
-        if known is not None:
+        if var is not None and known is not None:
+            if known.absence:
+                self.tested.add(var)
             self._flow.set(var, known.present)
+        elif isinstance(node, n.Match) and node.sugar:  # `x?.name`
+            self.set_present(node.subject)
+            access = node.arms[-1].body
+            if isinstance(access, n.Field) and isinstance(access.target, n.Name):
+                self.establish(("entry", self.path(node.subject), access.name))
         elif var is None:
             self.establish(self.path(node))
 
     def forget(self, node: n.Node) -> None:
         """Make a variable dynamic."""
         if (var := self.variable(node)) is not None:
+            self.tested.add(var)
             self._flow.set(var, t.ANY)
 
     def assume(self, condition: n.Node, truth: bool, depth: int = 0) -> None:
@@ -121,7 +144,7 @@ class Narrowing:
                     self.assume(item, truth, depth + 1)
             case n.Binary("==" | "!=" | "<" | "<=" | ">" | ">=" as op, left, right):
                 self._compared(left, op, right, truth)
-                self._compared(right, op, left, truth)
+                self._compared(right, _MIRRORED.get(op, op), left, truth)
             case n.Method(target, name, (key,)) if name in _HAS:
                 self._contains(target, key, truth)
             case n.Call("contains", (target, key)):
@@ -142,20 +165,26 @@ class Narrowing:
     def _tested(self, condition: n.Node, truth: bool) -> None:
         var = self.variable(condition)
         if var in self._conditions:  # with little depth left, as such names can form a chain
-            self.assume(self._conditions[var], truth, TYPED_DEPTH - 2)
+            value, path = self._conditions[var]
+            if not self._strict or path == self.path(value):
+                self.assume(value, truth, TYPED_DEPTH - 2)
         elif truth:
             self.set_present(condition)
             self.establish(("filled", self.path(condition)))
 
     def _contains(self, container: n.Node, key: n.Node, truth: bool) -> None:
-        if truth:
+        owner = self._type(container)
+        fields = self._declarations.fields(owner) or {}
+        value = fields.get(literal_string(key) or "", owner.element)
+        if truth and not (value.absence and (self._strict or value.omissible)):
             self.establish(self.entry(container, key))
-            self._set_key_of(key, self.container(container))
+            if not self._strict or self.variable(container):
+                self._set_key_of(key, self.container(container))
 
     def _set_key_of(self, key: n.Node, container: Hashable) -> None:
         var = self.variable(key)
         known = self._flow.get(var)
-        if known is not None and known.kind in ("String", "List"):
+        if known is not None and known.kind in ("String", "List", "Int", "Variant"):
             self._flow.set(var, known._replace(key_of=container))
 
     def _compared(self, value: n.Expr, op: str, other: n.Expr, truth: bool) -> None:
@@ -163,25 +192,53 @@ class Narrowing:
         name, args = _call_parts(value)
         if name in _TYPE_TESTS and args:
             self.forget(args[0])
-            self.set_present(args[0])
+            if not self._strict or (holds == "==") != (literal_string(other) == "Unit"):
+                self.set_present(args[0])
         elif name in ("len", "length") and args:
-            self.establish(("filled", self.path(args[0])))
+            if not (self._strict and _may_be_zero(op, other, truth)):
+                self.establish(("filled", self.path(args[0])))
         elif isinstance(other, n.ListLit) and not other.items:
-            self.establish(("filled", self.path(value)))
+            if not self._strict or holds == "!=":
+                self.establish(("filled", self.path(value)))
         elif isinstance(other, n.Unit):
             if holds == "!=":
                 self.set_present(value)
+            elif holds == "==" and isinstance(value, n.Field) and value.name == "error":
+                self._succeeded(value.target)
         elif isinstance(value, n.Binary) and value.op == "??":
             if holds in ("!=", "<", ">") and value.right == other:
                 self.set_present(value.left)
         elif holds not in (None, "!=") and (holds != "==" or self._is_present(other)):
             self.set_present(value)  # `()` is neither less nor greater than anything
 
+    def _succeeded(self, outcome: n.Expr) -> None:
+        """Record that a result has no `error`, so that it has its other fields."""
+        var = self.variable(outcome)
+        known = self._flow.get(var) if self._strict else None
+        if known is None:
+            return
+        value = (known.fields or {}).get("value")
+        if known.members:
+            self._flow.set(var, known.only(lambda one: not always_fails(one)))
+        elif value is not None and value.absence is t.Absence.UNCHECKED:
+            self.establish(("entry", self.path(outcome), "value"))
+
     def _is_present(self, node: n.Expr) -> bool:
         known = self._flow.get(self.variable(node))
         if known is not None:
-            return not known.absence and known.kind != "Unit"
+            return not known.absence and known.kind != "Unit" and not (self._strict and known.dynamic)
         return type(node) in n.SCALAR_LITERAL_TYPES
+
+
+def always_fails(outcome: t.Type) -> bool:
+    """Return whether a type is that of a Map whose `error` is never `()`."""
+    error = (outcome.fields or {}).get("error", t.UNIT)
+    return not error.absence and error.kind not in ("Unit", "Any")
+
+
+def _may_be_zero(op: str, other: n.Expr, truth: bool) -> bool:
+    """Return whether `length op other` may have the value `truth` for an empty List."""
+    return not isinstance(other, n.Int) or _TESTS[op](0, other.value) == truth
 
 
 def _call_parts(node: n.Expr) -> tuple[str, tuple[n.Expr, ...]]:

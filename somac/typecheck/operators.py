@@ -8,6 +8,7 @@ from ..frontend import nodes as n
 from . import model as t
 from .context import BodyContext
 from .declarations import conversion
+from .findings import UNRELATED
 from .model import Type
 
 ORDERINGS = ("<", "<=", ">", ">=")
@@ -39,6 +40,8 @@ def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) 
     for before, item in pairwise(items):
         context.narrowing.assume(before, proceeds_if)
         context.infer(item)
+    for item in items:
+        context.condition(item)
     context.flow.merge([{}, context.flow.undo(mark)])
     return t.BOOL
 
@@ -46,24 +49,58 @@ def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) 
 def unary(context: BodyContext, node: n.Unary) -> Type:
     """Return the type of `!x` or `-x`."""
     context.infer(node.operand)
+    if node.op == "!":
+        context.condition(node.operand)
+        if context.strict:
+            return t.BOOL
     found = context.present(node.operand, f"`{node.op}`")
     allowed = ("Bool", "Int") if node.op == "!" else t.NUMBERS
     if found.declared and any(member.kind not in allowed for member in found.options):
         wanted = "a Bool" if node.op == "!" else "a number"
         fix = "compare the value instead" if node.op == "!" else conversion(found, t.INT)
         found = context.reject(node.operand, f"`{node.op}` takes {wanted}, got {found}", fix)
-    return t.BOOL if node.op == "!" else found
+    return t.BOOL if node.op == "!" else found._replace(key_of=None)
 
 
 def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
     mark = context.flow.mark()
     right = context.infer(node.right)
-    context.flow.merge([{}, context.flow.undo(mark)])
+    fallback = context.flow.undo(mark)
+    context.flow.merge([{}, fallback])
+    if fallback is None:  # as in `x ?? fail(404, …)`
+        context.narrowing.set_present(node.left)
+        return left.present
     if left.kind == "Unit":
         return right
     if right.kind == "Shape" and not right.fields:  # `?? map()` makes every field `()`
         right = left.present if left.kind == "Map" else t.MAP
+    if not (left.dynamic or right.dynamic or right.kind == "Unit" or _are_related(left, right)):
+        message = f"the sides of `??` have unrelated types, {left.present} and {right}"
+        fix = conversion(right, left.present)
+        if right.kind == "Bool" and isinstance(node.right, n.Binary):
+            fix = f"to test the defaulted value, write `(… ?? …) {node.right.op} …`"
+        context.trap(UNRELATED, node, left, message, fix)
+    elif left.kind == "Record" and right.kind == "Shape" and context.strict:
+        if context.declarations.misfit(right, left.present) is None:
+            context.expect(node.right, left, "default value")
+            return left.present
     return t.join(left.present, right)
+
+
+def _are_related(left: Type, right: Type) -> bool:
+    pairs = ((a, b) for a in left.options for b in right.options)
+    return any(_family(a) == _family(b) and not _mixes_numbers(a, b) for a, b in pairs)
+
+
+def _mixes_numbers(a: Type, b: Type) -> bool:
+    return {a.kind, b.kind} == {"Decimal", "Float"}
+
+
+def _differ_strictly(a: Type, b: Type) -> bool:
+    """Return whether two types of one family cannot be compared since edition 2028."""
+    if a.format != b.format:  # a String in another form than the canonical one would be unequal
+        return "DateTime" in (a.format, b.format) or bool(a.format and b.format)
+    return _mixes_numbers(a, b) or a.kind == "Lambda"
 
 
 def compare(context: BodyContext, node: n.Node, left: Type, right: Type) -> None:
@@ -75,7 +112,7 @@ def compare(context: BodyContext, node: n.Node, left: Type, right: Type) -> None
     for a in left.options:
         for b in right.options:
             records = a.kind == b.kind == "Record" and context.declarations.misfit(a.present, b)
-            if _family(a) != _family(b) or records:
+            if _family(a) != _family(b) or records or (context.strict and _differ_strictly(a, b)):
                 message = f"cannot compare {left.present} and {right.present}"
                 context.reject(node, message, conversion(b, a.present))
                 return
@@ -90,16 +127,36 @@ def _family(kind: Type) -> str:
 def _order(context: BodyContext, node: n.Binary) -> Type:
     left, right = (context.present(side, f"`{node.op}`") for side in (node.left, node.right))
     for side, found in ((node.left, left), (node.right, right)):
-        if found.declared and any(member.kind not in _ORDERED for member in found.options):
+        if found.declared and not _is_ordered(found, context.strict):
             message = f"`{node.op}` takes numbers or Strings, got {found}"
             context.reject(side, message, "compare a number or a String, such as a field")
             return t.BOOL
-    compare(context, node, left, right)
+    while context.strict and left.kind == right.kind == "List" and not (left.parts and right.parts):
+        left, right = left.element, right.element
+    for pair in ((left, right), *zip(left.parts, right.parts, strict=False)):
+        compare(context, node, *pair)
     return t.BOOL
+
+
+def _is_ordered(found: Type, deeply: bool) -> bool:
+    if deeply and found.kind == "List":
+        return all(one.dynamic or _is_ordered(one, True) for one in found.parts or (found.element,))
+    return all(member.kind in _ORDERED for member in found.options)
+
+
+def time_function(op: str, left: Type, right: Type) -> str | None:
+    """Return the function of `somart.std` that implements an operator on times, if it is one."""
+    if op == "-" and left.is_time and left.format == right.format:
+        return "time_between"
+    is_shifted = op in ("+", "-") and left.is_time and right.kind in ("Int", "Any")
+    return "add_time" if is_shifted or (op == "+" and left.kind == "Int" and right.is_time) else None
 
 
 def arithmetic(context: BodyContext, node: n.Node, op: str, left: Type, right: Type) -> Type:
     """Return the type of `left op right` for `+ - * / %`, and report operands that do not fit."""
+    if function := time_function(op, left, right):
+        time = left if left.is_time else right
+        return t.INT if function == "time_between" else time._replace(key_of=None)
     results = [_result(op, a, b) for a in left.options for b in right.options]
     declared = left.declared or right.declared
     if None not in results:
@@ -123,13 +180,14 @@ def _result(op: str, a: Type, b: Type) -> Type | None:
         return None
     if a.dynamic or b.dynamic:
         return t.ANY  # not even with a String, as the other operand may be markup
-    kinds = {a.kind, b.kind}
-    if kinds == {"Int"}:
-        return t.FLOAT if op == "/" else t.INT
+    kinds, inexact = {a.kind, b.kind}, a.may_be_int and b.may_be_int
+    if kinds == {"Int"} and op != "/":
+        return t.INT
     if kinds <= {"Int", "Float"}:
-        return t.FLOAT
+        return t.FLOAT._replace(inexact=inexact, quotient=inexact)
     if kinds <= {"Int", "Decimal"}:
-        return t.DECIMAL
+        return t.DECIMAL._replace(inexact=inexact)
     if len(kinds) > 1:
         return None
-    return t.join(a, b)._replace(key_of=None)
+    found = t.join(a, b)
+    return found._replace(key_of=None, parts=(), name="" if found.format else found.name)

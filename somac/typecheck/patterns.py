@@ -34,14 +34,18 @@ def bind(context: BodyContext, pattern: n.Node, subject: Type) -> None:
         case n.ListPattern(items, rest):
             _can_match(context, pattern, subject, Type("List"))
             item = subject.element if subject.kind == "List" else t.ANY
-            for inner in items:
-                bind(context, inner, item)
+            parts = dict(enumerate(subject.parts if subject.kind == "List" else ()))
+            if parts and rest is None and len(parts) != len(items):
+                message = f"a pattern of {len(items)} values cannot match {subject}"
+                context.reject(pattern, message, f"write {len(parts)} patterns")
+            for at, inner in enumerate(items):
+                bind(context, inner, parts.get(at, item))
             if rest is not None:
                 bind(context, rest, t.list_of(item))
 
 
 def _declare(context: BodyContext, pattern: n.Node, kind: Type) -> None:
-    context.types[id(pattern)] = kind
+    context.facts.types[id(pattern)] = kind
     if (var := context.scopes.var(pattern)) is not None:
         context.flow.set(var, kind)
 
@@ -69,7 +73,7 @@ def matches_unit(pattern: n.Node) -> bool:
 
 
 def is_exhaustive(subject: Type, patterns: Iterable[n.Node]) -> bool:
-    """Return whether one of `patterns` is taken to match every value.
+    """Return whether one of `patterns` is taken to match every value before edition 2028.
 
     Variants are left to the exhaustiveness check of sum types, and the structure of Maps and Lists
     is trusted.

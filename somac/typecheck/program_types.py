@@ -1,8 +1,9 @@
-"""The types of a whole program. Bodies are checked one by one, against declarations only."""
+"""The types of a whole program. Bodies are checked one by one, callees first."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cached_property
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
@@ -11,7 +12,14 @@ from ..resolve.jobs import job_calls
 from ..resolve.name_resolution import resolve
 from . import model as t
 from .body_checker import BodyChecker
-from .context import MISMATCH, BodyContext, Mismatch
+from .context import BodyContext
+from .conversions import Conversion
+from .findings import INFERRED, MISMATCH, Mismatch, NodeFacts, Trap
+from .signatures import Signatures
+from .members import may_have_any_field
+from .operators import time_function
+from ..frontend.limits import LOOP_PASSES
+from ..frontend.slot_operations import HIDDEN_FIELDS
 from .declarations import Declarations
 from .model import Type
 
@@ -34,32 +42,111 @@ def _first_of_each_cause(mismatches: list[Mismatch]) -> Iterator[Mismatch]:
 
 
 class ProgramTypes:
-    """The type of each expression, and the `mismatches` in the order in which they were found.
+    """The type of each expression, and the `mismatches` body by body.
 
     `[native]` handlers have a type system of their own, so only their signatures are used.
     """
 
-    def __init__(self, program: Program) -> None:
-        resolution = resolve(program)
-        self.declarations = Declarations(program)
-        self._types: dict[int, Type] = {}
-        self.mismatches: list[Mismatch] = []
+    def __init__(self, program: Program, infers: bool = True) -> None:
+        self.signatures = Signatures(program, infers)
+        self.declarations = self.signatures.declarations
+        self.facts = NodeFacts()
+        self._contexts: dict[int, BodyContext] = {}
+        self._found: list[Mismatch] = []
         self._untested: set[int] = set()
-        for body in resolution.bodies():
-            if not body.native:
-                context = BodyContext(resolution, self.declarations, body, self._types)
-                BodyChecker(context).run()
-                self.mismatches += _first_of_each_cause(context.mismatches)
+        for group in self.signatures.graph.components():
+            self._check_group([body for body in group if not body.native])
+        for body in self.signatures.graph.bodies:
+            if (context := self._contexts.pop(id(body.root), None)) is not None:
+                self._found += _first_of_each_cause(context.mismatches)
                 self._untested.update(context.untested, (one.cause for one in context.mismatches))
         for job in job_calls(program):
             if job.callee is not None:
-                result = self.declarations.result(job.callee)
-                self.mismatches += self._callback(job.callee, job.done, result)
-                self.mismatches += self._callback(job.callee, job.failed, t.MAP)
+                result = self.result(job.callee).only(lambda one: not one.is_error)
+                self._found += self._callback(job.callee, job.done, result)
+                self._found += self._callback(job.callee, job.failed, t.MAP)
+
+    def _check_group(self, group: list[Body]) -> None:
+        """Check mutually recursive bodies until their result types are stable, or else dynamic.
+
+        At first a recursive call is taken not to return, so the base cases give the first types.
+        """
+        results, graph = self.signatures.results, self.signatures.graph
+        roots = {id(body.root) for body in group}
+        if any(id(callee.root) in roots for body in group for callee in graph.callees(body)):
+            undeclared = [id(b.root) for b in group if self.declarations.result_ref(b) is None]
+            results.update(dict.fromkeys(undeclared, t.NEVER))
+            for _ in range(LOOP_PASSES if self.signatures.infers else 0):
+                before = list(map(self.result, group))
+                results.update((id(body.root), self._check(body)) for body in group)
+                if before == list(map(self.result, group)) and t.NEVER not in before:
+                    return
+            results.update(dict.fromkeys(undeclared, t.ANY))
+        for body in group:
+            found = self._check(body)
+            if self.signatures.infers:
+                results.setdefault(id(body.root), found)
+
+    def _check(self, body: Body) -> Type:
+        context = self._contexts[id(body.root)] = BodyContext(self.signatures, body, self.facts)
+        return BodyChecker(context).run()
+
+    @cached_property
+    def mismatches(self) -> list[Mismatch]:
+        """The type errors. Those that edition 2027 did not find are INFERRED before 2028."""
+        if self.declarations.strict or not self._found:
+            return self._found
+        known = ProgramTypes(self.declarations.program, infers=False)._found
+        spans = {one.span for one in known}
+        return known + [one._replace(kind=INFERRED) for one in self._found if one.span not in spans]
+
+    @cached_property
+    def traps(self) -> list[Trap]:
+        """The places whose meaning or validity depends on the edition, in source order."""
+        found = (trap for traps in self.facts.traps.values() for trap in traps.values())
+        return sorted(found, key=lambda trap: (trap.node.span.source.path, trap.node.span.start))
+
+    @property
+    def are_enforced(self) -> bool:
+        """Whether values have these types at run time, once the conversions are made."""
+        return self.declarations.strict and self.facts.is_complete and not self._found
 
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""
-        return self._types.get(id(node), t.ANY)
+        return self.facts.types.get(id(node), t.ANY)
+
+    def result(self, body: Body) -> Type:
+        """Return the declared or inferred type of what a handler returns."""
+        return self.signatures.result(body)
+
+    def conversion(self, node: n.Node) -> Conversion | None:
+        """Return what is done to the value of an expression.
+
+        For a parameter or an assignment, it is done to the variable afterwards.
+        """
+        return self.facts.conversions.get(id(node))
+
+    def must_match(self, node: n.Match) -> bool:
+        """Return whether a `match` without a matching arm fails. Before 2028, `()` never does."""
+        return id(node) in self.facts.total
+
+    def time_function(self, node: n.Binary | n.Assign) -> str | None:
+        """Return the function that implements `+`, `-`, `+=` or `-=`, if it applies to a time."""
+        if isinstance(node, n.Binary):
+            return time_function(node.op, self.of(node.left), self.of(node.right))
+        left = self.facts.operands.get(id(node), t.ANY)
+        return time_function(node.op[0], left, self.of(node.value))
+
+    def field_access(self, node: n.Field) -> str:
+        """Return what `x.name` reads on a Map: an "entry", a "property", or "either" in that order."""
+        owner = self.of(node.target)
+        if node.name not in HIDDEN_FIELDS:
+            return "entry"
+        if not self.declarations.strict:
+            return "property"
+        if any(node.name in (self.declarations.fields(one) or ()) for one in owner.options):
+            return "entry"
+        return "either" if may_have_any_field(owner) else "property"
 
     def is_used_untested(self, lookup: n.Node) -> bool:
         """Return whether the `()` of a failed lookup may reach a use that needs a value."""

@@ -25,6 +25,11 @@ def field(v: Value, name: str) -> Value:
     raise type_error(f"cannot access field '{name}' on {debug(v)}")
 
 
+def own_field(v: Value, name: str) -> Value:
+    """Evaluate `v.name` so that an entry of a Map wins over the property of the same name."""
+    return v[name] if type(v) is dict and name in v else field(v, name)
+
+
 def _bytes_field(v: bytes, name: str) -> Value:
     """Return a field of Bytes: the length, `text` (decoded as UTF-8) or `base64`."""
     if name in ("length", "len", "size"):
@@ -124,12 +129,15 @@ _PAIRS = (("acc", "val"), ("key", "value"), ("index", "value"), ("left", "right"
 """The fields of the pairs that `reduce`, Map entries, `enumerate` and `zip` produce."""
 
 
-def argument(v: Value, position: int, count: int) -> Value:
-    """Return one of the `count` arguments that a lambda with several parameters gets in `v`."""
+def argument(v: Value, position: int, count: int, pattern: bool = False) -> Value:
+    """Return one of the `count` values in `v`, for the parameters of a lambda or a `pattern`."""
     if type(v) is list and len(v) == count:
         return v[position]
     if type(v) is dict and count == 2 and (names := tuple(v)) in _PAIRS:
         return v[names[position]]
+    if pattern:
+        given = f"a List of {len(v)}" if type(v) is list else f"one {type_name(v)}"
+        raise type_error(f"a pattern of {count} items cannot take {given}")
     raise type_error(f"a lambda with {count} parameters cannot take one {type_name(v)}")
 
 

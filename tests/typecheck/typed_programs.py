@@ -16,9 +16,9 @@ LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
 
 def loaded(text, edition="2027"):
-    result = load_text(text)
+    result = load_text(text, edition=edition)
     assert result.program is not None, result.diagnostics
-    return replace(result.program, edition=edition, analyses={})
+    return result.program
 
 
 def rejections(text, edition="2027"):

@@ -1,11 +1,12 @@
 """Checks of declared types (of parameters, slots and fields), records and default values.
 
-An unknown type name (`Money`, `T`) is treated as documentation unless it is clearly a misspelling.
+Before edition 2028, an unknown type name (`Money`) accepts any value unless it is a misspelling.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
 from ...frontend import nodes as n
@@ -15,6 +16,8 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, sections
 from ...frontend.slot_operations import HIDDEN_FIELDS
 from ...frontend.spelling import misspelt
+from ...frontend.builtin_types import FORMATTED, formatted_types
+from ...frontend.text_edits import Edit
 from ..context import CheckContext, advice, error
 from .literal_types import BUILT_IN, type_mismatches
 
@@ -27,6 +30,7 @@ _ELSEWHERE = {
     **dict.fromkeys(("dict", "map"), "Map"),
 }
 """Type names from other languages and their Soma equivalents."""
+_OTHER_TYPES = ("Any", "Bytes", "Decimal", "Lambda", "Request", "Unit", n.TUPLE)
 _SHORTEST = 3  # short names such as `Id` may be intentional
 
 
@@ -84,7 +88,7 @@ def check_types(context: CheckContext) -> Iterator[Diagnostic]:
     for ref, suggestion in misspellings(context.program):
         message = f"unknown type '{ref.name}' (did you mean '{suggestion}'?)"
         yield error("E184", "misspelt_type", message, ref, f"write `{suggestion}`")
-    yield from _suspicious_type_names(context.program)
+    yield from _unknown_types(context)
     yield from _records(context.program)
     for cell in context.program.all_cells:
         for handler in sections(cell, n.Handler):
@@ -96,18 +100,37 @@ def check_types(context: CheckContext) -> Iterator[Diagnostic]:
                     yield from _defaults(item.params, context.program)
 
 
-def _suspicious_type_names(program: Program) -> Iterator[Diagnostic]:
-    """Advise on unknown type names outside records that resemble a built-in type."""
-    declared = frozenset(program.records) | {cell.name for cell in program.all_cells}
-    for cell in program.all_cells:
-        taken = BUILT_IN | declared | set(cell.type_params)
-        for ref, in_record in _types_of(cell):
-            if in_record or ref.name in taken or len(ref.name) < _SHORTEST:
-                continue
-            near = _ELSEWHERE.get(ref.name.lower()) or misspelt(ref.name, BUILT_IN)
-            if near is not None and misspelt(ref.name, declared) is None:
-                message = f"unknown type '{ref.name}' is not checked (did you mean '{near}'?)"
-                yield advice("A345", message, ref, f"write `{near}`")
+def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the names that are no types, other than the misspellings that are always errors."""
+    program = context.program
+    declared = {*program.records, *program.sums}
+    known = {*BUILT_IN, *_OTHER_TYPES, *declared, *formatted_types(program)}
+    known.update(name for cell in program.all_cells for name in cell.type_params)
+    reported = {one.type.span for one in misspellings(program)}
+    for node in (node for cell in program.cells for node in context.resolution.written(cell)):
+        is_literal = isinstance(node, n.Record) and node.name not in program.variants
+        if not (isinstance(node, n.TypeRef) or (isinstance(node, n.Record) and is_literal)):
+            continue
+        if node.name not in known and node.span not in reported:
+            reported.add(node.span)
+            yield _unknown_type(node, program)
+
+
+def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
+    name, strict = node.name, program.since("2028")
+    message = f"unknown type '{name}'" + ("" if strict else " is not checked")
+    known = {*BUILT_IN, *program.records, *program.sums, *formatted_types(program)}
+    near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
+    if name in FORMATTED:
+        return advice("A449", message, node, f"use edition 2028, in which `{name}` is built in")
+    if isinstance(node, n.Record):
+        return advice("A449", message, node, f"declare `cell type {name}`, or remove the name")
+    if near is not None and len(name) >= _SHORTEST:
+        message += f" (did you mean '{near}'?)"
+        return advice("A449" if strict else "A345", message, node, f"write `{near}`")
+    found = advice("A449", message, node, f"declare `cell type {name}`, or write `Any`")
+    edit = Edit(node.span.start, node.span.start + len(name), "Any")
+    return found if node.args or strict else replace(found, edits=(edit,))
 
 
 def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
@@ -128,20 +151,20 @@ def _records(program: Program) -> Iterator[Diagnostic]:
         if cell.kind != "type":
             continue
         for record in sections(cell, n.RecordFields):
-            yield from _fields(cell, record)
+            yield from _fields(cell, record, program)
             if cell.name in seen:
                 message = f"duplicate definition of type '{cell.name}'"
                 yield error("E185", "other", message, cell, f"rename `cell type {cell.name}`")
         seen.add(cell.name)
 
 
-def _fields(cell: n.Cell, record: n.RecordFields) -> Iterator[Diagnostic]:
+def _fields(cell: n.Cell, record: n.RecordFields, program: Program) -> Iterator[Diagnostic]:
     seen: set[str] = set()
     for field in record.fields:
         if field.name in seen:
             message = f"record '{cell.name}' declares field '{field.name}' twice"
             yield error("E185", "other", message, field, f"rename or remove one '{field.name}'")
-        if field.name in HIDDEN_FIELDS:
+        if field.name in HIDDEN_FIELDS and not program.since("2028"):
             gives = field.name if field.name in ("keys", "values") else "number"
             message = f"`x.{field.name}` returns the {gives} of the whole record, not this field"
             fix = f'rename it, or read it with `x.get("{field.name}")`'

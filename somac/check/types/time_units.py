@@ -1,17 +1,18 @@
-"""Warning W294: seconds from `now()` are mixed with durations or instants, in milliseconds."""
+"""W294 and A450: seconds from `now()` are mixed with durations or instants, in milliseconds."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator, Mapping
+from dataclasses import replace
 from enum import Enum
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, pipe_parts
-from ...resolve.name_resolution import BuiltinCall
-from ..context import CheckContext, warning
+from ...resolve.call_syntax import calls, literal_string, pipe_parts
+from ...resolve.name_resolution import BuiltinCall, HandlerCall
+from ..context import CheckContext, advice, warning
 
 
 class _Unit(Enum):
@@ -26,6 +27,10 @@ _RESULTS = {"now": _Unit.SECONDS, "now_ms": _Unit.INSTANT, "parse_time": _Unit.I
 _SAME_UNIT = frozenset({"+", "-", "+=", "-=", "<", "<=", ">", ">=", "==", "!="})
 _USE_NOW_MS = "write `now_ms()` instead of `now()`"
 
+_TAKE_MILLISECONDS = ("format_time", "date", "datetime", "date_parts")
+_ROUNDS = 3
+"""How many fields and calls a unit is followed through."""
+
 _MAX_DEPTH = 40
 """How many operators and variables a unit is followed through. This also ends cycles."""
 
@@ -38,17 +43,70 @@ _WRONG_OPTIONS = {
 
 def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about code like `now() + 2s`, which is 33 minutes ahead."""
+    nodes = (node for body in context.bodies for node in context.nodes(body.root))
+    if not any(type(node) is n.Duration or _is_clock_call(node) for node in nodes):
+        return
+    shared = _shared_units(context)
     for body in context.bodies:
-        nodes = context.nodes(body.root)
-        if any(type(node) is n.Duration or _is_clock_call(node) for node in nodes):
-            units = _Units(context, body)
-            for node in nodes:
-                yield from _check(node, units)
-            for name, args, node in calls(nodes):
-                is_formatted = name == "format_time" and args and units.is_builtin(node, name, args)
-                if is_formatted and units.of(args[0]) is _Unit.SECONDS:
-                    message = f"`format_time` takes milliseconds, not {_Unit.SECONDS.value}"
-                    yield warning("W294", message, args[0], _USE_NOW_MS)
+        local = {one.span: one for one in _findings(context, body, _Units(context, body, {}))}
+        yield from local.values()
+        for one in _findings(context, body, _Units(context, body, shared)) if shared else ():
+            if one.span not in local:
+                yield replace(one, code="A450", counted=False)
+
+
+def _findings(context: CheckContext, body: Body, units: _Units) -> Iterator[Diagnostic]:
+    nodes = context.nodes(body.root)
+    for node in nodes:
+        yield from _check(node, units)
+    for name, args, node in calls(nodes):
+        if name not in (*_TAKE_MILLISECONDS, "format_date") or not (args and units.is_builtin(node, name, args)):
+            continue
+        unit = units.of(args[0])
+        if name in _TAKE_MILLISECONDS and unit is _Unit.SECONDS:
+            message = f"`{name}` takes milliseconds, not {unit.value}"
+            yield warning("W294", message, args[0], _USE_NOW_MS)
+        elif name == "format_date" and unit is not None and unit is not _Unit.SECONDS:
+            message = f"`format_date` takes seconds, not {unit.value}"
+            yield advice("A450", message, args[0], "write `date(…)`, which takes milliseconds")
+
+
+def _shared_units(context: CheckContext) -> dict[Hashable, _Unit]:
+    """Return the units of the fields, slots, parameters and results whose known values agree."""
+    shared: dict[Hashable, _Unit] = {}
+    for _ in range(_ROUNDS):
+        found: defaultdict[Hashable, set[_Unit]] = defaultdict(set)
+        for body in context.bodies:
+            units = _Units(context, body, shared)
+            for place, value in _flows(context, body):
+                if (unit := units.of(value)) is not None:
+                    found[place].add(unit)
+        before, shared = shared, {place: one.pop() for place, one in found.items() if len(one) == 1}
+        if shared == before:
+            break
+    return shared
+
+
+def _flows(context: CheckContext, body: Body) -> Iterator[tuple[Hashable, n.Node]]:
+    """Yield each value that leaves a body, with the field, slot, parameter or result it becomes."""
+    nodes = context.nodes(body.root)
+    for node in nodes:
+        if isinstance(node, n.Record):
+            yield from node.fields
+        elif isinstance(node, n.Method) and node.name == "set" and node.args:
+            if (slot := context.resolution.slot(body, node.target)) is not None:
+                yield id(slot[1]), node.args[-1]
+    for last in body.block.statements[-1:] if body.handler else ():
+        if isinstance(last, n.ExprStmt | n.Return):
+            yield id(body.root), last.value
+    for name, args, node in calls(nodes):
+        target = context.resolution.call(body, node, name, args)
+        if isinstance(target, HandlerCall):
+            places = ((id(target.body.root), param) for param in target.body.params)
+            yield from zip(places, args, strict=False)
+        elif name in ("map", "with"):
+            pairs = args[name == "with" :]
+            yield from zip(map(literal_string, pairs[::2]), pairs[1::2], strict=False)
 
 
 def _is_clock_call(node: n.Node) -> bool:
@@ -82,10 +140,11 @@ def _is_mixed(left: _Unit, right: _Unit) -> bool:
 class _Units:
     """Infers the time units in one body. A variable has one if all of its values agree on it."""
 
-    def __init__(self, context: CheckContext, body: Body) -> None:
+    def __init__(self, context: CheckContext, body: Body, shared: Mapping[Hashable, _Unit]) -> None:
+        self._shared = shared
         self._resolution = context.resolution
         self._body = body
-        self._known: dict[str, _Unit | None] = dict.fromkeys(body.params)
+        self._known: dict[str, _Unit | None] = {name: shared.get((id(body.root), name)) for name in body.params}
         self._values: defaultdict[str, list[n.Node]] = defaultdict(list)
         for node in context.nodes(body.root):
             if isinstance(node, n.Let) or (isinstance(node, n.Assign) and node.op == "="):
@@ -114,6 +173,13 @@ class _Units:
             return _Unit.DURATION
         if isinstance(node, n.Name):
             return self.of_variable(node.name, depth)
+        if isinstance(node, n.Field):
+            return self._shared.get(node.name)
+        if isinstance(node, n.Method) and node.name == "get":
+            slot = self._resolution.slot(self._body, node.target)
+            return None if slot is None else self._shared.get(id(slot[1]))
+        if isinstance(node, n.Binary) and node.op == "??" and self._shared:
+            return self.of(node.left, depth + 1)
         if isinstance(node, n.Binary):
             return _combined(node, self.of(node.left, depth + 1), self.of(node.right, depth + 1))
         call = pipe_parts(node) if isinstance(node, n.Pipe) else None
@@ -121,7 +187,8 @@ class _Units:
             call = node, node.name, node.args
         if call is not None and call[1] in _RESULTS and self.is_builtin(*call):
             return _RESULTS[call[1]]
-        return None
+        target = None if call is None else self._resolution.call(self._body, *call)
+        return self._shared.get(id(target.body.root)) if isinstance(target, HandlerCall) else None
 
 
 def _combined(node: n.Binary, left: _Unit | None, right: _Unit | None) -> _Unit | None:

@@ -1,4 +1,4 @@
-"""The type checker's mismatches as diagnostics: A341, A347, A370 and A371."""
+"""The type checker's mismatches and traps as diagnostics."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.printer import expr_text
 from ...frontend.source import Source, Span
-from ...typecheck.context import ABSENT, FIELD, MISMATCH
+from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
+from ...typecheck.context import quoted, truth_test
+from ...frontend.text_edits import Edit
 from ..context import CheckContext, advice
 
-_CODES = {FIELD: "A341", MISMATCH: "A370", ABSENT: "A371"}
 _FOREIGN_SYNTAX = ("A340", "A342", "A347")
 """Advice that explains a type error as a habit from another language, and knows the edit."""
 
@@ -26,9 +27,9 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
     result = list(found)
     reported = {_line(d.span) for d in found if d.span and d.severity is Severity.ERROR}
     advised = {_line(d.span): at for at, d in enumerate(found) if d.span and _is_habit(d)}
-    mismatches = sorted(context.types.mismatches, key=lambda one: one.kind == ABSENT)
-    for kind, span, message, fix, _ in mismatches:
-        line, code = _line(span), _CODES[kind]
+    mismatches = sorted(context.types.mismatches, key=lambda one: (one.kind == INFERRED, one.kind == ABSENT))
+    for code, span, message, fix, _ in mismatches:
+        line = _line(span)
         if line in reported:
             continue
         reported.add(line)
@@ -38,7 +39,37 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
             )
         elif context.program.edition is not None:
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
-    return result
+    if not context.program.since("2028"):
+        reported.update(advised)
+    traps = (trap for trap in context.types.traps if trap.message)
+    return result + [_diagnostic(trap) for trap in traps if _line(trap.node.span) not in reported]
+
+
+def _diagnostic(trap: Trap) -> Diagnostic:
+    found = advice(trap.code, trap.message, trap.node, trap.fix)
+    test = truth_test(trap.type) if trap.code == CONDITION else None
+    if test is None or not isinstance(trap.node, n.Expr):
+        return found
+    span = trap.node.span
+    if not isinstance(trap.node, n.Name | n.Field | n.Method | n.Call):
+        test = test.format("({})")
+    if span.source.text[: span.start].rstrip().endswith("!"):
+        test = f"({test})"
+    before, after = test.split("{}")
+    return replace(found, edits=(Edit(span.start, span.start, before), Edit(span.end, span.end, after)))
+
+
+def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield the places where edition 2028 treats some dynamic values differently, for `soma fix`."""
+    for code, node, _, message, _fix in context.types.traps:
+        if code == CONDITION and not message:
+            text = quoted(node)
+            fix = f"write `{text} == true` or `{text} != ()`, or declare its type"
+            yield advice(code, f"edition 2028 fails here unless `{text}` is a Bool", node, fix)
+        elif isinstance(node, n.Field) and not message and node.name in ("keys", "values"):
+            message = f"in edition 2028, an entry '{node.name}' wins over this property"
+            found = advice(code, message, node, f"write `.{node.name}()`")
+            yield replace(found, edits=(Edit(node.span.end, node.span.end, "()"),))
 
 
 def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:
@@ -49,7 +80,7 @@ def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:
             if context.types.of(value).cause:
                 text = expr_text(value)
                 message = f"`?` does not skip `()`: `.{node.name}` fails if `{text}` is missing"
-                yield advice("A347", message, node, f"write `({text} ?? map()).{node.name}`")
+                yield advice("A347", message, node, f"write `({text} ?? {{}}).{node.name}`, or use edition 2028")
 
 
 def _is_habit(diagnostic: Diagnostic) -> bool:

@@ -1,0 +1,90 @@
+"""The run-time conversions that make a value have the type that the checker gives it."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+from . import model as t
+from .declarations import RECORD_MARK, Declarations
+from .model import Type
+
+
+class Action(Enum):
+    """What generated code does to a value."""
+
+    WIDEN = auto()  # an Int becomes the wanted Float or Decimal; other values are unchanged
+    CHECK = auto()  # the codec converts the value, or fails
+    ADAPT = auto()  # the codec converts the value if it fits, and fails only on constraints
+    CONDITION = auto()  # fails unless the value is a Bool
+    UNMARK = auto()  # removes a `_type` that no longer describes the record
+    INT_KEYS = auto()  # a Map is listed with Int keys, in numeric order
+
+
+class Conversion(NamedTuple):
+    """A conversion of one value. `label` names the value in an error message.
+
+    With `omit`, undeclared fields are dropped. A `returned` value may be a response instead.
+    """
+
+    action: Action
+    wanted: Type = t.ANY
+    label: str = ""
+    omit: bool = False
+    returned: bool = False
+
+
+def action_for(declarations: Declarations, found: Type, wanted: Type) -> Action | None:
+    """Return what it takes for a value that fits `wanted` to be one at run time, if anything."""
+    if wanted.ref is None or not _Comparison(declarations).differs(found, wanted):
+        return None
+    is_number = found.kind in t.NUMBERS and found.absence <= wanted.absence
+    if wanted.ref.constraints:
+        return Action.CHECK
+    if not declarations.strict:
+        return Action.WIDEN if wanted.kind == "Decimal" else Action.ADAPT
+    return Action.WIDEN if is_number else Action.CHECK
+
+
+def is_widened(declarations: Declarations, wanted: Type) -> bool:
+    """Return whether Ints become this type. Released programs print an Int that is a Float as is."""
+    return wanted.kind == "Decimal" or (wanted.kind == "Float" and declarations.strict)
+
+
+class _Comparison:
+    def __init__(self, declarations: Declarations) -> None:
+        self._declarations, self._strict = declarations, declarations.strict
+        self._seen: set[tuple[str, str]] = set()  # records may be recursive
+
+    def differs(self, found: Type, wanted: Type) -> bool:
+        if wanted.dynamic or found.kind in ("Never", "Unit"):
+            return False
+        is_unproved = found.dynamic or (found.absence and not wanted.absence)
+        if (self._strict and is_unproved) or (wanted.ref and wanted.ref.constraints):
+            return True
+        return any(self._member_differs(one, wanted) for one in found.options)
+
+    def _member_differs(self, found: Type, wanted: Type) -> bool:
+        if wanted.kind == "Record":
+            return self._record_differs(found, wanted)
+        if wanted.item is None:
+            return (found.may_be_int or found.dynamic) and is_widened(self._declarations, wanted)
+        if wanted.parts:
+            return not found.parts or any(map(self.differs, found.parts, wanted.parts))
+        fields = self._declarations.fields(found)
+        items = [found.element] if fields is None else fields.values()
+        has_other_keys = wanted.key is not None and found.key is None
+        return any(has_other_keys or self.differs(item, wanted.item) for item in items)
+
+    def _record_differs(self, found: Type, wanted: Type) -> bool:
+        if found.kind != "Shape":
+            if found.name == wanted.name or (found.name, wanted.name) in self._seen:
+                return False
+            self._seen.add((found.name, wanted.name))
+        given, fields = self._declarations.fields(found), self._declarations.fields(wanted) or {}
+        if given is None:
+            return self._strict or any(self.differs(t.ANY, field) for field in fields.values())
+        certain = {name for name, field in given.items() if not field.omissible}
+        if given.keys() - {*fields, RECORD_MARK} or self._declarations.defaulted(wanted.name) - certain:
+            return True
+        return any(self.differs(given[name], fields[name]) for name in fields if name in given)

@@ -1,0 +1,60 @@
+"""What the checker finds out about a program, for diagnostics and for code generation."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.source import Span
+from .conversions import Conversion
+from .model import Type
+
+FIELD, MISMATCH, ABSENT, INFERRED = "A341", "A370", "A371", "A448"
+CONDITION, SHADOWED, UNRELATED, UNORDERED = "A440", "A441", "A442", "A443"
+ERROR_RESULT, INEXHAUSTIVE, ERASING_SPREAD, RECORD_TEST = "A444", "A445", "A446", "A447"
+
+
+class Mismatch(NamedTuple):
+    """A type error. `kind` is its code: FIELD, MISMATCH, ABSENT or INFERRED."""
+
+    kind: str
+    span: Span
+    message: str
+    fix: str
+    cause: int = 0
+
+
+class Trap(NamedTuple):
+    """A place that edition 2028 rejects or gives another meaning, and the type that decides it.
+
+    A trap without a `message` depends on a dynamic value. It is not reported, but `soma fix` must
+    consider it.
+    """
+
+    code: str
+    node: n.Node
+    type: Type
+    message: str = ""
+    fix: str = ""
+
+
+@dataclass(eq=False, repr=False)
+class NodeFacts:
+    """The facts about nodes, by their id. When a node is typed again, the last time counts.
+
+    `narrowed` values are present only because of a test, and `total` matches must find an arm.
+    """
+
+    types: dict[int, Type] = field(default_factory=dict)
+    conversions: dict[int, Conversion] = field(default_factory=dict)
+    traps: dict[int, dict[str, Trap]] = field(default_factory=dict)
+    operands: dict[int, Type] = field(default_factory=dict)  # the `x` before `x += e`
+    narrowed: set[int] = field(default_factory=set)
+    total: set[int] = field(default_factory=set)
+    is_complete: bool = True  # false if some code was nested too deeply to be typed
+
+    def reset(self, node: n.Node) -> None:
+        self.conversions.pop(id(node), None)
+        self.traps.pop(id(node), None)
+        self.total.discard(id(node))

@@ -1,0 +1,78 @@
+"""What the checker knows about a handler from the rest of the program."""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from ..frontend import nodes as n
+from ..frontend.program import Program
+from ..resolve.access_control import access_of
+from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
+from ..resolve.jobs import is_outside, job_calls
+from ..resolve.routes import unrouted_handlers
+from .declarations import Declarations
+from .model import Type
+
+
+class Signatures:
+    """The result types of handlers, and how the handlers are reached. Keys are ids of roots.
+
+    Unless `infers` is set, only what edition 2027 knew is inferred: no results and no tuples.
+    """
+
+    def __init__(self, program: Program, infers: bool = True) -> None:
+        self.program, self.infers = program, infers
+        self.declarations = Declarations(program)
+        self.graph = call_graph(program)
+        self.results: dict[int, Type] = {}
+        self.responding: set[int] = set()  # the bodies that may build an HTTP response
+        self.deleted: dict[int, set[str]] = {}  # the slots from which each body may delete
+
+    def result(self, body: Body) -> Type:
+        """Return the type of a call of `body`."""
+        return self.results.get(id(body.root)) or self.declarations.result(body)
+
+    def is_job(self, body: Body) -> bool:
+        """Return whether a handler runs as a job, which reports a failure as `{ error }`."""
+        return id(body.root) in self._jobs or is_outside(body)
+
+    def is_called_indirectly(self, body: Body) -> bool:
+        """Return whether a handler gets arguments that no call site converts for it."""
+        return any(edge.kind != "call" for edge in self.graph.callers(body))
+
+    def omits(self, body: Body) -> bool:
+        """Return whether a handler may return wider records, because the rest is dropped.
+
+        Before edition 2028 only the response drops it, so the route must have no other callers.
+        """
+        is_called = any(not edge.caller.is_test for edge in self.graph.callers(body))
+        return bool(body.handler and body.handler.routes) and (self.declarations.strict or not is_called)
+
+    def is_authenticated(self, body: Body) -> bool:
+        """Return whether every request that reaches a handler has a user."""
+        return self.declarations.strict and id(body.root) not in self._anonymous
+
+    @cached_property
+    def marked(self) -> set[str]:
+        """The records that are written as `Name { … }`, which adds `_type` before edition 2028."""
+        nodes = (node for body in self.graph.bodies for node in self.graph.resolution.nodes(body))
+        return {one.name for one in nodes if isinstance(one, n.Record)} & self.program.records.keys()
+
+    @cached_property
+    def _jobs(self) -> set[int]:
+        return {id(job.callee.root) for job in job_calls(self.program) if job.callee}
+
+    @cached_property
+    def _anonymous(self) -> set[int]:
+        helpers = set(map(id, unrouted_handlers(self.program)))
+
+        def is_open(body: Body) -> bool:
+            if body.handler is None or not self.program.requests(body.handler):
+                return False
+            access = access_of(body.handler)
+            is_helper = id(body.handler) in helpers or body.name.startswith("_")
+            is_guarded = access is not None and (access.user or access.roles)
+            return not (is_guarded or (is_helper and self.graph.callers(body)))
+
+        return {id(body.root) for body in self.graph.reachable(filter(is_open, self.graph.bodies))}
