@@ -242,7 +242,8 @@ class RoutineLowering:
 
     def _dynamic(self, kind: str = k.ANY) -> str:
         """Return the annotation that keeps mypy from inferring too narrow a type, or ""."""
-        return f": {self.use('Value')}" if self.routines.shows_types and kind not in SCALARS else ""
+        is_needed = self.routines.shows_types and not self.routine.native and kind not in SCALARS
+        return f": {self.use('Value')}" if is_needed else ""
 
     def _branch_target(self) -> str:
         """Allocate a temporary that several branches assign."""

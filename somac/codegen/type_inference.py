@@ -133,7 +133,7 @@ class TypeInference:
 
     def trusts(self, routine: Routine) -> bool:
         """Return whether a routine's values have their checked types. Tests may break them."""
-        return self.enforced and routine.cell.kind != "test"
+        return self.enforced and routine.cell.kind != "test" and not routine.native
 
     def proved(self, routine: Routine, node: n.Node) -> str:
         """Return the type that the checker guarantees for a node before its conversion, or ANY."""

@@ -1,7 +1,15 @@
 """Helpers for the type checker's tests."""
 
 from dataclasses import replace
+import os
+import subprocess
+import sys
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest.mock import patch
+
+import httpx
+import trio
 
 from somac.check import check
 from somac.codegen.generate import generate
@@ -9,6 +17,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.asgi import AsgiApp
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.executor.app import App
 
@@ -30,3 +39,30 @@ def running(text, edition="2027"):
     """Return an app for the program, with empty memory."""
     spec = load_in_memory(generate(loaded(text, edition), Manifest(), runtime="somart"))
     return App(spec, StandaloneEngine(None))
+
+
+def responses(text, requests, edition="2028"):
+    """Serve the program, and return its response to each `(method, path, JSON body)`."""
+    asgi = AsgiApp(load_in_memory(generate(loaded(text, edition), Manifest(), runtime="somart")))
+
+    async def send_all():
+        client = httpx.AsyncClient(transport=httpx.ASGITransport(asgi), base_url="http://localhost")
+        async with asgi.lifespan(), client:
+            return [await client.request(method, path, json=body) for method, path, body in requests]
+
+    with TemporaryDirectory() as data, patch.dict(os.environ, SOMA_DATA=data):
+        return trio.run(send_all)
+
+
+def mypy_findings(programs, folder, cache):
+    """Return what strict mypy reports about the packages that are generated from `programs`."""
+    for number, program in enumerate(programs):
+        package = folder / f"typed_{number}"
+        package.mkdir()
+        (package / "__init__.py").touch()
+        for module in generate(program, Manifest(), runtime="somart").modules:
+            (package / module.filename).write_text(module.text, "utf-8")
+    command = [sys.executable, "-m", "mypy", "--strict", "--pretty", "--cache-dir", cache, "."]
+    env = {**os.environ, "MYPYPATH": str(Path(__file__).parents[2])}
+    done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr if done.returncode else ""

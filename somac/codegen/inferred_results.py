@@ -1,0 +1,58 @@
+"""Describes the inferred result of a handler, for OpenAPI and the client."""
+
+from __future__ import annotations
+
+from ..frontend import nodes as n
+from ..frontend.printer import type_text
+from ..frontend.program import Program
+from ..resolve.bodies import Body
+from ..typecheck import infer
+from ..typecheck import model as t
+from ..typecheck.model import Type
+
+
+def inferred_type(program: Program, body: Body) -> n.TypeRef | None:
+    """Return the nearest type that could be declared for a result, or None if that is `Any`."""
+    found = _declarable(_successful(program, body))
+    return None if found.name == "Any" else found
+
+
+def inferred_shape(program: Program, body: Body) -> object:
+    """Return the structure of a result that contains undeclared records, or else None.
+
+    A shape is the text of a type, a dict with the shape of each field, `("List", shape)`,
+    `("Map", shape)` or `("?", shape)`.
+    """
+    found = _shape(_successful(program, body))
+    return None if isinstance(found, str) else found
+
+
+def _successful(program: Program, body: Body) -> Type:
+    """Return the type of a result, with each `response(…)` replaced by its body or left out."""
+    found = infer(program).result(body)
+    bodies = (part for one in found.options for part in (one.parts if one.is_response else (one,)))
+    return t.join_all(bodies).optional(found.absence)
+
+
+def _declarable(kind: Type) -> n.TypeRef:
+    name, args = kind.format or kind.kind, tuple[n.TypeRef, ...]()
+    if kind.kind in ("Record", "Variant"):
+        name = kind.name
+    elif kind.kind == "List" or all(one.kind in t.MAPS for one in kind.options):
+        name, item = "List" if kind.kind == "List" else "Map", _declarable(kind.element)
+        if item.name != "Any":
+            args = (item,) if name == "List" else (_declarable(kind.key or t.STRING), item)
+    elif kind.kind not in t.SCALARS or kind.name == t.JSON_STRING.name:
+        return n.TypeRef("Any")
+    return n.TypeRef(name, args, bool(kind.when_read.absence))
+
+
+def _shape(kind: Type) -> object:
+    found: object
+    if kind.fields:
+        found = {name: _shape(field) for name, field in kind.fields.items()}
+    elif kind.item is not None and not isinstance(item := _shape(kind.item), str):
+        found = kind.kind, item
+    else:
+        return type_text(_declarable(kind))
+    return ("?", found) if kind.when_read.absence else found
