@@ -42,7 +42,7 @@ def _declarable(kind: Type) -> n.TypeRef:
         name, item = "List" if kind.kind == "List" else "Map", _declarable(kind.element)
         if item.name != "Any":
             args = (item,) if name == "List" else (_declarable(kind.key or t.STRING), item)
-    elif kind.kind not in t.SCALARS or kind.name == t.JSON_STRING.name:
+    elif kind.kind not in t.SCALARS:
         return n.TypeRef("Any")
     return n.TypeRef(name, args, bool(kind.when_read.absence))
 

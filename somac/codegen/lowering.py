@@ -1820,18 +1820,21 @@ class RoutineLowering:
                 subject = PyExpr(name, subject.kind, constant=True, pure=True)
         arms = list(node.arms)
         if self.types.must_match(node):
-            arms += self._failing_arms(node, subject)
+            arms.append(self._failing_arm(node, subject))
         return self._arms(arms, subject, dest, chained=False)
 
-    def _failing_arms(self, node: n.Match, subject: PyExpr) -> list[n.Arm]:
-        """Return the arms that end an exhaustive `match`, for a value of another type or version."""
-        failure = n.Unit(span=node.span)
+    def _failing_arm(self, node: n.Match, subject: PyExpr) -> n.Arm:
+        """Return the arm that ends an exhaustive `match`, for a value of another type or version."""
+        failure, program = n.Unit(span=node.span), self.routines.program
         self._synthetic.append(failure)
-        self.substitutes[id(failure)] = self.fail(f"ops.no_arm({subject.text})")
-        arms = [n.Arm((n.Wildcard(),), None, failure, span=node.span)]
-        if self.types.declarations.strict:
-            return arms
-        return [n.Arm((n.LiteralPattern(n.Unit()),), None, n.Block(()), span=node.span), *arms]
+        ex = self.fail(f"ops.no_arm({subject.text})")
+        if not program.since("2028"):
+            names = (p.name for arm in node.arms for p in arm.patterns if isinstance(p, n.VariantPattern))
+            owner = next((program.variants[x].type_name for x in names if x in program.variants), "")
+            only = "" if program.edition else f", {string(owner)}"
+            ex = PyExpr(f"ops.unmatched({subject.text}{only})", k.UNIT)
+        self.substitutes[id(failure)] = ex
+        return n.Arm((n.Wildcard(),), None, failure, span=node.span)
 
     def _arms(self, arms: Sequence[n.Arm], subject: PyExpr, dest: Dest, chained: bool) -> bool:
         """Lower the remaining arms. `chained` means that they continue an open `if` chain."""

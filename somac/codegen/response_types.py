@@ -14,6 +14,7 @@ from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
 from ..resolve.name_resolution import BuiltinCall
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
+from .inferred_results import inferred_type
 from .routines import Routine
 from .type_inference import TypeInference
 
@@ -47,6 +48,10 @@ class ResponseAnalysis:
         declared = _declared(routine)
         if declared is not None and self._routines.program.since("2028"):
             return declared
+        if declared is None and self._routines.shows_types:
+            inferred = inferred_type(self._routines.program, routine.source)
+            if inferred is not None:
+                return inferred
         known = declared is None or declared.name in _NAMED.values()
         if proven and known and (declared is None or declared.name != proven):
             return n.TypeRef(proven)

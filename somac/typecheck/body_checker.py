@@ -515,9 +515,10 @@ class BodyChecker:
 
     def _list(self, node: n.ListLit) -> Type:
         items = [self.infer(item) for item in node.items]
-        if node.is_tuple and self.context.signatures.infers:
-            return t.tuple_of(items)
-        return list_literal(items)
+        found = list_literal(items)
+        is_mixed = self._strict and found.element.dynamic and bool(t.join_all(items).members)
+        is_tuple = is_mixed or (node.is_tuple and self.context.signatures.infers)
+        return t.tuple_of(items) if is_tuple else found
 
     def _not(self, node: n.Not) -> Type:
         self._test(node.operand)

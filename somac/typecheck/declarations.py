@@ -191,7 +191,8 @@ class Declarations:
 
     def _record_misfit(self, value: Type, wanted: Type, wider: bool) -> Misfit | None:
         if value.kind == "Map":
-            return _different(value, wanted) if self.strict and value.is_response else None
+            cannot_be = value.is_response or not value.element.dynamic
+            return _different(value, wanted) if self.strict and cannot_be else None
         if value.kind == "Shape":
             return next(self.field_misfits(value, wanted.name, wider), None)
         pair = value.name, wanted.name, wider

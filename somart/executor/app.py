@@ -148,10 +148,6 @@ class App:
 
         return Codecs(self.spec.types, self.added_fields)
 
-    @property
-    def slot_types(self) -> Codecs:
-        return self.codecs
-
     @cached_property
     def job_arguments(self) -> JobArguments:
         """The conversion of the arguments of jobs."""

@@ -25,8 +25,8 @@ def signature(source: str, name: str) -> str:
     ("params", "written"),
     [
         ("a: String, b: Int, c: Float, d: Bool", "a: str, b: int, c: float, d: bool"),
-        ("a: List<Int>, b: Map<String, Int>", "a: list[Value], b: dict[str, Value]"),
-        ("a: Order, b: Order?", "a: dict[str, Value], b: dict[str, Value] | None = None"),
+        ("a: List<Int>, b: Map<String, Int>", "a: list[int], b: dict[str, int]"),
+        ("a: Order, b: Order?", "a: Order, b: Order | None = None"),
         (
             'a: Int?, b: Int = 5s, c: String = "x"',
             "a: int | None = None, b: int = 5000, c: str = 'x'",

@@ -51,28 +51,29 @@ PARAMETERS = {
     "String?": ("text", "String?", "a", None),
     "Item?": ("maybe", "Item?", ITEM, None),
 }
+# `<Kind>` stands for an expression of that kind, and ` | ` for a line break.
 _FORMS = {
     "Int": """3; 2s; <Int> + <Int>; <Int> * <Int>; <Int> % 3; -<Int>; len(<String>); len(<Items>);
         <Item>.count; <Item>.size; <Int?> ?? <Int>; twice(<Int>); depth(<Int>); root(9);
         max(<Int>, <Int>); sum_by(<Items>, "count"); round(<Float>); len(<Bytes>); <Page>.total;
         <Items> |> count(x => x.count > <Int>); if opt != () { opt + 1 } else { <Int> };
-        reduce(<Items>, 0, (total, x) => total + x.count); match <Int?> { () -> 0, v -> v + 1 };
+        reduce(<Items>, 0, (total, x) => total + x.count); match <Int?> { () -> 0 | v -> v + 1 };
         <DateTime> - <DateTime>; (<Int>, <String>)[0]; sum(<Names>.keys); sum(counts.keys);
-        <Int?> ?? fail(404, "none"); match <Level> { Low -> <Int>, High -> 2 };
-        match <Items> { [] -> 0, [x, ...more] -> x.count + len(more) }; twice(from_json("4"));
+        <Int?> ?? fail(404, "none"); match <Level> { Low -> <Int> | High -> 2 };
+        match <Items> { [] -> 0 | [x, ...more] -> x.count + len(more) }; twice(from_json("4"));
         match <Item> { {count} -> count }; if change.has("count") { change.count } else { 0 }""",
     "Float": """1.5; <Float> + <Int>; <Float> * <Float>; <Int> / 2; half(<Int>); -<Float>;
         to_float(<Decimal>); if <Bool> { <Float> } else { 1 }; round(<Float>, 1);
-        match <Shape> { Circle(r) -> r, _ -> 0 }""",
+        match <Shape> { Circle(r) -> r | _ -> 0 }""",
     "Decimal": """decimal("1.10"); <Decimal> + <Int>; <Decimal> - <Decimal>; <Decimal> / 4;
         third(<Int>); <Item>.price; <Prices>[<String>] ?? 0; sum(<Prices>.values);
         sum_by(<Items>, "price"); min(<Decimal>, 1); reduce(<Items>, 0, (t, x) => t + x.price);
-        match <Shape> { Dot -> 0, Circle(r) -> 1, Box { side } -> side }""",
+        match <Shape> { Dot -> 0 | Circle(r) -> 1 | Box { side } -> side }""",
     "String": """"a"; "{n} {item.name} {d}"; <String> + <String>; <Item>.name; label(<Item>);
         to_string(<Int?>); <String?> ?? <String>; uppercase(<String>); join(<Item>.tags, <String>);
         if <Bool> { <String> } else { <String> }; join(map(<Items>, label), ","); sha256(<Bytes>);
-        join(<Prices>.keys, ""); match <Int> { 0..3 -> "few", v if v > 9 -> "many", _ -> <String> };
-        match <String> { "a" + rest -> rest, _ -> "" }; format_time(<DateTime>)""",
+        join(<Prices>.keys, ""); match <Int> { 0..3 -> "few" | v if v > 9 -> "many" | _ -> <String> };
+        match <String> { "a" + rest -> rest | _ -> "" }; format_time(<DateTime>)""",
     "Bool": """true; <Int> < <Int>; <Float> >= <Int>; <Decimal> > <Decimal>; <Date> <= <Date>;
         <String> == <String>; <UUID> != <UUID>; <Level> == High; !<Bool>; <Bool> && <Bool>;
         <Item?> == (); maybe != () && maybe.count > <Int>; maybe == () || maybe.name == <String>;
@@ -114,7 +115,7 @@ _FORMS = {
         if b { let g = x => x.count + <Int> n = g(<Item>) };
         if b { let r = try { <Int> } if r.error == () { n = r.value } }""",
 }
-FORMS = {kind: [" ".join(form.split()) for form in text.split(";")] for kind, text in _FORMS.items()}
+FORMS = {kind: [" ".join(form.split()).replace(" | ", "\n") for form in text.split(";")] for kind, text in _FORMS.items()}
 _HOLE = re.compile(r"<([A-Za-z]+\??)>")
 
 
@@ -132,7 +133,7 @@ def _filled(rng, form, depth, mistakes):
 
 
 def handlers(rng, depth, mistakes):
-    """Yield a route on one line for each form, as its name, source and two request bodies.
+    """Yield a route for each form, as its name, source and two request bodies.
 
     With the probability `mistakes`, a part gets another type, so that `check` has to decide.
     """

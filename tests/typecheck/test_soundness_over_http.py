@@ -15,7 +15,6 @@ from somac.typecheck import infer
 from somac.typecheck import model as t
 
 pytestmark = pytest.mark.slow
-FIRST_LINE = DECLARATIONS.count("\n") + 1
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 20))]
 
 
@@ -24,17 +23,18 @@ def source(routes):
 
 
 def accepted(routes):
-    rejected = {error.span.line - FIRST_LINE for error in rejections(source(routes), "2028")}
-    assert min(rejected, default=0) >= 0
-    return [route for at, route in enumerate(routes) if at not in rejected]
+    text = source(routes)
+    starts = {text.rindex("\non f", 0, error.span.start) for error in rejections(text, "2028")}
+    return [route for route in routes if text.index(f"\n{route[1]}") not in starts]
 
 
-def failures(routes):
+def assert_no_type_errors(routes):
     requests = [(f"/{name}", body, text) for name, text, bodies in routes for body in bodies]
     found = responses(source(routes), [("POST", path, body) for path, body, _ in requests])
     assert sum(one.status_code == 200 for one in found) > len(found) * 0.8
     pairs = zip(requests, found, strict=True)
-    return [(text, one.text) for (*_, text), one in pairs if one.status_code not in (200, 404)]
+    failed = {text: one.text for (*_, text), one in pairs if one.status_code not in (200, 404)}
+    assert not failed, "\n".join(f"{text}\n  {error}" for text, error in failed.items())
 
 
 def test_every_expression_form_and_every_type_is_accepted_and_runs():
@@ -49,7 +49,7 @@ def test_every_expression_form_and_every_type_is_accepted_and_runs():
     kinds = {kind.format or kind.kind for kind in map(infer(program).of, nodes)}
     others = ("List", "Variant", "Union", "Unit", "Lambda", "Any", "Never")
     assert kinds == {*t.SCALARS, *t.MAPS, *FORMATTED, *others}
-    assert failures(routes) == []
+    assert_no_type_errors(routes)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -58,7 +58,7 @@ def test_an_accepted_route_raises_no_type_error(seed):
     routes = list(handlers(rng, *((0, 0.5) if seed % 2 else (2, 0.08))))
     passed = accepted(routes)
     assert 10 < len(passed) < len(routes) - 10
-    assert failures(passed) == []
+    assert_no_type_errors(passed)
 
 
 @pytest.mark.parametrize("seed", SEEDS[:4])

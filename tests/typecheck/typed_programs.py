@@ -26,7 +26,7 @@ LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
 def loaded(text, edition="2027"):
     result = load_text(text, edition=edition)
-    assert result.program is not None, result.diagnostics
+    assert result.program is not None, [(d.message, d.span.line) for d in result.diagnostics]
     return result.program
 
 
