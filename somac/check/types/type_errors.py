@@ -80,7 +80,7 @@ def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:
             if context.types.of(value).cause:
                 text = expr_text(value)
                 message = f"`?` does not skip `()`: `.{node.name}` fails if `{text}` is missing"
-                yield advice("A347", message, node, f"write `({text} ?? {{}}).{node.name}`, or use edition 2028")
+                yield advice("A347", message, node, f"write `({text} ?? map()).{node.name}`")
 
 
 def _is_habit(diagnostic: Diagnostic) -> bool:
