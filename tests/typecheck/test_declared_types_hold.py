@@ -1,0 +1,259 @@
+"""Values have their checked types at run time, and the traps that depend on types are reported."""
+
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from typed_programs import loaded, mypy_findings, rejections, responses, running
+
+from somac.check import check
+from somac.codegen import generate
+from somac.frontend.diagnostics import Severity
+from somac.frontend.load import load
+from somac.frontend.text_edits import apply_edits
+from somac.manifest import Manifest
+from somac.typecheck import infer
+from somart.errors import SomaError
+from somart.values import Variant
+from somart.values.json_codec import to_json
+
+PROGRAM = """
+cell type Level { variants { Low, High } }
+cell type Line { price: Decimal, count: Int = 1 }
+cell type Note { title: String, due: Int?, level: Level = Low }
+cell A {
+    memory { owed: Map<String, Decimal> flags: Map<String, Bool> notes: Map<String, Note> }
+    on same(d: Decimal) { d }
+    on zero(d: Decimal = 0) { d }
+    on one() -> Decimal { 1 }
+    on line(l: Line) { l }
+    on opaque(x: Any) -> Any { x }
+    on note() { { title: to_string(1) } }
+    on drop_note() { notes.delete("a") }
+    on f%s { %s }
+}
+cell B { on paid(d: Decimal) { owed.set("b", d / 4) } }
+"""
+
+
+def result(body, edition="2028", head="()", args=()):
+    text = PROGRAM % (head, body)
+    assert [error.message for error in rejections(text, edition)] == []
+    with running(text, edition) as app:
+        return to_json(app.call("A", "f", args)).replace(" ", "")
+
+
+def findings(body, edition, head="(n: Int, s: String?, rows: List<Note>)"):
+    found = check(loaded(PROGRAM % (head, body), edition), Manifest())
+    return [one for one in found if one.kind == "type" or one.code[:3] in ("A44", "A45")]
+
+
+@pytest.mark.parametrize("edition", ["2027", "2028"])
+@pytest.mark.parametrize(
+    ("body", "expected"),
+    [
+        ("[same(10) / 4, one(), zero(), same(opaque(3))]", '["2.5","1","0","3"]'),
+        ("let d: Decimal = 1\nd = 10\nd / 4", '"2.5"'),
+        ('(owed["a"] ?? 10) / 4', '"2.5"'),
+        ('if flags.has("a") { one() } else { 2 }', '"2"'),
+        ("let total = 10\nfor d in owed.values { total += d }\ntotal / 4", '"2.5"'),
+        ("[sum(owed.values), reduce(owed.values, 0, (a, b) => a + b)]", '["0","0"]'),
+        ('let lines: List<Line> = []\nsum_by(lines, "price")', '"0"'),
+        ("[10, one()] |> map(d => d / 4)", '["2.5","0.25"]'),
+        ("line({ price: 2 })", '{"price":"2","count":1}'),
+        ("Line { price: 10 }.price / 4", '"2.5"'),
+        ("let l = { ...line({ price: 1 }), price: 10 }\nl.price / 4", '"2.5"'),
+        ("{ ...Line { price: 1 }, id: 7 }", '{"price":"1","count":1,"id":7}'),
+        ('emit paid(10)\nowed["b"]', '"2.5"'),
+    ],
+)
+def test_ints_become_decimals_and_defaults_apply(body, expected, edition):
+    assert result(body, edition) == expected
+
+
+@pytest.mark.parametrize(
+    ("body", "before", "since"),
+    [
+        ("let x: Float = 3\ntype_of(x)", '"Int"', '"Float"'),
+        ("let file = { size: 50 }\n[file.size, opaque(file).size]", "[1,1]", "[50,50]"),
+        ("let m: Map<String, Int> = { keys: 5 }\nm.keys", '["keys"]', '["keys"]'),
+        ('let m: Map<Int, Int> = { "10": 1, "9": 2 }\nm.keys', '["10","9"]', "[9,10]"),
+        ("len(Line { price: 1 })", "3", "2"),
+    ],
+)
+def test_meanings_that_edition_2028_changes(body, before, since):
+    assert (result(body, "2027"), result(body)) == (before, since)
+
+
+def test_a_decimal_zero_is_false():
+    assert result("if one() - 1 { 1 } else { 2 }", "2027") == "2"
+
+
+def test_arithmetic_on_times():
+    body = "let d = date(2028, 2, 28)\nd += 2d\n(d - 1d, 1d + d, d - date(2028, 2, 29) == 1d)"
+    assert result(body) == '["2028-02-29","2028-03-02",true]'
+
+
+@pytest.mark.parametrize(
+    ("body", "problem"),
+    [
+        ('same(opaque("1"))', "parameter 'd' of 'same': expected Decimal"),
+        ("line(opaque({ count: 1 }))", "price"),
+        ('let n: Int = 1\nn = opaque("1")\nn', "variable 'n'"),
+        ("let n: Int [ge(1)] = len(notes.keys)\nn", "variable 'n'"),
+        ('emit paid(opaque("1"))', "parameter 'd' of 'paid'"),
+        ("if opaque(1) { 1 }", "must be a Bool"),
+        ("let x = opaque(1)\nrequire x else 400 0", "must be a Bool"),
+        ("[1] |> filter(x => opaque(x))", "must be a Bool"),
+        ("let g = x => opaque(x)\n[1] |> filter(g)", "must be a Bool"),
+    ],
+)
+def test_dynamic_values_are_checked_where_they_enter_typed_code(body, problem):
+    with pytest.raises(SomaError, match=problem):
+        result(body)
+
+
+@pytest.mark.parametrize("edition", [None, "2027", "2028"])
+def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version(edition):
+    with pytest.raises(SomaError, match="no arm"):
+        result("match x { Low -> 1  High -> 2 }", edition, "(x: Level)", [Variant("Level", "Top")])
+
+
+@pytest.mark.parametrize(
+    ("body", "code"),
+    [
+        ('!flags.get("a")', "A440"),
+        ("while n { break }", "A440"),
+        ("rows |> filter(r => r.due)", "A440"),
+        ("match n { x if x -> 1\n _ -> 2 }", "A440"),
+        ("s ?? false", "A442"),
+        ('rows |> sort_by("level")', "A443"),
+        ('0 } on g() -> Note { { error: "no" }', "A444"),
+        ("0 } on g() -> Int { try { 1 }?", "A444"),
+        ("match (n > 0, s) { [true, _] -> 1\n [false, ()] -> 2 }", "A445"),
+        ("match rows[0].level { Low if n > 0 -> 1\n High -> 2 }", "A445"),
+        ('is_type(rows[0], "Note")', "A447"),
+        ("let x: List<Money> = []\nx", "A449"),
+        ("Money { cents: 1 }", "A449"),
+        ('notes.set("a", { title: "", due: now_ms() })\nformat_date(rows[0].due ?? 0)', "A450"),
+    ],
+)
+def test_a_trap_is_a_warning_and_then_an_error(body, code):
+    for edition, severity in (("2027", Severity.WARNING), ("2028", Severity.ERROR)):
+        assert [(one.code, one.severity) for one in findings(body, edition)] == [(code, severity)]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "note().titel",
+        'env("A") + "/"',
+        "rows.get(0).title",
+        "try { n }.value + 1",
+        "let g = r => r.titel\ng(rows[0])",
+        "let g = t => t + 1d\ng(utc_now())",
+        "let (a, b) = (n, rows)\na + b",
+        "if len(rows) == 0 { first(rows).title }",
+        'if notes.has("a") { drop_note()\nnotes["a"].title }',
+        "let known = s != ()\ns = env(\"A\")\nif known { len(s) }",
+        "one() > 1.5",
+        "0 } on g(req: Request) { len(req.user)",
+        "g(n) + 1 } on g(n: Int) -> Int { if n < 0 { return response(404, 0) }\nn",
+    ],
+)
+def test_only_edition_2028_rejects(body):
+    assert [one.severity for one in findings(body, "2028")] == [Severity.ERROR]
+    if "utc_now" not in body:
+        assert all(one.severity is Severity.WARNING for one in findings(body, "2027"))
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "0 } on g(req: Request) [user] { _h(req) } on _h(req: Request) { len(req.user)",
+        "let r = try { n }\nif r.error != () { return len(r.error) }\nr.value + 1",
+        "let r = first(rows)\nif r?.due != () { r.due + 1 }",
+        'len(s ?? fail(404, "no")) + len(s)',
+        "match n { 1 -> len(rows) }\n0",
+        "match (n > 0, s) { (true, _) -> 1\n (false, _) -> 2 }",
+        "for k in notes.keys { print(notes[k].title)\nnotes.delete(k) }",
+        'later g() } on g() -> Int [outside] { { error: "again" }',
+    ],
+)
+def test_edition_2028_accepts(body):
+    assert findings(body, "2028") == []
+
+
+@pytest.mark.parametrize("test", ["n", "!n", "n - 1", "s", "n && s", 'flags["a"]', 'notes["a"]'])
+def test_the_fix_of_a_condition_keeps_its_meaning(test):
+    head, body = "(n: Int, s: String?)", f"if {test} {{ 1 }} else {{ 2 }}"
+    edits = [edit for one in findings(body, "2027", head) for edit in one.edits]
+    fixed = apply_edits(PROGRAM % (head, body), edits)
+    assert rejections(fixed, "2028") == []
+    with running(PROGRAM % (head, body)) as old, running(fixed, "2028") as new:
+        for args in ([0, "a"], [1, ""], [2, None], [2, "a"]):
+            assert old.call("A", "f", args) == new.call("A", "f", args)
+
+
+@pytest.mark.parametrize(
+    ("body", "shown"),
+    [
+        ("{ ...old, ...change }", "Note"),
+        ("change.title", "String?"),
+        ('if change.has("title") { change.title } else { "" }', "String"),
+        ('if change.has("due") { change.due } else { 0 }', "Int?"),
+        ("if n == 0 { [] } else { push(f(n - 1, old, change), old) }", "List<Note>"),
+        ("if n == 0 { 0 } else { [f(n - 1, old, change)] }", "Any"),
+        ("n == 0 || g(n) } on g(n: Int) { f(n - 1, opaque(0), opaque(0))", "Bool"),
+    ],
+)
+def test_inferred_results(body, shown):
+    types = infer(loaded(PROGRAM % ("(n: Int, old: Note, change: Patch<Note>)", body), "2028"))
+    (handler,) = (one for one in types.signatures.graph.bodies if one.name == "f")
+    assert (str(types.result(handler)), types.mismatches) == (shown, [])
+
+
+@pytest.mark.parametrize("edition", [None, "2028"])
+def test_spreading_an_input_record_suggests_a_patch(edition):
+    (found,) = findings("{ ...old, ...change }", edition, "(old: Note, change: Note)")
+    assert (found.code, found.severity) == ("A446", Severity.WARNING)
+    assert "Patch<Note>" in found.fix
+    assert findings("{ id: 1, ...change }", edition, "(change: Note)") == []
+
+
+USERS = """
+cell type User { name: String, age: Int, hash: String }
+cell type Profile { name: String }
+cell Users {
+    on stored() -> User { { name: "a", age: 1, hash: "secret" } }
+    on older(user: User, years: Int) -> Int { user.age + years }
+    on profile() -> Profile [GET "/profile"] { stored() }
+    on created() -> Profile [GET "/created"] { response(201, stored()) }
+    on every() [GET "/all"] { [profile()] }
+}
+"""
+
+
+def test_a_route_omits_undeclared_fields_for_clients_and_for_handlers():
+    assert rejections(USERS, "2028") == []
+    paths = ("/profile", "/created", "/all", "/openapi.json")
+    *bodies, api = (one.json() for one in responses(USERS, [("GET", path, None) for path in paths]))
+    assert bodies == [{"name": "a"}, {"name": "a"}, [{"name": "a"}]]
+    schema = api["paths"]["/all"]["get"]["responses"]["200"]["content"]["application/json"]
+    assert schema["schema"]["items"] == {"$ref": "#/components/schemas/Profile"}
+
+
+def test_generated_python_shows_the_types():
+    texts = {one.filename: one.text for one in generate(loaded(USERS, "2028"), Manifest()).modules}
+    assert list(texts) == ["types.py", "users.py", "program.py"]
+    assert "class User(TypedDict):" in texts["types.py"]
+    assert "def older(self, user: User, years: int) -> int:" in texts["users.py"]
+    assert 'return user["age"] + years' in texts["users.py"]
+    with running(USERS) as app:
+        assert import_module(f"{app.spec.package}.user").User.__name__ == "User"
+
+
+@pytest.mark.slow
+def test_the_examples_pass_strict_mypy(tmp_path, mypy_cache):
+    paths = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
+    assert mypy_findings([load(path).program for path in paths], tmp_path, mypy_cache) == ""
