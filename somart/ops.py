@@ -30,9 +30,9 @@ from .values.arithmetic import (
     truncated_remainder,
 )
 from .values.compare import comparable, equal, incomparable, order
+from .values.decimals import checked
 from .values.each_steps import Steps, resumable, within, within_async
 from .values.field_access import argument, entry, field, index, method, own_field
-from .values.decimals import checked
 from .values.numbers import int_to_float
 from .values.string_format import excerpt
 from .values.value_types import Lambda, Value, Variant

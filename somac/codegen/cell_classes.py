@@ -11,9 +11,9 @@ from somart.values.string_format import float_text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.operators import COMPARISONS
 from ..frontend.builtin_types import has_int_keys
-from ..frontend.printer import expr_text, params_text, type_text
+from ..frontend.operators import COMPARISONS
+from ..frontend.printer import expr_text, params_text
 from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
 from ..resolve.access_control import enforced_access
@@ -31,10 +31,10 @@ from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
 from .migrations import Migration, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
-from .type_facts import declared_param, runtime_type
 from .py_expr import RETURN
 from .routines import Routine
 from .scenario_lowering import ScenarioLowering
+from .type_facts import declared_param, runtime_type
 from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 
@@ -389,7 +389,9 @@ class CellLowering:
         public = self._names.handlers[name]
         params = self._module.parameters.of(routine, self._module.use)
         result = self._module.parameters.types.result(routine)
-        self._module.annotations.update(self._module.parameters.annotations(routine).values(), [result])
+        self._module.annotations.update(
+            self._module.parameters.annotations(routine).values(), [result]
+        )
         native = specialized = None
         if routine.native:
             native = NativeLowering(self._module, routine, CodeWriter(handler.span)).lower(public)
@@ -402,7 +404,9 @@ class CellLowering:
             span=handler.span,
             name=name,
             title=f"{name}({params_text(handler.params)})",
-            declared_params=[declared_param(param, self._routines.program) for param in handler.params],
+            declared_params=[
+                declared_param(param, self._routines.program) for param in handler.params
+            ],
             options=self._handler_options(handler, routine),
             read_only=not ("record" in handler.annotations or routine.changes),
             outside=is_outside(routine.source),

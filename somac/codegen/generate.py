@@ -74,7 +74,9 @@ def generate(
     listed = slots_without_reserved_keys(program, manifest)
     any_key = slots_with_any_key(program, listed)
     context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
-    modules = [_cell_module(cell, context(), runtime) for cell in program.cells if not is_plain_type(cell)]
+    modules = [
+        _cell_module(cell, context(), runtime) for cell in program.cells if not is_plain_type(cell)
+    ]
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
         text = parameters.types.module(_file_name(program.source), runtime)
         modules.insert(0, GeneratedModule(f"{MODULE}.py", text))
@@ -101,7 +103,9 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
             runtime=runtime,
             imports=sorted(imports - {"enforced_rules"}, key=_import_order),
             enforces="enforced_rules" in imports,
-            cells=classes, types=types, decimals=decimals,
+            cells=classes,
+            types=types,
+            decimals=decimals,
         )
 
     text, table = rendered()

@@ -16,10 +16,9 @@ from somart.errors import several_transactions
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import ROUND_PLACES, HIGHER_ORDER, PROGRESS, suggest
+from ..frontend.builtins import HIGHER_ORDER, PROGRESS, ROUND_PLACES, suggest
 from ..frontend.operators import COMPARISONS
-from ..frontend.printer import type_text
-from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
+from ..frontend.slot_operations import OPERATIONS
 from ..frontend.source import Span
 from ..resolve.call_syntax import is_piped, pipe_parts
 from ..resolve.each_sources import EachSources, RowSource
@@ -38,7 +37,6 @@ from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, Varia
 from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
 from ..resolve.stored_names import stored_names
-from ..typecheck import infer
 from . import type_inference as k
 from .code_writer import CodeLine, CodeWriter, Method
 from .collection_types import fields_of, list_of
@@ -71,8 +69,8 @@ from .record_pipelines import RecordPipeline
 from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
 from .type_facts import runtime_type
-from .typed_values import SCALARS, as_argument, as_result, converted, is_evident
 from .type_inference import INTS, SpecializedTypes, TypeInference
+from .typed_values import SCALARS, as_argument, as_result, converted, is_evident
 
 
 @dataclass(eq=False, repr=False)
@@ -529,7 +527,7 @@ class RoutineLowering:
         return self.deliver(PyExpr(result.name), dest) if dest != result else False
 
     def _loop_type(self, var: Var | None, source: str) -> None:
-        if var is None or not var.reads and var.writes <= 1:
+        if var is None or (not var.reads and var.writes <= 1):
             return
         is_mixed = var.writes > 1 or (self.trusted and "[" in source)
         if is_mixed and self.kinds.variable(var) == k.ANY:
@@ -852,7 +850,9 @@ class RoutineLowering:
         helper = _NAMES[op]
         tuples = (isinstance(s, n.ListLit) and s.is_tuple for s in (node.left, node.right))
         orders_lists = self.routines.has_tuple_keys or self.types.declarations.strict or any(tuples)
-        has_scalar = kinds & SCALARS or (self.trusted and self.types.of(node.left).kind == "Decimal")
+        has_scalar = kinds & SCALARS or (
+            self.trusted and self.types.of(node.left).kind == "Decimal"
+        )
         if op not in ("==", "!=") and orders_lists and not has_scalar:
             helper = f"tuple_{helper}"
         if self.routine.bare and op in ("==", "!="):
@@ -992,7 +992,13 @@ class RoutineLowering:
         if var is not None:
             once = var.writes <= 1 and var.origin != "assigned"
             kind, bound = self.kinds.variable(var) or k.ANY, var.origin in ("param", "lambda")
-            return PyExpr(self.py(var), kind, constant=once, pure=once or bound, static=self.statics.get(var, ""))
+            return PyExpr(
+                self.py(var),
+                kind,
+                constant=once,
+                pure=once or bound,
+                static=self.statics.get(var, ""),
+            )
         found = self.routines.resolution.bare_slot(self.routine.source, node.name)
         if found is not None:
             waits = self.routines.shares(*found)
@@ -1113,7 +1119,11 @@ class RoutineLowering:
     def _declared_field(self, node: n.Field, target: PyExpr) -> PyExpr | None:
         """Lower a required field of a value that is proved to be a record, or return None."""
         owner, python = self.types.of(node.target), self.module.parameters.types
-        if not self.trusted or owner.kind != "Record" or id(node.target) in self.types.facts.narrowed:
+        if (
+            not self.trusted
+            or owner.kind != "Record"
+            or id(node.target) in self.types.facts.narrowed
+        ):
             return None
         found = (self.types.declarations.fields(owner) or {}).get(node.name)
         if found is None or found.when_read.absence or found.dynamic:
@@ -1373,7 +1383,9 @@ class RoutineLowering:
             and kinds.fits([v.kind for v in values])
         ):
             text = f"self.{specialized_method(method)}({listed})"
-            return self.awaited(text, routine.is_async, kinds.result or k.ANY)._replace(static=static)
+            return self.awaited(text, routine.is_async, kinds.result or k.ANY)._replace(
+                static=static
+            )
         text = f"{self.cell_path(routine.cell)}.{method}({listed})"
         kind = kinds.call_result(routine)
         kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
@@ -1393,7 +1405,9 @@ class RoutineLowering:
         if self.routine.source.kind not in ("assert", "property"):
             return self.after(values, self.type_error(several_transactions(name).message))
         method = self.routines.names.of(routine.cell).handlers[routine.source.name]
-        text = f"{self.cell_path(routine.cell)}.{method}({self._handler_arguments(routine, values)})"
+        text = (
+            f"{self.cell_path(routine.cell)}.{method}({self._handler_arguments(routine, values)})"
+        )
         if not routine.is_async:
             return PyExpr(f"{self.use('ops')}.within({text})")
         return self.awaited(f"{self.use('ops')}.within_async(await {text})", True)
@@ -1457,7 +1471,9 @@ class RoutineLowering:
             text = string(runtime_type(declared.type))
             self.substitutes[id(declared)] = PyExpr(text, k.STRING, constant=True, pure=True)
             listed = self.argument_list(self.operands(args))
-            return PyExpr(f"{self.use('std')}.typed_{name}({listed})", target.builtin.result or k.ANY)
+            return PyExpr(
+                f"{self.use('std')}.typed_{name}({listed})", target.builtin.result or k.ANY
+            )
         if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
             self.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
         values = self.operands(args)
@@ -1815,7 +1831,11 @@ class RoutineLowering:
                 subject = self.spill(subject, "subject")
             else:
                 name = self.temp("subject")
-                typed = f": {self.use('Value')}" if subject.kind == k.MAP else self._dynamic(subject.kind)
+                typed = (
+                    f": {self.use('Value')}"
+                    if subject.kind == k.MAP
+                    else self._dynamic(subject.kind)
+                )
                 self.out.add(f"{name}{typed} = {subject.text}")
                 subject = PyExpr(name, subject.kind, constant=True, pure=True)
         arms = list(node.arms)
@@ -1829,8 +1849,12 @@ class RoutineLowering:
         self._synthetic.append(failure)
         ex = self.fail(f"ops.no_arm({subject.text})")
         if not program.since("2028"):
-            names = (p.name for arm in node.arms for p in arm.patterns if isinstance(p, n.VariantPattern))
-            owner = next((program.variants[x].type_name for x in names if x in program.variants), "")
+            names = (
+                p.name for arm in node.arms for p in arm.patterns if isinstance(p, n.VariantPattern)
+            )
+            owner = next(
+                (program.variants[x].type_name for x in names if x in program.variants), ""
+            )
             only = "" if program.edition else f", {string(owner)}"
             ex = PyExpr(f"ops.unmatched({subject.text}{only})", k.UNIT)
         self.substitutes[id(failure)] = ex

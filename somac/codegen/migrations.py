@@ -10,9 +10,9 @@ from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, sections, slots_of
 from ..resolve.copied_fields import copied_fields
 from ..resolve.scale_settings import consistency_of
-from .type_facts import runtime_type
 from .literals import value_of
 from .routines import Routines
+from .type_facts import runtime_type
 
 
 class Conversion(NamedTuple):

@@ -150,7 +150,8 @@ def _template(name: str, options: PackageOptions, runtime: str, **more: object) 
         description=options.description or f"{options.project}, a Soma program",
         source=options.source,
         runtime=runtime,
-        shared=options.shared_runtime, **more,
+        shared=options.shared_runtime,
+        **more,
     )
 
 

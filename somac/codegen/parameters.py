@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 
 from somart.values import Variant
 
 from ..frontend import nodes as n
-from ..frontend.printer import type_text
-from ..frontend.program import Program
 from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import HandlerCall
-from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
-from .literals import dict_of, tuple_of, literal, value_of
 from ..resolve.scopes import Var
+from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
+from .literals import dict_of, literal, tuple_of, value_of
 from .python_types import PythonTypes
-from .type_facts import param_default
 from .routines import Routine
-from .type_inference import PYTHON_TYPES, TypeInference
+from .type_facts import param_default
+from .type_inference import TypeInference
 
 _BRANCHING = (n.IfExpr, n.Match, n.Try)
 """Expressions for which mypy infers a specific type even when Soma's type inference does not."""
@@ -101,5 +98,3 @@ def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n
 def default_text(param: n.Param) -> str:
     """Return a parameter's default value as a Python expression."""
     return "None" if param.default is None else literal(value_of(param.default))
-
-

@@ -42,7 +42,9 @@ class PythonTypes:
             found = f"list[{item}]" if kind.kind == "List" else f"dict[str, {item}]"
         elif self._routines.shows_types:
             is_named = kind.kind in ("Record", "Variant")
-            found = self._classes.get(kind.name, found) if is_named else _OTHERS.get(kind.kind, found)
+            found = (
+                self._classes.get(kind.name, found) if is_named else _OTHERS.get(kind.kind, found)
+            )
         if found == "Value" or found in self._hidden:
             return "Value"
         return f"{found} | None" if kind.absence else found
@@ -57,7 +59,10 @@ class PythonTypes:
         """Return the program's types that annotations name, and whether they name `Decimal`."""
         words = set(re.findall(r"\w+", " ".join(annotations)))
         own = words.intersection(self._classes.values())
-        return sorted(own, key=lambda name: (not name.isupper() or len(name) < 2, name.lower())), "Decimal" in words - own
+        return (
+            sorted(own, key=lambda name: (not name.isupper() or len(name) < 2, name.lower())),
+            "Decimal" in words - own,
+        )
 
     def module(self, source: str, runtime: str) -> str:
         """Render the module with a `TypedDict` for each record and an alias for each other type."""
@@ -66,7 +71,9 @@ class PythonTypes:
             for record in sections(cell, n.RecordFields):
                 fields = {field.name: self._field(field, record) for field in record.fields}
                 used = set(re.findall(r"\w+", " ".join(fields.values())))
-                is_class = not any(keyword.iskeyword(f) or f.startswith("__") or f in used for f in fields)
+                is_class = not any(
+                    keyword.iskeyword(f) or f.startswith("__") or f in used for f in fields
+                )
                 records.append((names.of(cell).class_name, cell, fields, is_class))
             if not sections(cell, n.RecordFields):
                 aliases[names.of(cell).class_name] = "Variant" if cell.sections else "Value"

@@ -48,7 +48,11 @@ class ScenarioLowering(RoutineLowering):
     ) -> PyExpr:
         if name in IN_TESTS:
             function = f"{self.scenario}.{name.replace(' ', '_')}"
-        elif not target.builtin.effects or name == "read_csv" or target.builtin.convention == "context":
+        elif (
+            not target.builtin.effects
+            or name == "read_csv"
+            or target.builtin.convention == "context"
+        ):
             return super().builtin_call(target, name, args, piped)
         else:
             function = f"{self.scenario}.remote({self.use('std')}.{std_name(name)})"

@@ -165,7 +165,11 @@ class TypeInference:
         deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
         callers = self.routines.graph.callers(routine.source)
         is_well_typed = self.routines.program.edition is not None and not self.types.mismatches
-        return is_well_typed and all(edge.caller.is_test for edge in callers) and all(body.root is not routine.body for body in deferred)
+        return (
+            is_well_typed
+            and all(edge.caller.is_test for edge in callers)
+            and all(body.root is not routine.body for body in deferred)
+        )
 
     def _converted(self, routine: Routine, node: n.Node, found: str) -> str:
         conversion = self.types.conversion(node)
@@ -423,7 +427,12 @@ class TypeInference:
     def call_result(self, callee: Routine) -> str:
         """Return the type of a call, unless that says more than the method's annotation."""
         declared = self.types.declarations.result(callee.source)
-        if not self.routines.shows_types or declared.dynamic or callee.native or callee.result == NONE:
+        if (
+            not self.routines.shows_types
+            or declared.dynamic
+            or callee.native
+            or callee.result == NONE
+        ):
             return callee.result
         if declared.absence or declared.kind != (INT if callee.result in INTS else callee.result):
             return ANY

@@ -12,7 +12,11 @@ from .py_expr import PyExpr
 from .type_facts import runtime_type
 
 SCALARS = frozenset({*k.INTS, k.FLOAT, k.STRING, k.BOOL})
-_HELPERS = {Action.CONDITION: "condition", Action.UNMARK: "unmarked", Action.INT_KEYS: "by_int_keys"}
+_HELPERS = {
+    Action.CONDITION: "condition",
+    Action.UNMARK: "unmarked",
+    Action.INT_KEYS: "by_int_keys",
+}
 
 Use = Callable[[str], str]
 """Imports a name of the runtime into the generated module, and returns it."""
@@ -24,10 +28,16 @@ def converted(ex: PyExpr, how: Conversion, handler: str, use: Use) -> PyExpr:
         assert how.wanted.ref is not None
         method, label = ("returned", handler) if how.returned else ("typed", how.label)
         declared = string(runtime_type(how.wanted.ref))
-        return PyExpr(f"self.app.codecs.{method}({ex.text}, {declared}, {string(label)})", static="Value")
+        return PyExpr(
+            f"self.app.codecs.{method}({ex.text}, {declared}, {string(label)})", static="Value"
+        )
     helper = _HELPERS.get(how.action) or f"as_{how.wanted.kind.lower()}"
     text = f"{use('ops')}.{helper}({ex.text})"
-    return PyExpr(text, k.BOOL, static="bool") if helper == "condition" else PyExpr(text, static="Value")
+    return (
+        PyExpr(text, k.BOOL, static="bool")
+        if helper == "condition"
+        else PyExpr(text, static="Value")
+    )
 
 
 def as_result(ex: PyExpr, annotation: str, use: Use) -> str:

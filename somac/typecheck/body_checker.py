@@ -16,9 +16,9 @@ from .context import BodyContext
 from .conversions import Action, Conversion, is_widened
 from .exhaustiveness import Coverage
 from .findings import INEXHAUSTIVE, NodeFacts
-from .narrowing import always_fails
 from .flow import Changes
 from .model import Absence, Type
+from .narrowing import always_fails
 
 _LITERALS: dict[type[n.Node], Type] = {
     **{node: Type(kind) for node, kind in n.SCALAR_LITERAL_TYPES.items() if node is not n.Str},
@@ -273,9 +273,13 @@ class BodyChecker:
         context, subject = self.context, self.context.type(node.subject)
         rows = [[pattern] for pattern in covered]
         is_total = Coverage(context.declarations).covers(rows, [subject])
-        is_used = id(node) not in self._discarded and (result.kind not in ("Unit", "Never") or not self._result.dynamic)
+        is_used = id(node) not in self._discarded and (
+            result.kind not in ("Unit", "Never") or not self._result.dynamic
+        )
         if is_used and not is_total:
-            message = f"this `match` has no arm for some values of type {subject}, and its result is used"
+            message = (
+                f"this `match` has no arm for some values of type {subject}, and its result is used"
+            )
             context.trap(INEXHAUSTIVE, node, subject, message, "add the missing arms, or `_ -> …`")
         if self._strict:
             must_match = is_total or is_used
@@ -325,7 +329,8 @@ class BodyChecker:
     def _propagate(self, node: n.Propagate) -> Type:
         context, found = self.context, self.infer(node.value)
         errors = [
-            one for one in found.options
+            one
+            for one in found.options
             if one.kind in ("Any", "Map") or "error" in (context.declarations.fields(one) or ())
         ]
         if errors and self._returned is not None:
@@ -334,12 +339,18 @@ class BodyChecker:
             self._results += errors
             if context.declarations.misfit(t.shape({"error": t.STRING}), self._result):
                 context.error_result(node, self._result)
-        found = found.only(lambda one: not always_fails(one)) if self._strict and found.members else found
+        found = (
+            found.only(lambda one: not always_fails(one))
+            if self._strict and found.members
+            else found
+        )
         fields = context.declarations.fields(found)
         if fields is not None and "value" in fields:
             value = fields["value"]
             return value if self._strict and value.absence is Absence.CHECKED else value.present
-        unknown = found.members or found.kind == "Map" or (found.kind == "Shape" and not self._strict)
+        unknown = (
+            found.members or found.kind == "Map" or (found.kind == "Shape" and not self._strict)
+        )
         return t.ANY if unknown else found
 
     def _return(self, node: n.Return) -> Type:
@@ -411,7 +422,10 @@ class BodyChecker:
             iteration()
             self._loops.pop()
             changed = self.flow.merge([{}, *loop.exits, self.flow.undo(loop.mark)])
-            if not any(id(node) not in var.loops if isinstance(var, Var) else self._strict for var in changed):
+            if not any(
+                id(node) not in var.loops if isinstance(var, Var) else self._strict
+                for var in changed
+            ):
                 break
         return loop.breaks
 
@@ -506,12 +520,18 @@ class BodyChecker:
         for node in walk(function.body):
             operands = children(node) if isinstance(node, n.Binary) and node.op in "+-" else []
             kinds = [trial.types.get(id(one), t.ANY) for one in operands]
-            is_timed = isinstance(node, n.Binary) and kinds and operators.time_function(node.op, *kinds)
+            is_timed = (
+                isinstance(node, n.Binary) and kinds and operators.time_function(node.op, *kinds)
+            )
             conversion = trial.conversions.get(id(node))
             is_keyed = conversion is not None and conversion.action is Action.INT_KEYS
-            if (is_timed or is_keyed) and self.context.type(node).kind != trial.types[id(node)].kind:
+            if (is_timed or is_keyed) and self.context.type(node).kind != trial.types[
+                id(node)
+            ].kind:
                 fix = "write a handler with declared parameters instead"
-                self.context.reject(node, "a stored lambda does not know the type of this value", fix)
+                self.context.reject(
+                    node, "a stored lambda does not know the type of this value", fix
+                )
 
     def _list(self, node: n.ListLit) -> Type:
         items = [self.infer(item) for item in node.items]

@@ -7,16 +7,16 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin
 from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
 from ..resolve.call_syntax import calls, literal_string
 from . import members, operators
 from . import model as t
 from .context import BodyContext
-from .declarations import conversion
 from .conversions import Action, action_for, is_widened
+from .declarations import conversion
 from .findings import ERASING_SPREAD, UNORDERED
 from .model import Absence, Type
 
@@ -77,7 +77,13 @@ _PARAMETERS = {
 }
 
 _STRICT_PARAMETERS = {"reverse": "l", "min": "nn", "max": "nn", "random": "ii", "decimal": "dIS"}
-_FORMATS = {"uuid": "UUID", "today": "Date", "date": "Date", "utc_now": "DateTime", "datetime": "DateTime"}
+_FORMATS = {
+    "uuid": "UUID",
+    "today": "Date",
+    "date": "Date",
+    "utc_now": "DateTime",
+    "datetime": "DateTime",
+}
 _DATE_PARTS = ("year", "month", "day", "hour", "minute", "second", "weekday")
 
 _RESULTS = {
@@ -114,7 +120,11 @@ class Call(NamedTuple):
     @property
     def items(self) -> Type:
         """The type of the List that is the first argument."""
-        return self.type(0)._replace(filled=False, parts=(), key_of=None) if self.type(0).kind == "List" else t.LIST
+        return (
+            self.type(0)._replace(filled=False, parts=(), key_of=None)
+            if self.type(0).kind == "List"
+            else t.LIST
+        )
 
     @property
     def item(self) -> Type:
@@ -152,7 +162,9 @@ def builtin_call(
     if not fits:
         return t.ANY
     rule = _same_kind if builtin is ROUND_PLACES else _RULES.get(builtin.name)
-    found = rule(call) if rule else _FIXED.get(call.name) or _RESULTS.get(builtin.result or "", t.ANY)
+    found = (
+        rule(call) if rule else _FIXED.get(call.name) or _RESULTS.get(builtin.result or "", t.ANY)
+    )
     if found.is_response:
         context.signatures.responding.add(id(context.body.root))
     if call.name in ("with", "merge"):
@@ -163,7 +175,11 @@ def builtin_call(
 def _parameters(call: Call, builtin: Builtin) -> str:
     if builtin is ROUND_PLACES:
         return "ni"
-    if call.name == "format_time" and call.type(0).kind == "String" and (call.type(0).is_time or _is_date_call(call.args[0])):
+    if (
+        call.name == "format_time"
+        and call.type(0).kind == "String"
+        and (call.type(0).is_time or _is_date_call(call.args[0]))
+    ):
         return "tSS"
     strict = _STRICT_PARAMETERS if call.context.strict else {}
     return strict.get(call.name) or _PARAMETERS.get(call.name, "")
@@ -293,7 +309,12 @@ def _updated(call: Call, base: Type, added: Mapping[str, Type]) -> Type:
         is_same = is_same and not (is_narrower or changes)
         if value.omissible:
             fields[name] = t.join(old, value)._replace(omissible=old.omissible)
-        elif value.kind == "Int" and is_widened(declarations, old) and base.name and call.context.signatures.infers:
+        elif (
+            value.kind == "Int"
+            and is_widened(declarations, old)
+            and base.name
+            and call.context.signatures.infers
+        ):
             fields[name] = old._replace(inexact=True, absence=value.absence, omissible=False)
         else:
             fields[name] = value
@@ -539,7 +560,11 @@ def _call_key(call: Call) -> Type:
 
 def _shifted(call: Call) -> Type:
     time = call.type(0)
-    return t.ANY if time.dynamic else call.context.declarations.formatted("DateTime" if time.kind == "Int" else time.format)
+    return (
+        t.ANY
+        if time.dynamic
+        else call.context.declarations.formatted("DateTime" if time.kind == "Int" else time.format)
+    )
 
 
 def _joined(call: Call) -> Type:
@@ -571,7 +596,9 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "response": _response,
     "call_key": _call_key,
     "to_uuid": lambda call: call.context.declarations.formatted("UUID").optional(),
-    **dict.fromkeys(_FORMATS, lambda call: call.context.declarations.formatted(_FORMATS[call.name])),
+    **dict.fromkeys(
+        _FORMATS, lambda call: call.context.declarations.formatted(_FORMATS[call.name])
+    ),
     **dict.fromkeys(("add_days", "add_months"), _shifted),
     **dict.fromkeys(("from_csv", "read_csv", "from_json"), _decoded),
     **dict.fromkeys(("is_type", "is_a"), _is_type),

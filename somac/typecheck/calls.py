@@ -11,7 +11,6 @@ from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, Varia
 from . import model as t
 from .builtin_calls import builtin_call
 from .context import BodyContext
-from .conversions import Action, Conversion
 from .model import Type
 
 

@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.source import Span
 from ..frontend.spelling import misspelt, nearest
 from ..resolve.bodies import Body
-from ..resolve.name_resolution import Resolution
 from . import model as t
 from .conversions import Action, Conversion, action_for
 from .findings import ABSENT, CONDITION, ERROR_RESULT, FIELD, MISMATCH, Mismatch, NodeFacts, Trap
-from .signatures import Signatures
 from .flow import Flow
 from .model import Absence, Type
 from .narrowing import Narrowing
+from .signatures import Signatures
 
 _QUOTED_CHARACTERS = 40
 _FALSE_VALUES = {"Int": "0", "Decimal": "0", "String": '""', "List": "[]"}
@@ -145,8 +142,12 @@ class BodyContext:
     def error_result(self, node: n.Node, wanted: Type) -> None:
         """Report a Map with an `error` that is returned in place of a `wanted`."""
         if not self.signatures.is_job(self.body):
-            message = f"'{self.body.name}' may return `{{ error }}`, which its callers take for {wanted}"
-            self.trap(ERROR_RESULT, node, wanted, message, "fail with `require … else` or `fail(…)`")
+            message = (
+                f"'{self.body.name}' may return `{{ error }}`, which its callers take for {wanted}"
+            )
+            self.trap(
+                ERROR_RESULT, node, wanted, message, "fail with `require … else` or `fail(…)`"
+            )
 
     def coerce(self, node: n.Node, found: Type, how: Conversion) -> None:
         """Record the conversion, if any, that makes the value of `node` a `how.wanted`."""
@@ -177,7 +178,10 @@ class BodyContext:
         if not self.declarations.defaulted(how.wanted.name) <= values.keys() <= fields.keys():
             return []
         return [
-            (value, how._replace(wanted=fields[name], label=f"field '{name}' of '{how.wanted.name}'"))
+            (
+                value,
+                how._replace(wanted=fields[name], label=f"field '{name}' of '{how.wanted.name}'"),
+            )
             for name, value in values.items()
         ]
 

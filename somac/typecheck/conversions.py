@@ -85,6 +85,9 @@ class _Comparison:
         if given is None:
             return self._strict or any(self.differs(t.ANY, field) for field in fields.values())
         certain = {name for name, field in given.items() if not field.omissible}
-        if given.keys() - {*fields, RECORD_MARK} or self._declarations.defaulted(wanted.name) - certain:
+        if (
+            given.keys() - {*fields, RECORD_MARK}
+            or self._declarations.defaulted(wanted.name) - certain
+        ):
             return True
         return any(self.differs(given[name], fields[name]) for name in fields if name in given)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -21,16 +20,14 @@ RECORD_MARK = "_type"
 
 _BUILT_IN = {kind: Type(kind, declared=True) for kind in t.SCALARS} | {"BigInt": t.INT}
 _UNCHECKED_STRING = t.STRING.optional(Absence.UNCHECKED)
-_REQUEST = (
-    {
-        **dict.fromkeys(("via", "method", "path", "base64", "ip"), t.STRING),
-        **dict.fromkeys(("query", "headers", "cookies"), t.MAP),
-        "body": t.JSON_STRING.optional(Absence.UNCHECKED),
-        "files": t.LIST,
-        "user": _UNCHECKED_STRING,
-        "roles": t.list_of(t.STRING),
-    }
-)
+_REQUEST = {
+    **dict.fromkeys(("via", "method", "path", "base64", "ip"), t.STRING),
+    **dict.fromkeys(("query", "headers", "cookies"), t.MAP),
+    "body": t.JSON_STRING.optional(Absence.UNCHECKED),
+    "files": t.LIST,
+    "user": _UNCHECKED_STRING,
+    "roles": t.list_of(t.STRING),
+}
 
 
 class Misfit(NamedTuple):
@@ -52,8 +49,7 @@ class Declarations:
         self._sums = {info.type_name for info in program.variants.values()}
         self._has_decimals = has_decimals(program)
         self._fields = {
-            name: self._record_fields(record)
-            for name, record in program.records.items()
+            name: self._record_fields(record) for name, record in program.records.items()
         }
         self._signals = {
             (id(cell), item.name): item.returns
@@ -210,7 +206,9 @@ class Declarations:
             if name in fields:
                 if found := self.misfit(field, fields[name], wider):
                     yield _inside(f"field '{name}' of '{record}'", found, field)
-            elif name != RECORD_MARK and (not wider or misspelt(name, fields.keys() - given.keys()) and not value.name):
+            elif name != RECORD_MARK and (
+                not wider or (misspelt(name, fields.keys() - given.keys()) and not value.name)
+            ):
                 near = nearest(name, fields)
                 suggestion = f" (did you mean '{near}'?)" if near else ""
                 fix = f"use a field of {record}: {', '.join(fields)}"
@@ -237,7 +235,9 @@ def conversion(value: Type, wanted: Type) -> str:
     if value.kind == "Unit":
         return f"give a value of type {wanted}, or declare the type as `{wanted}?`"
     if value.is_response:
-        return "reject a request with `require … else` or `fail(…)`, instead of returning a response"
+        return (
+            "reject a request with `require … else` or `fail(…)`, instead of returning a response"
+        )
     if wanted.format:
         function = "to_uuid" if wanted.format == "UUID" else wanted.format.lower()
         return f"convert the value with `{function}(…)`"

@@ -31,7 +31,11 @@ class Coverage:
         self._steps += 1
         if not rows:
             return False
-        if self._steps > TYPE_SIZE or depth > TYPED_DEPTH or any(all(map(_is_open, row)) for row in rows):
+        if (
+            self._steps > TYPE_SIZE
+            or depth > TYPED_DEPTH
+            or any(all(map(_is_open, row)) for row in rows)
+        ):
             return True
         for tag, parts in self._constructors(columns[0], [row[0] for row in rows]):
             opened = ((_subpatterns(row[0], tag, parts), row[1:]) for row in rows)
@@ -96,7 +100,9 @@ def _subpatterns(pattern: n.Node, tag: object, parts: _Parts) -> _Row | None:
             matches = is_whole and name.rpartition(".")[2] == tag
         case n.ListPattern(items, rest):
             inner = dict(enumerate(items))
-            matches = tag is list and (len(items) <= len(parts) if rest else len(items) == len(parts))
+            matches = tag is list and (
+                len(items) <= len(parts) if rest else len(items) == len(parts)
+            )
         case n.MapPattern(fields):
             inner, matches = dict(fields), tag is dict
         case _:

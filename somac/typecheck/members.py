@@ -217,7 +217,11 @@ def _slot_operation(
     if operation is None or len(args) < operation.arguments:
         return t.ANY
     stored = context.declarations.type(slot.type).element
-    item = t.JSON_STRING.optional(stored.absence) if stored.kind == "String" and not context.strict else stored
+    item = (
+        t.JSON_STRING.optional(stored.absence)
+        if stored.kind == "String" and not context.strict
+        else stored
+    )
     if context.strict:
         context.facts.types[id(node.target)] = t.map_of(item)
     keyed = operation.name in ("get", "has", "delete", "set")
@@ -247,7 +251,10 @@ def _slot_operation(
 def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, label: str) -> bool:
     if isinstance(key, n.ListLit) and len(key.items) == len(wanted.args):
         parts = map(context.declarations.type, wanted.args)
-        return all(context.expect(*pair, label, converts=False) for pair in zip(key.items, parts, strict=True))
+        return all(
+            context.expect(*pair, label, converts=False)
+            for pair in zip(key.items, parts, strict=True)
+        )
     found = context.type(key)
     if context.strict and not isinstance(key, n.ListLit):
         return context.expect(key, context.declarations.type(wanted), label, converts=False)

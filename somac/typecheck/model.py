@@ -289,8 +289,22 @@ def _merge(a: Type, b: Type) -> Type | None:
         return None
     if a.item is not None:
         found, filled = _collection(a.kind, join(a.item, b.element)), a.filled and b.filled
-        return found._replace(declared=declared, name=a.name, filled=filled, key_of=key_of, key=a.key, parts=_join_parts(a, b), ref=a.ref, size=max(found.size, a.size, b.size))
-    return a._replace(declared=declared, inexact=a.inexact or b.inexact, quotient=a.quotient or b.quotient, key_of=key_of)
+        return found._replace(
+            declared=declared,
+            name=a.name,
+            filled=filled,
+            key_of=key_of,
+            key=a.key,
+            parts=_join_parts(a, b),
+            ref=a.ref,
+            size=max(found.size, a.size, b.size),
+        )
+    return a._replace(
+        declared=declared,
+        inexact=a.inexact or b.inexact,
+        quotient=a.quotient or b.quotient,
+        key_of=key_of,
+    )
 
 
 def _join_parts(a: Type, b: Type) -> tuple[Type, ...]:

@@ -9,9 +9,7 @@ from operator import eq, ge, gt, le, lt, ne
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.limits import TYPED_DEPTH
-from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string, pipe_parts
-from ..resolve.name_resolution import Resolution
 from ..resolve.scopes import Scopes, Var
 from . import model as t
 from .declarations import Declarations
@@ -33,7 +31,11 @@ class Narrowing:
     """
 
     def __init__(
-        self, scopes: Scopes, flow: Flow, declarations: Declarations, type_of: Callable[[n.Node], t.Type]
+        self,
+        scopes: Scopes,
+        flow: Flow,
+        declarations: Declarations,
+        type_of: Callable[[n.Node], t.Type],
     ) -> None:
         self._flow, self._scopes, self._type = flow, scopes, type_of
         self._declarations, self._strict = declarations, declarations.strict
@@ -226,7 +228,9 @@ class Narrowing:
     def _is_present(self, node: n.Expr) -> bool:
         known = self._flow.get(self.variable(node))
         if known is not None:
-            return not known.absence and known.kind != "Unit" and not (self._strict and known.dynamic)
+            return (
+                not known.absence and known.kind != "Unit" and not (self._strict and known.dynamic)
+            )
         return type(node) in n.SCALAR_LITERAL_TYPES
 
 

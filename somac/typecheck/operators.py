@@ -149,7 +149,9 @@ def time_function(op: str, left: Type, right: Type) -> str | None:
     if op == "-" and left.is_time and left.format == right.format:
         return "time_between"
     is_shifted = op in ("+", "-") and left.is_time and right.kind in ("Int", "Any")
-    return "add_time" if is_shifted or (op == "+" and left.kind == "Int" and right.is_time) else None
+    return (
+        "add_time" if is_shifted or (op == "+" and left.kind == "Int" and right.is_time) else None
+    )
 
 
 def arithmetic(context: BodyContext, node: n.Node, op: str, left: Type, right: Type) -> Type:

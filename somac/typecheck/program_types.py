@@ -6,22 +6,20 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from ..frontend import nodes as n
+from ..frontend.limits import LOOP_PASSES
 from ..frontend.program import Program
+from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
 from ..resolve.jobs import job_calls
-from ..resolve.name_resolution import resolve
 from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext
 from .conversions import Conversion
 from .findings import INFERRED, MISMATCH, Mismatch, NodeFacts, Trap
-from .signatures import Signatures
 from .members import may_have_any_field
-from .operators import time_function
-from ..frontend.limits import LOOP_PASSES
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from .declarations import Declarations
 from .model import Type
+from .operators import time_function
+from .signatures import Signatures
 
 
 def infer(program: Program) -> ProgramTypes:

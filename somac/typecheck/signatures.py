@@ -47,7 +47,9 @@ class Signatures:
         Before edition 2028 only the response drops it, so the route must have no other callers.
         """
         is_called = any(not edge.caller.is_test for edge in self.graph.callers(body))
-        return bool(body.handler and body.handler.routes) and (self.declarations.strict or not is_called)
+        return bool(body.handler and body.handler.routes) and (
+            self.declarations.strict or not is_called
+        )
 
     def is_authenticated(self, body: Body) -> bool:
         """Return whether every request that reaches a handler has a user."""
@@ -57,7 +59,9 @@ class Signatures:
     def marked(self) -> set[str]:
         """The records that are written as `Name { … }`, which adds `_type` before edition 2028."""
         nodes = (node for body in self.graph.bodies for node in self.graph.resolution.nodes(body))
-        return {one.name for one in nodes if isinstance(one, n.Record)} & self.program.records.keys()
+        return {
+            one.name for one in nodes if isinstance(one, n.Record)
+        } & self.program.records.keys()
 
     @cached_property
     def _jobs(self) -> set[int]:

@@ -115,7 +115,10 @@ _FORMS = {
         if b { let g = x => x.count + <Int> n = g(<Item>) };
         if b { let r = try { <Int> } if r.error == () { n = r.value } }""",
 }
-FORMS = {kind: [" ".join(form.split()).replace(" | ", "\n") for form in text.split(";")] for kind, text in _FORMS.items()}
+FORMS = {
+    kind: [" ".join(form.split()).replace(" | ", "\n") for form in text.split(";")]
+    for kind, text in _FORMS.items()
+}
 _HOLE = re.compile(r"<([A-Za-z]+\??)>")
 
 
@@ -126,7 +129,9 @@ def _filled(rng, form, depth, mistakes):
             kind = rng.choice(list(PARAMETERS))
         if kind != "Statement" and (depth <= 0 or rng.random() < 0.3):
             return PARAMETERS[kind][0]
-        text = _filled(rng, rng.choice(FORMS[kind][: None if depth > 0 else 4]), depth - 1, mistakes)
+        text = _filled(
+            rng, rng.choice(FORMS[kind][: None if depth > 0 else 4]), depth - 1, mistakes
+        )
         return text if kind == "Statement" else f"({text})"
 
     return _HOLE.sub(part, form)

@@ -155,7 +155,7 @@ def test_a_trap_is_a_warning_and_then_an_error(body, code):
         "let (a, b) = (n, rows)\na + b",
         "if len(rows) == 0 { first(rows).title }",
         'if notes.has("a") { drop_note()\nnotes["a"].title }',
-        "let known = s != ()\ns = env(\"A\")\nif known { len(s) }",
+        'let known = s != ()\ns = env("A")\nif known { len(s) }',
         "one() > 1.5",
         "0 } on g(req: Request) { len(req.user)",
         "g(n) + 1 } on g(n: Int) -> Int { if n < 0 { return response(404, 0) }\nn",

@@ -1,6 +1,5 @@
 """Helpers for the type checker's tests."""
 
-from dataclasses import replace
 import os
 import subprocess
 import sys
@@ -48,7 +47,9 @@ def responses(text, requests, edition="2028"):
     async def send_all():
         client = httpx.AsyncClient(transport=httpx.ASGITransport(asgi), base_url="http://localhost")
         async with asgi.lifespan(), client:
-            return [await client.request(method, path, json=body) for method, path, body in requests]
+            return [
+                await client.request(method, path, json=body) for method, path, body in requests
+            ]
 
     with TemporaryDirectory() as data, patch.dict(os.environ, SOMA_DATA=data):
         return trio.run(send_all)

@@ -36,7 +36,9 @@ class LiteralTypes(Declarations):
                 declared = self._fields[wanted.name].get(key, t.ANY)
                 yield from self.misfits(inner, declared, f"field '{key}' of '{wanted.name}': ")
             keys = {key: t.ANY._replace(origin=inner.span) for key, inner in fields}
-            yield from self.field_misfits(Type("Shape", fields=keys, origin=value.span), wanted.name)
+            yield from self.field_misfits(
+                Type("Shape", fields=keys, origin=value.span), wanted.name
+            )
         elif isinstance(value, n.ListLit) and wanted.kind == "List":
             for item in value.items:
                 yield from self.misfits(item, wanted.element)

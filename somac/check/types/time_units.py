@@ -60,7 +60,9 @@ def _findings(context: CheckContext, body: Body, units: _Units) -> Iterator[Diag
     for node in nodes:
         yield from _check(node, units)
     for name, args, node in calls(nodes):
-        if name not in (*_TAKE_MILLISECONDS, "format_date") or not (args and units.is_builtin(node, name, args)):
+        if name not in (*_TAKE_MILLISECONDS, "format_date") or not (
+            args and units.is_builtin(node, name, args)
+        ):
             continue
         unit = units.of(args[0])
         if name in _TAKE_MILLISECONDS and unit is _Unit.SECONDS:
@@ -144,7 +146,9 @@ class _Units:
         self._shared = shared
         self._resolution = context.resolution
         self._body = body
-        self._known: dict[str, _Unit | None] = {name: shared.get((id(body.root), name)) for name in body.params}
+        self._known: dict[str, _Unit | None] = {
+            name: shared.get((id(body.root), name)) for name in body.params
+        }
         self._values: defaultdict[str, list[n.Node]] = defaultdict(list)
         for node in context.nodes(body.root):
             if isinstance(node, n.Let) or (isinstance(node, n.Assign) and node.op == "="):

@@ -9,9 +9,9 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.printer import expr_text
 from ...frontend.source import Source, Span
-from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
-from ...typecheck.context import quoted, truth_test
 from ...frontend.text_edits import Edit
+from ...typecheck.context import quoted, truth_test
+from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
 from ..context import CheckContext, advice
 
 _FOREIGN_SYNTAX = ("A340", "A342", "A347")
@@ -27,7 +27,9 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
     result = list(found)
     reported = {_line(d.span) for d in found if d.span and d.severity is Severity.ERROR}
     advised = {_line(d.span): at for at, d in enumerate(found) if d.span and _is_habit(d)}
-    mismatches = sorted(context.types.mismatches, key=lambda one: (one.kind == INFERRED, one.kind == ABSENT))
+    mismatches = sorted(
+        context.types.mismatches, key=lambda one: (one.kind == INFERRED, one.kind == ABSENT)
+    )
     for code, span, message, fix, _ in mismatches:
         line = _line(span)
         if line in reported:
@@ -56,7 +58,9 @@ def _diagnostic(trap: Trap) -> Diagnostic:
     if span.source.text[: span.start].rstrip().endswith("!"):
         test = f"({test})"
     before, after = test.split("{}")
-    return replace(found, edits=(Edit(span.start, span.start, before), Edit(span.end, span.end, after)))
+    return replace(
+        found, edits=(Edit(span.start, span.start, before), Edit(span.end, span.end, after))
+    )
 
 
 def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:
