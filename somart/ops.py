@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from decimal import Decimal
+from inspect import iscoroutinefunction
 from typing import Final, NoReturn, TypeVar
 
 from .errors import (
@@ -383,6 +384,17 @@ def apply(f: Value, arguments: list[Value], name: str, meant: str | None = None)
     if type(f) is Lambda and f.param.count(",") + 1 == len(arguments):
         return f.fn(arguments)
     raise uncallable(f, name, len(arguments), meant)
+
+
+def awaiting(f: Value) -> Value:
+    """Return a lambda that can be awaited, as a variable may hold one that never waits."""
+    if type(f) is not Lambda or iscoroutinefunction(f.fn):
+        return f
+
+    async def run(argument: Value) -> Value:
+        return f.fn(argument)
+
+    return Lambda(f.param, run)
 
 
 def uncallable(f: Value, name: str, got: int, meant: str | None = None) -> SomaError:

@@ -1350,6 +1350,7 @@ class RoutineLowering:
         meant = "" if known else self._suggestion_argument(name, piped)
         if not values:
             return self.fail(f"ops.uncallable({var}, {named}, 0{meant})")
+        var = f"ops.awaiting({var})" if self.effects.lambdas.waits else var
         if len(values) > 1:
             text = f"{self.use('ops')}.apply({var}, [{self.argument_list(values)}], {named}{meant})"
             return self.awaited(text, self.effects.lambdas.waits)
@@ -1392,7 +1393,8 @@ class RoutineLowering:
         return self.awaited(text, routine.is_async, kind)._replace(static=static)
 
     def _handler_arguments(self, callee: Routine, values: Sequence[PyExpr]) -> str:
-        if not self.routines.shows_types:
+        is_optional = (v.kind == k.ANY and not v.static and ".get(" in v.text for v in values)
+        if not (self.routines.shows_types or any(is_optional)):
             return self.argument_list(values)
         pairs = zip(values, self.module.parameters.annotations(callee).values(), strict=False)
         return ", ".join(as_argument(value, annotation, self.use) for value, annotation in pairs)
@@ -1532,6 +1534,8 @@ class RoutineLowering:
             if inline is not None:
                 return inline
         values = self.operands(args)
+        if waits and len(args) > 1 and not literal:
+            values[-1] = PyExpr(f"{self.use('ops')}.awaiting({values[-1].text})")
         listed = ", ".join(v.text for v in values)
         if name != "map" and not (values and values[0].kind == k.LIST and literal):
             listed += self._suggestion_argument(name, piped)
@@ -1844,7 +1848,7 @@ class RoutineLowering:
         return self._arms(arms, subject, dest, chained=False)
 
     def _failing_arm(self, node: n.Match, subject: PyExpr) -> n.Arm:
-        """Return the arm that ends an exhaustive `match`, for a value of another type or version."""
+        """Return the last arm of an exhaustive `match`, for a value of another type or version."""
         failure, program = n.Unit(span=node.span), self.routines.program
         self._synthetic.append(failure)
         ex = self.fail(f"ops.no_arm({subject.text})")

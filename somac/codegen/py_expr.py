@@ -14,8 +14,8 @@ class PyExpr(NamedTuple):
     """A Python expression. A `constant` one may be moved past effects, and a `pure` one dropped.
 
     `error` is the exception of an expression that always raises. `inverse` is the negation of a
-    condition, if Python has a simpler form than `not …`. `static` is the type that mypy gives it, if
-    that is known.
+    condition, if Python has a simpler form than `not …`. `static` is the type that mypy gives it,
+    if that is known.
     """
 
     text: str

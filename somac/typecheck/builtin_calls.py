@@ -47,7 +47,8 @@ _PARAMETERS = {
         "ii": "range",
         "c": "len contains index_of",
         "s": """lowercase uppercase trim str_len hash_password check_password env base64_decode
-            redirect http_get http_post read_file write_file read_csv normalize url_decode to_uuid""",
+            redirect http_get http_post read_file write_file read_csv normalize
+            url_decode to_uuid""",
         "sss": "replace regex_replace",
         "ss": """split starts_with ends_with http_request regex_test regex_match regex_count
             regex_find regex_find_all regex_split""",
@@ -376,7 +377,8 @@ def _check_erasure(call: Call) -> None:
         if any(base is None or field.name in base for base in bases)
     ]
     if erased and isinstance(source, n.Name):
-        message = f"this spread of '{update.name}' overwrites fields that the caller omitted: {', '.join(erased)}"
+        names = ", ".join(erased)
+        message = f"this spread of '{update.name}' overwrites fields that a caller omits: {names}"
         fix = f"declare `{source.name}: Patch<{update.name}>`, in which omitted fields stay absent"
         context.trap(ERASING_SPREAD, source, update, message, fix)
 

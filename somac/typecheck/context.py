@@ -23,7 +23,7 @@ class BodyContext:
     """What the typing rules share while they check one body.
 
     `infer` types an expression, and `apply` the body of a lambda that gets an argument of a given
-    type. `call_lambda` types a call of a lambda in a variable. They are supplied by the `BodyChecker`.
+    type. `call_lambda` types a call of a lambda in a variable. The `BodyChecker` supplies them.
     """
 
     infer: Callable[[n.Node], Type]

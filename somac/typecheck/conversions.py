@@ -47,7 +47,7 @@ def action_for(declarations: Declarations, found: Type, wanted: Type) -> Action 
 
 
 def is_widened(declarations: Declarations, wanted: Type) -> bool:
-    """Return whether Ints become this type. Released programs print an Int that is a Float as is."""
+    """Return whether Ints become this type. Before edition 2028, a Float may stay an Int."""
     return wanted.kind == "Decimal" or (wanted.kind == "Float" and declarations.strict)
 
 

@@ -81,7 +81,8 @@ def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
             fix = f"to test the defaulted value, write `(… ?? …) {node.right.op} …`"
         context.trap(UNRELATED, node, left, message, fix)
     elif left.kind == "Record" and right.kind == "Shape" and context.strict:
-        if context.declarations.misfit(right, left.present) is None:
+        misfit = context.declarations.misfit(right, left.present)
+        if misfit is None:
             context.expect(node.right, left, "default value")
             return left.present
     return t.join(left.present, right)

@@ -136,7 +136,7 @@ class ProgramTypes:
         return time_function(node.op[0], left, self.of(node.value))
 
     def field_access(self, node: n.Field) -> str:
-        """Return what `x.name` reads on a Map: an "entry", a "property", or "either" in that order."""
+        """Return what `x.name` reads on a Map: "entry", "property" or "either" (entry first)."""
         owner = self.of(node.target)
         if node.name not in HIDDEN_FIELDS:
             return "entry"

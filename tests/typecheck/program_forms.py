@@ -72,7 +72,8 @@ _FORMS = {
     "String": """"a"; "{n} {item.name} {d}"; <String> + <String>; <Item>.name; label(<Item>);
         to_string(<Int?>); <String?> ?? <String>; uppercase(<String>); join(<Item>.tags, <String>);
         if <Bool> { <String> } else { <String> }; join(map(<Items>, label), ","); sha256(<Bytes>);
-        join(<Prices>.keys, ""); match <Int> { 0..3 -> "few" | v if v > 9 -> "many" | _ -> <String> };
+        join(<Prices>.keys, "");
+        match <Int> { 0..3 -> "few" | v if v > 9 -> "many" | _ -> <String> };
         match <String> { "a" + rest -> rest | _ -> "" }; format_time(<DateTime>)""",
     "Bool": """true; <Int> < <Int>; <Float> >= <Int>; <Decimal> > <Decimal>; <Date> <= <Date>;
         <String> == <String>; <UUID> != <UUID>; <Level> == High; !<Bool>; <Bool> && <Bool>;
@@ -110,8 +111,10 @@ _FORMS = {
         if <Bool> { <Statement> } else { <Statement> }; require <Bool> else 404 "no";
         for e in <Items> { n += e.count <Statement> }; for (i, k) in pairs.keys { n += i s = k };
         for e in names { n += e.key }; while <Bool> { <Statement> break };
-        if maybe != () { <Statement> item = maybe }; if items.has(s) { <Statement> item = items[s] };
-        if b { let v: Decimal = <Int> d = v / 3 }; if b { let (i, k) = (<Int>, <String>) n = i s = k };
+        if maybe != () { <Statement> item = maybe };
+        if items.has(s) { <Statement> item = items[s] };
+        if b { let v: Decimal = <Int> d = v / 3 };
+        if b { let (i, k) = (<Int>, <String>) n = i s = k };
         if b { let g = x => x.count + <Int> n = g(<Item>) };
         if b { let r = try { <Int> } if r.error == () { n = r.value } }""",
 }

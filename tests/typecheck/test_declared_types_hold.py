@@ -100,7 +100,7 @@ def test_arithmetic_on_times():
         ('same(opaque("1"))', "parameter 'd' of 'same': expected Decimal"),
         ("line(opaque({ count: 1 }))", "price"),
         ('let n: Int = 1\nn = opaque("1")\nn', "variable 'n'"),
-        ("let n: Int [ge(1)] = len(notes.keys)\nn", "variable 'n'"),
+        ("g(len(notes.keys)) } on g(n: Int [ge(1)]) { n", "parameter 'n' of 'g'"),
         ('emit paid(opaque("1"))', "parameter 'd' of 'paid'"),
         ("if opaque(1) { 1 }", "must be a Bool"),
         ("let x = opaque(1)\nrequire x else 400 0", "must be a Bool"),
@@ -175,7 +175,7 @@ def test_only_edition_2028_rejects(body):
         "let r = first(rows)\nif r?.due != () { r.due + 1 }",
         'len(s ?? fail(404, "no")) + len(s)',
         "match n { 1 -> len(rows) }\n0",
-        "match (n > 0, s) { (true, _) -> 1\n (false, _) -> 2 }",
+        "match (n > 0, s) { [true, _] -> 1\n [false, _] -> 2 }",
         "for k in notes.keys { print(notes[k].title)\nnotes.delete(k) }",
         'later g() } on g() -> Int [outside] { { error: "again" }',
     ],
@@ -219,6 +219,15 @@ def test_spreading_an_input_record_suggests_a_patch(edition):
     assert (found.code, found.severity) == ("A446", Severity.WARNING)
     assert "Patch<Note>" in found.fix
     assert findings("{ id: 1, ...change }", edition, "(change: Note)") == []
+
+
+def test_stored_lambdas_work_whether_or_not_they_wait():
+    text = """cell A { on f() [GET "/f"] {
+        let slow = x => { sleep(1)  x }
+        let fast = x => x + 1
+        [slow(1), fast(1)] |> map(fast) |> map(slow)
+    } }"""
+    assert responses(text, [("GET", "/f", None)])[0].json() == [2, 3]
 
 
 USERS = """

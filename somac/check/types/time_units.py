@@ -44,10 +44,12 @@ _WRONG_OPTIONS = {
 def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about code like `now() + 2s`, which is 33 minutes ahead."""
     nodes = (node for body in context.bodies for node in context.nodes(body.root))
-    if not any(type(node) is n.Duration or _is_clock_call(node) for node in nodes):
-        return
-    shared = _shared_units(context)
+    names = {node.name for node in nodes if type(node) is n.Call or type(node) is n.Name}
+    shared = _shared_units(context) if names & {"now", "format_date"} else {}
     for body in context.bodies:
+        own = context.nodes(body.root)
+        if not (shared or any(type(node) is n.Duration or _is_clock_call(node) for node in own)):
+            continue
         local = {one.span: one for one in _findings(context, body, _Units(context, body, {}))}
         yield from local.values()
         for one in _findings(context, body, _Units(context, body, shared)) if shared else ():
@@ -96,7 +98,8 @@ def _flows(context: CheckContext, body: Body) -> Iterator[tuple[Hashable, n.Node
         if isinstance(node, n.Record):
             yield from node.fields
         elif isinstance(node, n.Method) and node.name == "set" and node.args:
-            if (slot := context.resolution.slot(body, node.target)) is not None:
+            slot = context.resolution.slot(body, node.target)
+            if slot is not None:
                 yield id(slot[1]), node.args[-1]
     for last in body.block.statements[-1:] if body.handler else ():
         if isinstance(last, n.ExprStmt | n.Return):

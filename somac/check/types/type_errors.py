@@ -64,7 +64,7 @@ def _diagnostic(trap: Trap) -> Diagnostic:
 
 
 def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the places where edition 2028 treats some dynamic values differently, for `soma fix`."""
+    """Yield where edition 2028 treats some dynamic values differently, for `soma fix`."""
     for code, node, _, message, _fix in context.types.traps:
         if code == CONDITION and not message:
             text = quoted(node)
