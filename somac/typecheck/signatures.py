@@ -42,14 +42,21 @@ class Signatures:
         return any(edge.kind != "call" for edge in self.graph.callers(body))
 
     def omits(self, body: Body) -> bool:
-        """Return whether a handler may return wider records, because the rest is dropped.
+        """Return whether an endpoint may return wider records, because the rest is dropped.
 
         Before edition 2028 only the response drops it, so the route must have no other callers.
         """
+        if self.declarations.strict:
+            return not self._is_helper(body)
         is_called = any(not edge.caller.is_test for edge in self.graph.callers(body))
-        return bool(body.handler and body.handler.routes) and (
-            self.declarations.strict or not is_called
-        )
+        return bool(body.handler and body.handler.routes) and not is_called
+
+    def _is_helper(self, body: Body) -> bool:
+        return id(body.handler) in self._unrouted or body.name.startswith("_")
+
+    @cached_property
+    def _unrouted(self) -> set[int]:
+        return set(map(id, unrouted_handlers(self.program)))
 
     def is_authenticated(self, body: Body) -> bool:
         """Return whether every request that reaches a handler has a user."""
@@ -69,14 +76,11 @@ class Signatures:
 
     @cached_property
     def _anonymous(self) -> set[int]:
-        helpers = set(map(id, unrouted_handlers(self.program)))
-
         def is_open(body: Body) -> bool:
             if body.handler is None or not self.program.requests(body.handler):
                 return False
             access = access_of(body.handler)
-            is_helper = id(body.handler) in helpers or body.name.startswith("_")
             is_guarded = access is not None and (access.user or access.roles)
-            return not (is_guarded or (is_helper and self.graph.callers(body)))
+            return not (is_guarded or (self._is_helper(body) and self.graph.callers(body)))
 
         return {id(body.root) for body in self.graph.reachable(filter(is_open, self.graph.bodies))}
