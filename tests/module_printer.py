@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from collections.abc import Iterable
 
 from somac.frontend import nodes as n
@@ -11,6 +12,7 @@ from somac.frontend.printer import (
     calendar_text,
     number_text,
     params_text,
+    param_text,
     quoted,
     type_text,
 )
@@ -52,8 +54,19 @@ def _notes(notes: Iterable[str], was: n.Was | None) -> str:
 
 
 def _field(field: n.Param) -> str:
+    if field.name == n.SHARED:
+        return param_text(field)
     default = "" if field.default is None else f" = {_expr(field.default, 0)}"
-    return f"{field.name}: {type_text(field.type)}{_notes((), field.was)}{default}"
+    notes = _notes(map(_property, field.type.constraints), field.was)
+    return f"{field.name}: {_type(replace(field.type, constraints=()))}{notes}{default}"
+
+
+def _type(ref: n.TypeRef) -> str:
+    return type_text(ref, constraints=True)
+
+
+def _wire(variant: n.VariantDecl) -> str:
+    return "" if variant.wire is None else f" = {quoted(variant.wire)}"
 
 
 def _option(value: str) -> str:
@@ -113,7 +126,7 @@ def _plain_section(section: n.Section, indent: int) -> str:
             head = f"migrate {number}{' [hold]' if hold else ''}"
             return _braces(head, [_migration_step(step, indent + 1) for step in steps], indent)
         case n.Variants(variants):
-            return _braces("variants", [_variant(v) + _notes((), v.was) for v in variants], indent)
+            return _braces("variants", [_variant(v) + _wire(v) + _notes((), v.was) for v in variants], indent)
     raise AssertionError(f"not a section: {type(section).__name__}")
 
 
@@ -122,7 +135,7 @@ def _expr(expr: n.Expr, indent: int) -> str:
 
 
 def _handler(handler: n.Handler, indent: int) -> str:
-    returns = f" -> {type_text(handler.returns)}" if handler.returns else ""
+    returns = f" -> {_type(handler.returns)}" if handler.returns else ""
     notes = _notes(handler.annotations, handler.was)
     head = f"on {handler.name}({params_text(handler.params)}){returns}{notes}"
     body = handler.body
@@ -144,7 +157,7 @@ def _migration_step(step: n.Conversion | n.Drop, indent: int) -> str:
 
 
 def _slot(slot: n.Slot) -> str:
-    return f"{slot.name}: {type_text(slot.type)}{_notes(map(_property, slot.properties), slot.was)}"
+    return f"{slot.name}: {_type(slot.type)}{_notes(map(_property, slot.properties), slot.was)}"
 
 
 def _property(prop: n.Property) -> str:
@@ -183,13 +196,13 @@ def _face_item(item: n.Signature | n.Given | n.Promise, indent: int) -> str:
         case n.Given(name, type_, constraints):
             where = ", ".join(printer.constraint(c) for c in constraints)
             clause = f" where {{ {where} }}" if where else ""
-            return f"given {name}: {type_text(type_)}{clause}"
+            return f"given {name}: {_type(type_)}{clause}"
         case n.Signature():
             return _signature(item)
 
 
 def _signature(item: n.Signature) -> str:
-    returns = f" -> {type_text(item.returns)}" if item.returns else ""
+    returns = f" -> {_type(item.returns)}" if item.returns else ""
     text = f"{item.kind} {item.name}({params_text(item.params)}){returns}"
     if item.capabilities:
         shown = (f"{key}: {', '.join(map(quoted, texts))}" for key, texts in item.capabilities)
@@ -252,9 +265,9 @@ def _duration(milliseconds: int) -> str:
 
 def _variant(variant: n.VariantDecl) -> str:
     if variant.shape == "tuple":
-        return f"{variant.name}({', '.join(type_text(t) for t in variant.types)})"
+        return f"{variant.name}({', '.join(_type(t) for t in variant.types)})"
     if variant.shape == "struct":
-        inside = ", ".join(f"{name}: {type_text(t)}" for name, t in variant.fields)
+        inside = ", ".join(f"{name}: {_type(t)}" for name, t in variant.fields)
         return f"{variant.name} {{ {inside} }}" if inside else f"{variant.name} {{}}"
     return variant.name
 

@@ -76,7 +76,7 @@ module.exports = grammar({
         seq('"""', repeat(choice($.escape, $.hole, alias(/[^"\\{]+|"|""/, $.text), alias("{", $.text))), '"""'),
         seq('"', repeat(choice($.escape, $.hole, alias(token.immediate(/[^"\\{]+/), $.text), alias("{", $.text))), '"')
       ),
-    escape: () => token.immediate(/\\(.|\n)/),
+    escape: () => token.immediate(/\\(u[0-9a-fA-F]{4}|u\{[0-9a-fA-F]+\}|.|\n)|\{\{/),
     hole: () => token.immediate(prec(1, /\{[A-Za-z_(][^{}"\\]*\}/)),
 
     comment: () => token(choice(/\/\/[^\n]*/, /\/\*([^*]|\*+[^*\/])*\*+\//)),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic
+from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.editions import under_edition
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
@@ -41,6 +41,7 @@ from .storage.migrations import check_migrations
 from .storage.scale import check_agent, check_scale, check_single_shard
 from .storage.slot_properties import check_slots
 from .storage.unique_constraints import check_unique
+from .traps.passes import unreported_traps
 from .types.constraints import check_constraints
 from .types.declared_types import check_decimals, check_types
 from .types.literal_types import check_values
@@ -143,12 +144,15 @@ def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     for find in PROGRAM_PASSES:
         found.extend(find(context))
     found = with_type_errors(found, context)
-    return tuple(under_edition(diagnostic, program.edition) for diagnostic in found)
+    found = [under_edition(one, program.edition) for one in found]
+    traps = (under_edition(one, program.edition) for one in unreported_traps(found, context))
+    return (*found, *traps)
 
 
 def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
-    """Return the errors that keep a program with an edition from running: names with no meaning."""
+    """Return the errors that keep a program with an edition from running. From 2028, all do."""
+    if program.since("2028"):
+        return tuple(one for one in check(program, manifest) if one.severity is Severity.ERROR)
     context = CheckContext(program, manifest)
     found = (*check_interpolations(context), *check_ambiguous_names(context))
-    traps = (under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))
-    return (*traps, *(exposure_diagnostics(program, manifest) if program.since("2028") else ()))
+    return tuple(under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))

@@ -135,11 +135,11 @@ def check(file: File = None, json: Json = False) -> None:
 
 
 @app.command()
-def fix(file: File = None, json: Json = False) -> None:
+def fix(file: File = None, json: Json = False, accept_changes: Annotated[bool, typer.Option("--accept-changes", help="Upgrade even if the listed lines change their meaning.")] = False) -> None:
     """Apply automatic fixes in place, upgrade to the latest edition, then check again."""
     from .fix import fix_program
 
-    _done(fix_program(program_path(file), json))
+    _done(fix_program(program_path(file), json, accept_changes))
 
 
 @app.command()

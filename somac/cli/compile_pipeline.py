@@ -73,7 +73,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     if program.edition is not None:
         from ..check.passes import trap_errors
 
-        errors += trap_errors(program, unit.manifest)
+        errors += tuple(one for one in trap_errors(program, unit.manifest) if one not in errors)
     if report_diagnostics(errors):
         return None
     warnings = (*duplicate_handlers(program), *misspelt_on_slots(program))

@@ -15,12 +15,12 @@ from .terminal import print_error, print_stdout, report_diagnostics
 from .upgrade import upgrade
 
 
-def fix_program(path: str, as_json: bool) -> int:
+def fix_program(path: str, as_json: bool, accept_changes: bool = False) -> int:
     """Run `soma fix FILE [--json]`. Return 1 if it cannot fix the file, 0 even if errors remain."""
-    return with_deep_stack(partial(_fix, path, as_json))
+    return with_deep_stack(partial(_fix, path, as_json, accept_changes))
 
 
-def _fix(path: str, as_json: bool) -> int:
+def _fix(path: str, as_json: bool, accept_changes: bool) -> int:
     try:
         text = read_source(Path(path))
     except OSError as error:
@@ -44,7 +44,7 @@ def _fix(path: str, as_json: bool) -> int:
             print_error(f"cannot write '{path}': {os_message(error)}")
             return 1
     try:
-        fixes = (*fixes, *upgrade(path))
+        fixes = (*fixes, *upgrade(path, accept_changes))
     except OSError as error:
         print_error(f"cannot upgrade '{error.filename or path}': {os_message(error)}")
         return 1

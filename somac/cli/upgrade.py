@@ -1,78 +1,151 @@
-"""The part of `soma fix` that gives a project the latest edition."""
+"""The part of `soma fix` that gives a project the latest edition and its preferred spellings."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from ..autofix import Fix, apply_edits
+from ..autofix import Fix
+from ..autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
 from ..autofix.edition_upgrade import upgrade_fixes, with_edition
 from ..check import check
+from ..check.context import CheckContext
+from ..check.traps.passes import find_traps
+from ..check.traps.synonyms import check_synonyms
+from ..formatter import format_text
+from ..frontend import limits
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import CHANGED, EDITIONS, MANIFEST, edition_of
-from ..frontend.load import load, load_text, read_source
+from ..frontend.editions import CHANGED, EDITIONS, ERRORS, LATEST, MANIFEST, edition_of
+from ..frontend.load import LoadResult, load, load_text, read_source
 from ..manifest import load_manifest
 from .atomic_write import write_in_place
 from .terminal import print_stderr, report_diagnostics
 
+Texts = dict[Path, str]
 
-def upgrade(path: str) -> tuple[Fix, ...]:
-    """Move a project through each later edition, as far as it keeps its meaning. Raises OSError."""
-    manifest = Path(path).parent / MANIFEST
-    if not manifest.is_file() or any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
-        return ()
-    fixes: list[Fix] = []
-    reached = original = edition_of(path) or ""
-    for edition in (one for one in EDITIONS if one > original):
-        if (applied := _upgrade_to(edition, path, manifest)) is None:
-            break
-        fixes, reached = fixes + applied, edition
-    if reached == original:
-        return ()
-    return (*fixes, Fix("edition", f'set edition = "{reached}" in {MANIFEST}', 1, ()))
+_UNLOCATED = (
+    'note: edition 2028 rejects "5" for an Int in a JSON body, converts an Int that is stored as a'
+    " Float, and fails a route whose result is not of its declared type"
+)
 
 
-def _upgrade_to(edition: str, path: str, manifest: Path) -> list[Fix] | None:
-    """Rewrite what an edition would change, and set it. Return None after reporting an obstacle.
+def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
+    """Move a project through each later edition, as far as it keeps its meaning. Raises OSError.
 
     The manifest applies to every program in its folder, so all of them are upgraded or none is.
     """
+    manifest = Path(path).parent / MANIFEST
+    if not manifest.is_file() or any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
+        return ()
     mains = sorted({Path(path), *manifest.parent.glob("*.cell")})
-    found: dict[Path, dict[Fix, None]] = {}  # a file may be part of several programs
+    fixes: list[Fix] = []
+    reached = original = edition_of(path) or ""
+    for edition in (one for one in EDITIONS if one > original):
+        if (applied := _upgrade_to(edition, mains, accept_changes)) is None:
+            break
+        write_in_place(manifest, with_edition(read_source(manifest), edition))
+        fixes, reached = fixes + applied, edition
+    if reached != original:
+        fixes.append(Fix("edition", f'set edition = "{reached}" in {MANIFEST}', 1, ()))
+    if original < "2028" <= reached:
+        print_stderr(_UNLOCATED)
+    return (*fixes, *(_replace_synonyms(mains) if reached == LATEST else ()))
+
+
+def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[Fix] | None:
+    """Rewrite what an edition would change. Return None after reporting the obstacles."""
+    located: list[tuple[str, Fix]] = []
+    before: list[Diagnostic] = []
     for main in mains:
-        program = load(main).program
-        for file, fix in () if program is None or program.edition else upgrade_fixes(program):
-            found.setdefault(Path(file).resolve(), {})[fix] = None
+        if (program := load(main).program) is not None:
+            context = CheckContext(program, load_manifest(main)[0])
+            before += dict.fromkeys((*check(program, context.manifest), *find_traps(context)))
+            located += () if program.edition else upgrade_fixes(program)
+    affected = [d for d in before if edition in (CHANGED.get(d.code), ERRORS.get(d.code))]
+    found = _by_file([*located, *(fix_of(one) for one in affected if one.edits)])
     try:
-        texts = {
-            file: apply_edits(read_source(file), (edit for fix in fixes for edit in fix.edits))
-            for file, fixes in found.items()
-        }
+        texts = {file: apply_fixes(read_source(file), fixes) for file, fixes in found.items()}
     except ValueError:
-        print_stderr("the edition was not set: two rewrites overlap; use `idiv` in divisions first")
+        print_stderr("the edition was not set: two rewrites overlap; fix the warnings below first")
         return None
-    obstacles = [found for main in mains for found in _obstacles(main, texts, edition)]
-    if obstacles:
-        report_diagnostics(obstacles)
-        print_stderr(
-            f"the edition was not set: edition {edition} rejects or changes the lines above"
-        )
+    # Before 2028, a program runs despite most errors, so those that it already has do not matter.
+    known = {replace(d, span=None) for d in before if edition < "2028"}
+    errors = [d for d in _errors(mains, texts, edition) if replace(d, span=None) not in known]
+    changes = [d for d in affected if d.code in CHANGED and not d.edits]
+    report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
+    if errors or (changes and not accept_changes):
+        print_stderr(f"the edition was not set: edition {edition} rejects or changes the lines above")
+        if not errors:
+            print_stderr("if the new meanings are right, run `soma fix --accept-changes`")
         return None
-    for changed, text in texts.items():
-        write_in_place(changed, text)
-    write_in_place(manifest, with_edition(read_source(manifest), edition))
+    _write(texts)
     return [fix for fixes in found.values() for fix in fixes]
 
 
-def _obstacles(main: Path, texts: dict[Path, str], edition: str) -> list[Diagnostic]:
-    """Return a program's new errors in an edition, and the changes that its author must decide."""
-    before, manifest = load(main), load_manifest(main)[0]
-    if before.program is None:
-        return list(before.diagnostics)  # what it means is unknown
-    warned = check(before.program, manifest)
-    known = {replace(d, span=None) for d in warned}
-    after = load_text(texts.get(main.resolve()) or read_source(main), str(main), texts, edition)
-    found = after.diagnostics if after.program is None else check(after.program, manifest)
-    errors = (d for d in found if d.severity is Severity.ERROR)
-    changed = [d for d in warned if CHANGED.get(d.code) == edition]
-    return changed + [d for d in errors if replace(d, span=None) not in known]
+def _replace_synonyms(mains: list[Path]) -> list[Fix]:
+    """Rewrite deprecated spellings, one level of nesting at a time, while that adds no error."""
+    texts: Texts = {}
+    applied: list[Fix] = []
+    for _ in range(limits.NESTING):
+        found = _by_file(
+            fix_of(one)
+            for main in mains
+            if (program := _load(main, texts, LATEST).program) is not None
+            for one in check_synonyms(CheckContext(program, load_manifest(main)[0]))
+            if one.edits
+        )
+        count = len(applied)
+        for file, fixes in found.items():
+            text = texts.setdefault(file, read_source(file))
+            safe = _without_new_errors(mains, texts, file, outermost(fixes))
+            texts[file] = apply_fixes(text, safe)
+            applied += safe
+        if len(applied) == count:
+            break
+    _write(texts)
+    return applied
+
+
+def _without_new_errors(mains: list[Path], texts: Texts, file: Path, fixes: list[Fix]) -> list[Fix]:
+    """Return the fixes that add no error, by bisection. A literal can be typed more exactly."""
+    allowed, safe, pending = len(_errors(mains, texts, LATEST)), list[Fix](), [fixes]
+    while pending:
+        tried = pending.pop()
+        changed = {**texts, file: apply_fixes(texts[file], safe + tried)}
+        errors = _errors(mains, changed, LATEST)
+        if len(errors) <= allowed and not any(one.code.startswith("E0") for one in errors):
+            safe += tried
+        elif half := len(tried) // 2:
+            pending += tried[half:], tried[:half]
+    return safe
+
+
+def _by_file(located: Iterable[tuple[str, Fix]]) -> dict[Path, list[Fix]]:
+    found: dict[Path, dict[object, Fix]] = {}  # a file may be part of several programs
+    for file, fix in located:
+        found.setdefault(Path(file).resolve(), {})[fix.edits] = fix
+    return {file: list(fixes.values()) for file, fixes in found.items()}
+
+
+def _load(main: Path, texts: Texts, edition: str) -> LoadResult:
+    return load_text(texts.get(main.resolve()) or read_source(main), str(main), texts, edition)
+
+
+def _errors(mains: list[Path], texts: Texts, edition: str) -> list[Diagnostic]:
+    """Return the errors of the programs. A file that another one imports is no program itself."""
+    loaded = {main: _load(main, texts, edition) for main in mains}
+    imports = {main.resolve(): {Path(f).resolve() for f in one.files} for main, one in loaded.items()}
+    found: list[Diagnostic] = []
+    for main, one in loaded.items():
+        if not any(imports[main.resolve()] < others for others in imports.values()):
+            found += check(one.program, load_manifest(main)[0]) if one.program else one.diagnostics
+    return [d for d in found if d.severity is Severity.ERROR]
+
+
+def _write(texts: Texts) -> None:
+    """Write the changed files, and keep those formatted that were."""
+    for file, text in texts.items():
+        if text != (old := read_source(file)):
+            was_formatted = format_text(old).text == old
+            write_in_place(file, (was_formatted and format_text(text).text) or text)

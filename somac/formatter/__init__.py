@@ -8,11 +8,12 @@ line, and `line_breaking` breaks lines that are too long or hold several stateme
 from __future__ import annotations
 
 from ..frontend import limits
-from ..frontend.diagnostics import Diagnostic
+from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.gc_pause import gc_paused
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.lexer import scan
-from ..frontend.parser import parse
+from ..frontend.parser import parse, raised_recursion_limit
+from ..frontend import nodes as n
 from ..frontend.source import Source
 from .line_breaking import lay_out
 from .token_roles import UncoveredToken, assign_roles
@@ -46,12 +47,13 @@ def format_source(source: Source) -> FormatResult:
 
 
 def _format(source: Source) -> FormatResult:
-    text = source.text
+    text, original = source.text, None
     for _ in range(_ROUNDS):
         scanned = scan(text) if len(text) <= limits.FILE_CHARACTERS else None
         parsed = parse(source, scanned)
         if parsed.module is None or scanned is None:
-            return FormatResult(None, parsed.diagnostics)
+            return FormatResult(None, parsed.diagnostics) if original is None else _failed(source)
+        original = original or parsed.module
         tokens = split_tokens(parsed.module, scanned)
         try:
             text, settled = lay_out(tokens, assign_roles(parsed.module, tokens))
@@ -60,4 +62,17 @@ def _format(source: Source) -> FormatResult:
         if settled or text == source.text:
             break
         source = Source(source.path, text)
-    return FormatResult(text)
+    is_unchanged = original is not None and text == original.span.source.text
+    if is_unchanged or _is_same(parse(Source(source.path, text)).module, original):
+        return FormatResult(text)
+    return _failed(source)
+
+
+def _is_same(a: n.Module | None, b: n.Module | None) -> bool:
+    with raised_recursion_limit():
+        return a == b
+
+
+def _failed(source: Source) -> FormatResult:
+    message = f"cannot format '{source.path}' without changing its meaning; please report this bug"
+    return FormatResult(None, (Diagnostic("E029", Severity.ERROR, message),))

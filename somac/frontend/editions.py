@@ -26,11 +26,14 @@ ERRORS: Mapping[str, str] = {
     **dict.fromkeys(("A450", "W294"), "2028"),  # units of time
     **dict.fromkeys(("W168", "W190", "W232", "W254"), "2028"),  # effects
     **dict.fromkeys(("A107", "A410", "W101"), "2028"),  # unknown and contradictory annotations
+    **dict.fromkeys(("A302", "A307", "A308", "A309", "A310", "A313", "A340"), "2028"),  # traps
+    **dict.fromkeys(("A344", "A346", "A420", "A422", "A423", "A425"), "2028"),
+    **{f"A{number}": "2028" for number in range(427, 438)},
 }
 """The codes that are warnings in older editions, and the edition that makes each an error."""
 
-CHANGED: Mapping[str, str] = dict.fromkeys(("A411", "A412", "A413", "A414", "A441"), "2028")
-"""The warnings about code whose meaning an edition changes in a way that `soma fix` cannot keep."""
+CHANGED: Mapping[str, str] = dict.fromkeys(("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A439", "A441"), "2028")
+"""The warnings about code whose meaning an edition changes. `soma fix` applies their edits."""
 
 
 def declared_edition(manifest: Mapping[str, Any]) -> object:

@@ -34,6 +34,8 @@ def quick_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
         repair = _spelling_fix(diagnostic)
         if repair is not None and diagnostic.span is not None:
             yield repair, diagnostic.span.line
+        if diagnostic.edits and diagnostic.span and diagnostic.span.source.text == found.text:
+            yield QuickFix("rewrite with the same meaning", diagnostic.edits), diagnostic.span.line
     yield from _token_fixes(found)
     if found.program is not None:
         for fix in find_fixes(found.program):

@@ -11,8 +11,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from ..check.storage.slot_properties import ADDED, BUILT_IN
+from ..frontend import nodes as n
+from ..frontend.builtin_types import FORMATTED
+from ..frontend.derived_records import PATCH
+from ..frontend.printer import type_text
 from ..frontend.builtins import BUILTINS
-from ..frontend.program import Program
+from ..frontend.program import Program, sections
 from ..frontend.slot_operations import OPERATIONS
 from ..reference.entries import entries
 from .documents import Document
@@ -20,7 +24,8 @@ from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 LOOK_BACK = 4000
 """The number of characters before the cursor that are examined to determine the context."""
-TYPES = ("Int", "Float", "Decimal", "String", "Bool", "Map", "List", "Any", "Bytes", "Request")
+TYPES = ("Int", "Float", "Decimal", "String", "Bool", "Map", "List", "Any", "Bytes", "Request", PATCH, *FORMATTED)
+CONSTRAINTS = ("min_length", "max_length", "ge", "gt", "le", "lt", "pattern", "email")
 SECTIONS = {
     "on": "a handler: one transaction",
     "memory": "the cell's slots",
@@ -38,11 +43,13 @@ RULE_ANNOTATIONS = {
     "enforced": "a transaction that violates the rule is rejected",
     "proved": "`soma verify` fails unless it proves the rule",
 }
-STATEMENTS = ("let", "if", "for", "while", "match", "return", "require", "emit", "later", "try")
+STATEMENTS = ("let", "if", "for", "while", "match", "return", "require", "emit", "later", "try", "fail")
 _STATE = re.compile(
     r'transition\((?:[^()"]|"[^"]*"|\([^()]*\))*,\s*"(\w*)$|get_status\([^()]*\)\s*[=!]=\s*"(\w*)$'
 )
-_MEMBER = re.compile(r"(?<![\w.])(\w+)\.(\w*)$")
+_MEMBER = re.compile(r"(?<![\w.])(\w+)\??\.(\w*)$")
+_CONSTRAINT = re.compile(r"[:<,]\s*[A-Z]\w*>*\??\s+\[(?:[^\]\n]*,)?\s*\w*$")
+_PATTERN = re.compile(r"\b(?:let|for)\s*([(\[{][^=]*?[)\]}])\s*(?:[=:]|in\b)")
 _PROPERTY = re.compile(r"^\s*\w+\s*:[^\[\n]*\[(?:[^\]\n]*,)?\s*(\w*)$")
 _RULE_ANNOTATION = re.compile(r'\brule\s*"[^"]*"\s*\[(?:\w+,\s*)?\w*$')
 _TYPE = re.compile(r"\w+\s*:\s*(?:\w+<(?:\w+,\s*)?)?(\w*)$")
@@ -82,6 +89,8 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
         return [
             CompletionCandidate(info.name, "property", info.promise) for info in (*BUILT_IN, *ADDED)
         ]
+    if _CONSTRAINT.search(line):
+        return [CompletionCandidate(name, "property") for name in CONSTRAINTS]
     if _TYPE.search(line) and not _within_call(line):
         types = [CompletionCandidate(name, "type") for name in TYPES]
         return [*_symbols(symbol_index, SymbolKind.TYPE), *types]
@@ -124,7 +133,7 @@ def _symbols(symbol_index: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCa
 def _members(
     program: Program | None, symbol_index: SymbolIndex, cell: str, name: str
 ) -> list[CompletionCandidate]:
-    """Return a slot's operations, or else the fields of the declared record type or of all."""
+    """Return the members of a slot, cell or enum, or else the fields of one record or of all."""
     if name not in _variables(cell) and symbol_index.named(name, [SymbolKind.SLOT]):
         operations = {operation.name: operation for operation in OPERATIONS.values()}
         return [
@@ -133,10 +142,14 @@ def _members(
             )
             for word, operation in operations.items()
         ]
-    declared = re.search(rf"\b{re.escape(name)}\s*:\s*(\w+)", cell)
-    records = {} if program is None else program.records
+    kinds = (SymbolKind.HANDLER, SymbolKind.VARIANT)
+    if owned := [one for one in symbol_index.mentions if one.owner == name and one.kind in kinds]:
+        return [CompletionCandidate(one.name, one.kind.value, one.declaration) for one in owned]
+    declared = re.search(rf"\b{re.escape(name)}\s*:\s*(?:{PATCH}<)?(\w+)", cell)
+    cells = () if program is None else program.declared_cells
+    records = {one.name: record for one in cells for record in sections(one, n.RecordFields)}
     own = [records[declared[1]]] if declared and declared[1] in records else records.values()
-    fields = {field.name: field.type.name for record in own for field in record.fields}
+    fields = {f.name: type_text(f.type) for one in own for f in one.fields if f.name != n.SHARED}
     return [CompletionCandidate(word, "field", kind) for word, kind in fields.items()]
 
 
@@ -158,6 +171,8 @@ def _variables(cell: str) -> list[str]:
     names = [param.partition(":")[0].strip() for param in head[1].split(",")]
     for found in _BOUND.finditer(cell, head.end()):
         names.append(found[1] or found[2] or found[3])
+    for found in _PATTERN.finditer(cell, head.end()):
+        names += re.findall(r"\b\w+\b(?!\s*:)", found[1])
     return list(dict.fromkeys(name for name in reversed(names) if name))
 
 

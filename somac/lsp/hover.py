@@ -136,6 +136,8 @@ def typed_name(program: Program, path: str, offset: int, word: str) -> str:
         scopes, nodes = resolution.scopes(body), resolution.nodes(body)
         for node in reversed(nodes):  # inner nodes first
             value = _value(node, word, scopes, nodes) if _covers(node, path, offset) else None
+            if value is not None and isinstance(node, n.Let) and node.type is not None:
+                return f"{word}: {node.type.span.text}"
             if value is not None:
                 return f"{word}: {infer(program).of(value)}"
     return ""

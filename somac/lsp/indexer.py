@@ -10,7 +10,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.migrations import conversions_of
 from ..frontend.printer import params_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
-from ..frontend.source import Span
+from ..frontend.source import Source, Span
 from ..resolve import Resolution, resolve
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
@@ -39,7 +39,7 @@ class _SymbolIndexer:
         self.handlers: dict[int, Symbol] = {}
         self.slots: dict[int, Symbol] = {}
         self.types: dict[str, Symbol] = {}
-        self.variants: dict[str, Symbol] = {}
+        self.variants: dict[tuple[str, str], Symbol] = {}
         self.cells: dict[str, Symbol] = {}
         self.states: dict[tuple[int, str], Symbol] = {}
         self.variables: dict[int, Symbol] = {}
@@ -48,14 +48,18 @@ class _SymbolIndexer:
         """
         self.statuses: set[int] = set()
         """The variables of the current body that hold the result of `get_status`."""
-        self.shorthands: set[int] = set()
-        """The offsets of its strings. A variable at one of them is also a key, as in `{ a, b }`."""
+        self.shorthands: set[tuple[Source, int]] = set()
+        """The places where a variable is also a key, as in `{ a, b }`."""
+        self.recorded: set[tuple[Source, int]] = set()
 
     def run(self) -> SymbolIndex:
-        for cell in self.program.all_cells:
+        for cell in self.program.declared_cells:
             self._declare(cell)
+        for module in self.program.modules:
+            self._use_written_names(module)
         for cell in self.program.all_cells:
-            self._use_types(cell)
+            for node in walk(cell) if self.variants else ():
+                self._use_variant(node)
             self._use_signals(cell)
         for body in self.resolution.bodies():
             self._index_body(body)
@@ -65,7 +69,8 @@ class _SymbolIndexer:
 
     def _declare(self, cell: n.Cell) -> None:
         kind = SymbolKind.TYPE if cell.kind == "type" else SymbolKind.CELL
-        symbol = Symbol(kind, cell.name, declaration=f"cell {cell.name}")
+        shown = cell.span.text if cell.kind == "type" else f"cell {cell.name}"
+        symbol = Symbol(kind, cell.name, declaration=shown)
         self.cells[cell.name] = symbol
         if cell.kind == "type":
             self.types[cell.name] = symbol
@@ -88,8 +93,8 @@ class _SymbolIndexer:
             self._declare_states(cell, machine)
         for block in sections(cell, n.Variants):
             for variant in block.variants:
-                found = Symbol(SymbolKind.VARIANT, variant.name, cell.name)
-                self.variants[variant.name] = found
+                found = Symbol(SymbolKind.VARIANT, variant.name, cell.name, variant.span.text)
+                self.variants[cell.name, variant.name] = found
                 self._record_word(found, variant.span, variant.name, declares=True)
 
     def _add(self, table: dict[int, Symbol], node: n.Handler | n.Slot, symbol: Symbol) -> None:
@@ -115,10 +120,29 @@ class _SymbolIndexer:
 
     # --- References in declarations ---------------------------------------------------------------
 
-    def _use_types(self, cell: n.Cell) -> None:
-        for node in walk(cell):
-            if isinstance(node, n.TypeRef) and node.name in self.types:
-                self._record_occurrence(self.types[node.name], node.span, 0, len(node.name))
+    def _use_written_names(self, module: n.Module) -> None:
+        """Index what loading expands or drops: types, qualifiers and shorthand fields."""
+        parameters: tuple[str, ...] = ()
+        for node in walk(module):
+            parameters = node.type_params if isinstance(node, n.Cell) else parameters
+            self.shorthands.update((one.span.source, one.span.start) for one in _keys(node))
+            self._use_variant(node)
+            if isinstance(node, n.TypeRef | n.Name | n.Record):
+                name: str | None = node.name.partition(".")[0]
+            else:
+                name = node.type if isinstance(node, n.Machine) else getattr(node, "type_name", None)
+            if name in self.types and name not in parameters:
+                self._record_word(self.types[name], node.span, name)
+
+    def _use_variant(self, node: n.Node) -> None:
+        if isinstance(node, n.Field | n.Method) and isinstance(node.target, n.Name):
+            if symbol := self.variants.get((node.target.name, node.name)):
+                self._record_word(symbol, node.span, symbol.name)
+        elif isinstance(node, n.Name | n.Call | n.Record | n.VariantPattern):
+            info = self.program.variants.get(node.name)
+            if info is not None:
+                symbol = self.variants[info.type_name, info.decl.name]
+                self._record_word(symbol, node.span, symbol.name)
 
     def _use_signals(self, cell: n.Cell) -> None:
         own = handlers_of(cell)
@@ -134,7 +158,7 @@ class _SymbolIndexer:
     # --- Bodies -----------------------------------------------------------------------------------
 
     def _index_body(self, body: Body) -> None:
-        scopes, self.shorthands = self.resolution.scopes(body), set()
+        scopes = self.resolution.scopes(body)
         for function in (scopes.function, *scopes.functions.values()):
             self.originals.update({id(copy): var for var, copy in function.copies.items()})
         if body.handler is not None:
@@ -146,10 +170,9 @@ class _SymbolIndexer:
             for node in nodes
             if isinstance(node, n.Let | n.Assign) and _is_get_status(node.value)
         }
-        self.shorthands = {node.span.start for node in nodes if isinstance(node, n.Str)}
         for node in nodes:
             known = scopes.var(node)
-            if known is not None:
+            if known is not None and node.span.start < node.span.end:
                 self._record_variable(known, body, node.span)
             if isinstance(node, n.Method | n.Field):
                 slot = self.resolution.slot(body, node.target)
@@ -188,8 +211,6 @@ class _SymbolIndexer:
         target = self.resolution.call(body, node, name, args)
         if isinstance(target, HandlerCall) and target.body.handler is not None:
             self._record_handler(target.body.handler, node.span, name)
-        elif isinstance(target, VariantCall) and name in self.variants:
-            self._record_word(self.variants[name], node.span, name)
         elif name == "transition" and len(args) >= 2:
             self._record_state(body.cell, literal_string(args[1]), args[1].span)
         elif name == "delegate" and literal_string(args[0]) and len(args) > 1:
@@ -235,9 +256,22 @@ class _SymbolIndexer:
         self, symbol: Symbol, span: Span, offset: int, length: int, declares: bool = False
     ) -> None:
         start = span.start + offset
-        is_key = symbol.kind is SymbolKind.VARIABLE and start in self.shorthands
+        is_key = symbol.kind is SymbolKind.VARIABLE and (span.source, start) in self.shorthands
         found = Occurrence(span.source, start, start + length, symbol, declares, is_key)
-        self.symbol_index.note(found)
+        if (span.source, start) not in self.recorded:  # expansions copy nodes
+            self.recorded.add((span.source, start))
+            self.symbol_index.note(found)
+
+
+def _keys(node: n.Node) -> Iterator[n.Node]:
+    """Yield the nodes that are at the place of a field's name."""
+    if isinstance(node, n.Str):
+        yield node
+    elif isinstance(node, n.Record | n.MapPattern | n.VariantPattern):
+        for key, value in node.fields:
+            before = node.span.source.text[node.span.start : value.span.start]
+            if value.span.text == key and not before.rstrip("( \t\n").endswith(":"):
+                yield value
 
 
 def _is_get_status(node: n.Node) -> bool:

@@ -26,7 +26,9 @@ class OutlineEntry:
 
 def outline(program: Program) -> list[OutlineEntry]:
     """Return the cells of the main file, in source order."""
-    return [_cell(cell) for cell in program.cells if cell.span.source is program.source]
+    interior = set(map(id, program.all_cells)) - set(map(id, program.cells))
+    cells = sorted(program.declared_cells, key=lambda cell: cell.span.start)
+    return [_cell(c) for c in cells if c.span.source is program.source and id(c) not in interior]
 
 
 def _cell(cell: n.Cell) -> OutlineEntry:

@@ -54,6 +54,10 @@ COLOURS = {
     "const LIMITS": "keyword",
     "...{": "operator",
     'test "limits"': "keyword",
+    "max_length(": "function",
+    "Patch<": "type",
+    "?.key": "operator",
+    "{{none": "string.escape",
     "true }": "boolean",
 }
 """Maps text in the fixture to the expected highlight of its first word."""

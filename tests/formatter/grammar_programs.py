@@ -131,6 +131,8 @@ class Deriver:
         if expression.name in SAMPLES:
             gap = self._text(rules()["_"])
             return rng.choice(SAMPLES[expression.name]) + gap
+        if expression.name == "type_value":  # valid only as an argument
+            return f"from_json(a, List{self._text(rules()['type_args'])})"
         if isinstance(expression, Lookahead):
             return ""
         if isinstance(expression, Literal):
@@ -168,6 +170,10 @@ def program(rng: random.Random, comments: float = 0.03) -> str:
         return f"cell A {{ on f(a: Int) {deriver.derive('block')} }}"
     if wrap < 0.6:
         return f"cell A {{ on f(a: Int) {{ let a = {deriver.derive('expr')} }} }}"
+    if wrap < 0.65:
+        return deriver.derive("record_type")
+    if wrap < 0.7:
+        return f"cell type T {{ {deriver.derive('variants')} }}"
     if wrap < 0.9:
         return f"cell A {{ {deriver.derive('section')} {deriver.derive('section')} }}"
     return deriver.derive("program")

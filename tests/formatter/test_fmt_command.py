@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from somac.formatter import format_text
 from somac.cli.commands import invoke
 
 UGLY = "cell A{on f( a:Int )->Int{a+1}}"
@@ -73,3 +74,10 @@ def test_standard_input_goes_to_standard_output(
     assert invoke(["fmt", "-", "--check"]) == 1
     give(NEAT)
     assert invoke(["fmt", "--check", "-"]) == 0
+
+
+@pytest.mark.parametrize("output", ["cell A {", "cell B {}"])
+def test_output_that_is_another_program_is_an_error(monkeypatch, output):
+    monkeypatch.setattr("somac.formatter.lay_out", lambda *_: (output, True))
+    result = format_text("cell A {   }")
+    assert (result.text, result.diagnostics[0].code) == (None, "E029")

@@ -31,7 +31,7 @@ def test_instances_are_frozen_and_use_slots() -> None:
 
 def test_dataclass_tools_work() -> None:
     assert dataclasses.is_dataclass(n.Cell)
-    assert [f.name for f in dataclasses.fields(n.Let)] == ["span", "name", "value"]
+    assert [f.name for f in dataclasses.fields(n.Const)] == ["span", "name", "value"]
     assert dataclasses.replace(n.Let("x", n.Int(1)), name="y") == n.Let("y", n.Int(1))
     match n.Let("x", n.Int(1)):
         case n.Let(name, n.Int(value)):

@@ -65,7 +65,6 @@ def test_contextual_keywords_are_shown_as_words() -> None:
         ("cell A { memroy { } }", "did you mean 'memory'?"),
         ("cel A { }", "did you mean 'cell'?"),
         ("cell A { on f() { let if = 1 } }", "`if` is a keyword and cannot be a name"),
-        ("cell A { on f() { return } }", "`return` needs a value: `return ()`"),
         ("cell A { on f() { a < b < c } }", "comparisons cannot be chained: use `&&`"),
         ("cell A {\n on f() {\n 1 }", "the `{` in line 1 is not closed"),
         ("cell A { on f() { print(7%3) } }", "a `%` directly after a number is a percentage: "

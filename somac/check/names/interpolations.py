@@ -14,6 +14,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.call_syntax import calls
 from ...resolve.name_resolution import BuiltinCall
 from ..context import CheckContext, advice
+from ..traps.strings import interpolation_fix
 from .name_errors import NameChecker, UnresolvedName, inside_try
 
 TEMPLATE_FILLERS = ("render", "render_each")
@@ -60,7 +61,7 @@ def _check_interpolation(
                 f"'{{{part.text}}}' is not a valid expression ({part.error}) and is not"
                 " interpolated",
                 part,
-                "write an expression between the braces, or leave it as text",
+                interpolation_fix(part),
             )
         return
     strict = names.program.edition is not None
@@ -81,7 +82,8 @@ def _check_interpolation(
     first = names.unresolved[0]
     if strict:
         message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
-        fix = 'define the name, or write a literal brace as `{\\"{\\"}`'
+        brace = "{{" if names.program.since("2028") else '{\\"{\\"}'
+        fix = f"define the name, or write a literal brace as `{brace}`"
         yield Diagnostic(
             "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
         )

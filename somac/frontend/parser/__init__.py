@@ -46,7 +46,7 @@ def parse(source: Source, scanned: ScanResult | None = None, edition: str | None
         message = f"source file is longer than {limits.FILE_CHARACTERS} characters"
         problem = SyntaxProblem("E021", message, 0, 0)
         return ParseResult(None, (diagnostic(source, problem),))
-    with _raised_recursion_limit():
+    with raised_recursion_limit():
         parser = _Parser(source, scanned, legacy=(edition or "") < "2028")
         parser.run()
         if parser.problems:
@@ -79,7 +79,7 @@ def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
 
 
 @contextmanager
-def _raised_recursion_limit() -> Iterator[None]:
+def raised_recursion_limit() -> Iterator[None]:
     """Raise the recursion limit to fit the deepest permitted nesting, and pause the collector.
 
     This is safe because calls between Python functions do not use the C stack.

@@ -1,0 +1,186 @@
+"""Calls that reach another function or state machine than they seem to, or misread an argument."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import sections
+from ...frontend.text_edits import Edit
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls, literal_string
+from ...resolve.name_resolution import BuiltinCall, HandlerCall
+from ...typecheck.model import SCALARS
+from ..context import CheckContext
+from ..types.sum_types import states
+from .findings import BuiltinUse, builtin_uses, trap
+
+
+def _is_negative(at: int) -> Callable[[BuiltinUse], bool]:
+    return lambda use: (use.integer(at) or 0) < 0
+
+
+_MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
+    (
+        "min max",
+        lambda use: len(use.args) == 1,
+        "returns a single argument unchanged",
+        "for a List, write `sort(xs) |> first()` or `last()`",
+    ),
+    ("pow", lambda use: len(use.args) < 2, "is 0.0 without an exponent", "add the exponent"),
+    ("nth", _is_negative(1), "returns `()` for a negative index", "write `xs[-1]`"),
+    ("top take bottom drop", _is_negative(1), "keeps all items for a negative count", "use `slice`"),
+    (
+        "substring",
+        lambda use: _is_negative(1)(use) or (use.integer(2) or 0) < -1,
+        "does not count from the end",
+        "use `slice`",
+    ),
+    (
+        "split",
+        lambda use: use.string(1) == "",
+        'with "" adds an empty String at both ends',
+        'write `regex_find_all(text, "(?s).")`',
+    ),
+    (
+        "is_type is_a",
+        lambda use: use.string(1) in (*SCALARS, "List", "Map"),
+        "is always false for a built-in type",
+        "compare `type_of(x)` with the name",
+    ),
+    (
+        "concat",
+        lambda use: use.type(0).kind == use.type(1).kind == "List",
+        "converts Lists to Strings",
+        "write `xs + ys`",
+    ),
+)
+"""Builtins, the arguments that they misread, what they then do, and the fix."""
+
+_RULES = {name: rule[1:] for rule in _MISREAD for name in rule[0].split()}
+
+
+def check_calls(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """Check the calls and slot operations of one body."""
+    yield from _hidden_variables(context, body)
+    yield from _slot_operations(context, body)
+    for use in builtin_uses(context, body):
+        yield from _hidden_handler(use)
+        if use.name in _RULES and (rule := _RULES[use.name])[0](use):
+            yield trap("A437", f"`{use.name}` {rule[1]}", use.node, rule[2])
+        elif use.name in ("get_status", "valid_transitions", "transition"):
+            yield from _ambiguous_machine(use)
+        elif use.name == "list" and use.type(0).kind == "List" and may_append(use):
+            yield from _appending_list(use)
+
+
+def may_append(use: BuiltinUse) -> bool:
+    """Return whether `list(…)` appends to its first argument, should that be a List."""
+    if len(use.args) < 2:
+        return False
+    first = use.args[0]
+    return not (isinstance(first, n.ListLit) or (isinstance(first, n.Call) and first.name == "list"))
+
+
+def is_update(use: BuiltinUse) -> bool:
+    """Return whether the call is `x = f(x, …)`."""
+    assignments = (one for one in use.context.nodes(use.body.root) if isinstance(one, n.Assign))
+    return any(one.value is use.node and use.args[:1] == (n.Name(one.name),) for one in assignments)
+
+
+def _appending_list(use: BuiltinUse) -> Iterator[Diagnostic]:
+    if not is_update(use):
+        edit = Edit(use.node.span.start, use.node.span.start + len("list"), "push")
+        message = "`list` appends to its first argument, because that is a List"
+        yield trap("A434", message, use.node, "write `[xs, y]` to nest, or `push(xs, y)`", edit)
+
+
+def _hidden_handler(use: BuiltinUse) -> Iterator[Diagnostic]:
+    handler = use.context.resolution.handler(use.body.cell, use.name)
+    if handler is None or handler.root is use.body.root or not handler.takes(len(use.args)):
+        return
+    is_near = handler.cell is use.body.cell or use.body.is_test
+    if is_near and not any(isinstance(arg, n.Lambda) for arg in use.args):
+        message = f"this calls the builtin `{use.name}`, not the handler of that name"
+        fix = f"write `{handler.cell.name}.{use.name}(…)`, or rename the handler"
+        span = use.node.span
+        edits = [Edit(span.start, span.end, "[]")] if span.text == "list()" else []
+        yield trap("A436", message, use.node, fix, *edits)
+
+
+def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    nodes = context.resolution.nodes(body)
+    lets = (one for one in nodes if isinstance(one, n.Let) and isinstance(one.value, n.Lambda))
+    starts = {one.name: one.span.end for one in lets}
+    for name, args, node in calls(nodes) if starts else ():
+        is_visible = name in starts and starts[name] <= node.span.start
+        target = context.resolution.call(body, node, name, args)
+        if is_visible and isinstance(target, BuiltinCall | HandlerCall):
+            message = f"this calls the function `{name}`, not the lambda in the variable"
+            yield trap("A436", message, node, "rename the variable")
+
+
+def _ambiguous_machine(use: BuiltinUse) -> Iterator[Diagnostic]:
+    resolution = use.context.resolution
+    owner = resolution.machine_cell(use.body.cell)
+    if owner is None:
+        if len(use.context.machines) > 1:
+            message = f"`{use.name}` is ambiguous: several state machines are in other cells"
+            yield trap("A429", message, use.node, "call a handler of the machine's cell")
+        return
+    first, *others = sections(owner, n.Machine)
+    if use.name == "transition":
+        is_computed = len(use.args) > 1 and resolution.state(use.body, use.args[1]) is None
+        if is_computed and (shared := _shared_targets([first, *others])):
+            message = f"if the target is '{min(shared)}', only the first machine with it changes"
+            yield trap("A429", message, use.node, "give the machines' states different names")
+    elif others and len(use.args) == 1 and not _names_machine(use):
+        message = f"`{use.name}` reads only '{first.name}', the first of several state machines"
+        fix = f'name the machine: `{use.name}(id, "{others[0].name}")` or `"{first.name}"`'
+        named = {resolution.state(use.body, node) for node in resolution.nodes(use.body)}
+        is_meant = named & states(first) and not any(named & states(one) for one in others)
+        edits = [use.with_argument(first.name)] if is_meant else []
+        yield trap("A429", message, use.node, fix, *edits)
+
+
+def _names_machine(use: BuiltinUse) -> bool:
+    """Return whether the source has a second argument, which loading drops for the first machine."""
+    span = use.node.span
+    start = max(span.start + len(use.name), use.args[0].span.end)
+    return re.search(r"\w", span.source.text[start : span.end]) is not None
+
+
+def _shared_targets(machines: list[n.Machine]) -> set[str]:
+    seen, shared = set[str](), set[str]()
+    for machine in machines:
+        shared |= seen & {one.target for one in machine.transitions}
+        seen |= states(machine)
+    return shared
+
+
+def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    for one in context.effects.own(body, Effect.READ_SLOT | Effect.WRITE_SLOT):
+        if one.slot is None or one.slot[1].type.name != "Map":
+            continue
+        node, slot = one.node, one.slot[1]
+        if isinstance(node, n.Field | n.Method) and node.name == "entries":
+            at = node.span.source.text.index("entries", node.target.span.end)
+            message = "`entries` returns the values of a slot, without their keys"
+            edit = Edit(at, at + len("entries"), "list")
+            yield trap("A437", message, node, "use `keys` or `values`", edit)
+        elif one.name == "set" and len(one.args) == 2:
+            is_untyped = context.types.declarations.type(slot.type).element.dynamic
+            if is_untyped and _may_be_json(context, body, one.args[1]):
+                message = f"`{slot.name}.get` parses this String if it looks like JSON"
+                fix = "declare the slot's values as String, or store the String in a record"
+                yield trap("A435", message, one.args[1], fix)
+
+
+def _may_be_json(context: CheckContext, body: Body, value: n.Expr) -> bool:
+    is_given = isinstance(value, n.Name) and value.name in body.params
+    if is_given or (isinstance(value, n.Call) and value.name == "to_json"):
+        return context.types.of(value).kind == "String"
+    return (literal_string(value) or "").startswith(("{", "["))

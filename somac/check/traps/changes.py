@@ -1,0 +1,110 @@
+"""The places in an older program where edition 2028 gives valid code another meaning."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from somart.errors import SomaError
+from somart.values.json_codec import from_json
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.builtin_types import formatted_types, has_int_keys
+from ...frontend.builtins import Effect
+from ...frontend.desugar import LENIENT
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.shorthands import is_optional_access
+from ...frontend.text_edits import Edit
+from ...resolve.bodies import Body
+from ...typecheck.model import JSON_STRING
+from ..context import CheckContext
+from .findings import BuiltinUse, builtin_uses, insert, quiet, trap
+
+_REVIEW = "check that clients and stored data allow this"
+
+
+def check_changes(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield the changes to declarations, then those in each body."""
+    if context.program.since("2028"):
+        return
+    yield from _declarations(context)
+    for body in (one for one in context.bodies if not one.native):
+        yield from _propagations(context, body)
+        for use in builtin_uses(context, body):
+            if use.name == "from_json" and len(use.args) == 1 and LENIENT not in use.node.span.text:
+                yield from _lenient_json(use)
+            elif use.name in ("to_csv", "write_csv") and use.args and _may_have_unit(use):
+                yield _change("writes `()` as an empty cell", use.node)
+        yield from _json_result(context, body)
+
+
+def _change(what: str, node: n.Node) -> Diagnostic:
+    return quiet(trap("A439", f"edition 2028 {what}", node, _REVIEW))
+
+
+def _declarations(context: CheckContext) -> Iterator[Diagnostic]:
+    program = context.program
+    later = replace(program, edition="2028", analyses={})
+    formatted = formatted_types(later)
+    reads = context.effects.in_bodies(context.bodies, Effect.READ_SLOT)
+    listed = {r.slot[1].type.span for r in reads if r.slot and r.name in ("keys", "values", "list")}
+    unlisted = {slot.type.span for found in program.slots.values() for _, slot in found} - listed
+    for node in (node for module in program.modules for node in walk(module)):
+        if isinstance(node, n.VariantDecl) and node.shape != "unit":
+            yield _change(f'writes this variant in JSON as {{"{node.name}": …}}', node)
+        elif isinstance(node, n.TypeRef) and node.name in formatted:
+            yield _change(f"accepts only a valid {node.name} here, and normalizes it", node)
+        elif isinstance(node, n.TypeRef) and has_int_keys(later, node) and node.span not in unlisted:
+            key = node.args[0].span
+            message = "the keys of this Map are Strings, which sort as 1, 10, 2"
+            fix = "declare them as String, or use edition 2028, which has Int keys"
+            found = trap("A439", message, node, fix, Edit(key.start, key.end, "String"))
+            yield found if node.span in listed else quiet(found)
+
+
+def _propagations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    for node in context.resolution.nodes(body):
+        if isinstance(node, n.Field | n.Method) and is_optional_access(node):
+            span = node.target.span
+            edits = insert(span.start, "("), insert(span.end, ")")
+            # After a name, even on the previous line, a parenthesis would start a call.
+            before = span.source.text[: span.start].split()[-1]
+            is_safe = not before[-1].isalnum() or before in ("return", "if", "in", "match")
+            message = "this `?` propagates an error, and `?.` skips `()` in edition 2028"
+            yield quiet(trap("A439", message, node, "write `(x?).name`", *edits * is_safe))
+
+
+def _lenient_json(use: BuiltinUse) -> Iterator[Diagnostic]:
+    text, given = use.string(0), use.args[0]
+    if text is not None and _is_json(text):
+        return
+    message = "`from_json` returns invalid JSON unchanged, instead of failing"
+    fix = f'pass a type, as in `from_json(text, Any)`, or "{LENIENT}" to keep this'
+    found = trap("A439", message, use.node, fix, use.with_argument(LENIENT))
+    is_input = isinstance(given, n.Name) and given.name in use.body.params
+    yield found if text is not None or (is_input and use.type(0).kind == "String") else quiet(found)
+
+
+def _is_json(text: str) -> bool:
+    try:
+        return bool(from_json(text) != text)
+    except SomaError:  # a number that is too long fails in every edition
+        return True
+
+
+def _may_have_unit(use: BuiltinUse) -> bool:
+    rows = use.type(int(use.name == "write_csv")).element.options
+    known = [use.context.types.declarations.fields(row) for row in rows]
+    return any(
+        fields is None or any(f.absence or f.kind in ("Any", "Unit") for f in fields.values())
+        for fields in known
+    )
+
+
+def _json_result(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    handler = body.handler
+    if handler and handler.routes and handler.returns and handler.returns.name == "String":
+        returned = (one.value for one in context.nodes(body.root) if isinstance(one, n.Return))
+        if any(context.types.of(one).name == JSON_STRING.name for one in (body.root, *returned)):
+            yield _change('sends this String as {"result": …} even if it is JSON', handler.returns)

@@ -1,0 +1,35 @@
+"""Runs the rules for traps, and adds their findings to those of the other passes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ...frontend.diagnostics import Diagnostic, Severity
+from ..context import CheckContext
+from .calls import check_calls
+from .changes import check_changes
+from .statements import check_statements
+from .strings import check_strings
+from .synonyms import check_synonyms
+from .syntax import check_syntax
+
+
+def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield all traps, including the notes that only `soma fix` uses."""
+    yield from check_syntax(context)
+    yield from check_strings(context)
+    for body in context.bodies:
+        yield from check_statements(context, body)
+        yield from () if body.native else check_calls(context, body)
+    yield from check_changes(context)
+
+
+def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield the traps and deprecations, except on lines where `found` has the likely cause."""
+    habits = () if context.program.since("2028") else ("A302", "A340", "A342", "A370", "A372")
+    causes = (d.span for d in found if d.severity is Severity.ERROR or d.code in habits)
+    lines = {(span.source, span.line) for span in causes if span is not None}
+    for one in (*find_traps(context), *check_synonyms(context)):
+        is_explained = one.span is not None and (one.span.source, one.span.line) in lines
+        if one.severity is not Severity.NOTE and not is_explained:
+            yield one

@@ -1,0 +1,197 @@
+"""Statements without the effect that they appear to have: assignments, results, loops and arms."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.spelling import misspelt
+from ...frontend.text_edits import Edit
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import calls
+from ...resolve.name_resolution import BuiltinCall, VariantCall
+from ...resolve.scopes import Scopes, Var
+from ...typecheck.model import MAPS
+from ..context import CheckContext
+from .findings import insert, trap
+
+_VALIDATING = frozenset(("decimal", "from_json", "from_csv", "parse_time", "date", "datetime"))
+"""Pure builtins that are worth calling only to see whether they fail."""
+
+
+def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """Check the statements of one body."""
+    nodes = context.resolution.nodes(body)
+    yield from _assignments(context.resolution.scopes(body), nodes)
+    if not context.program.since("2028"):
+        yield from _returns(body, nodes)
+    for value in () if body.native else _discarded(body, nodes):
+        if _has_no_effect(context, body, value):
+            fix = "assign or return it: values are immutable; `let _ = …` discards it"
+            yield trap("A428", "the result of this expression is not used", value, fix)
+    for node in nodes:
+        if isinstance(node, n.Match) and not node.sugar:
+            yield from _unreachable_arms(node)
+        elif isinstance(node, n.For):
+            yield from _iteration(context, body, node)
+
+
+# --- Assignments ----------------------------------------------------------------------------------
+
+
+def _assignments(scopes: Scopes, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
+    parts = (part for one in nodes if isinstance(one, n.Each) for part in (one.step, one.rest))
+    batches = {scopes.functions[id(part)] for part in parts if part is not None}
+    reported: set[Var] = set()
+    for node in nodes:
+        if not isinstance(node, n.Assign) or (var := scopes.var(node)) is None or var in reported:
+            continue
+        reported.add(var)
+        if var.origin == "assigned":
+            near = misspelt(var.name, {one.name for one in scopes.all_variables} - {var.name})
+            fix = f"write `{near}`" if near else f"declare it first: `let {var.name} = …`"
+            message = f"assignment to the undeclared variable '{var.name}'"
+            yield trap("A422", message, node, fix, *_declaration(scopes, nodes, node, var))
+        elif var.origin == "copy" and var.function not in batches:
+            message = f"this assigns to the lambda's copy of '{var.name}', not to the variable"
+            yield trap("A423", message, node, "use `for` or `reduce`, or declare a new variable")
+
+
+def _declaration(
+    scopes: Scopes, nodes: Sequence[n.Node], first: n.Assign, var: Var
+) -> Iterator[Edit]:
+    """Yield the edit that adds `let`, if all other uses follow in the same block."""
+    blocks = (one for one in nodes if isinstance(one, n.Block))
+    block = next(one for one in blocks if any(inner is first for inner in one.statements))
+    uses = (one.span for one in nodes if scopes.var(one) is var and one is not first)
+    is_local = all(first.span.end <= use.start < block.span.end for use in uses)
+    if is_local and var.reads and first.op == "=":
+        yield insert(first.span.start, "let ")
+
+
+# --- Results --------------------------------------------------------------------------------------
+
+
+def _tails(root: n.Node) -> Iterator[n.Node]:
+    """Yield `root` and the nodes in it whose value becomes its value."""
+    pending = [root]
+    while pending:
+        yield (node := pending.pop())
+        match node:
+            case n.Block((*_, last)) | n.ExprStmt(last):
+                pending.append(last)
+            case n.If(_, then, otherwise) | n.IfExpr(_, then, otherwise):
+                pending += filter(None, (then, otherwise))
+            case n.Match(_, arms, sugar=False):
+                pending += (arm.body for arm in arms)
+
+
+def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
+    """Report the `return`s that the parser made values, unless returning would do the same."""
+    results = [body.root, *(one.value for one in nodes if isinstance(one, n.Return))]
+    results += (one.body for one in nodes if isinstance(one, n.Lambda))
+    returned = {id(tail) for result in results for tail in _tails(result)}
+    for node in nodes:
+        is_kept = isinstance(node, n.ExprStmt) and node.span.start < node.value.span.start
+        if is_kept and node.span.text.startswith("return") and id(node) not in returned:
+            message = "this `return` only gives the `if` its value: the handler continues"
+            yield trap("A421", message, node, "use an `if` statement to return, or remove `return`")
+
+
+def _discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
+    roots = [body.root] if body.kind in ("every", "after", "effect", "test") else []
+    for node in nodes:
+        if isinstance(node, n.Block):
+            roots += node.statements[:-1]
+        elif isinstance(node, n.For | n.While):
+            roots.append(node.body)
+    for tail in (tail for root in roots for tail in _tails(root)):
+        if isinstance(tail, n.Expr) and not isinstance(tail, n.IfExpr | n.Match | n.Unit):
+            yield tail
+
+
+def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
+    """Return whether the outermost operation of `value` only computes a result."""
+    is_conditional = isinstance(value, n.Binary) and value.op in ("&&", "||", "??")
+    lambdas = [arg for _, args, _ in calls([value]) for arg in args if isinstance(arg, n.Lambda)]
+    nodes = list(walk(value)) if lambdas or is_conditional else [value]
+    if any(isinstance(one, n.Try | n.Propagate | n.Require | n.Ensure | n.Return) for one in nodes):
+        return False
+    for name, args, callee in calls(nodes):
+        target = context.resolution.call(body, callee, name, args)
+        is_builtin = isinstance(target, BuiltinCall) and target.builtin.supported
+        if name in _VALIDATING or not (is_builtin or isinstance(target, VariantCall)):
+            return False
+    operations = filter(None, (context.effects.at(body, node) for node in nodes))
+    # A read counts as an effect, since it refreshes an entry under `evict(lru)`.
+    return all(one.effects in Effect.CLOCK | Effect.READ_STATE for one in operations)
+
+
+# --- Loops and arms -------------------------------------------------------------------------------
+
+
+def _iteration(context: CheckContext, body: Body, loop: n.For) -> Iterator[Diagnostic]:
+    kind, scopes = context.types.of(loop.iterable).kind, context.resolution.scopes(body)
+    whole = loop.iterable.span.text
+    if kind == "String":
+        message = "`for` iterates over the non-empty lines of a String, not its characters"
+        fix = f'write `split({whole}, "\\n")`, or `regex_find_all({whole}, "(?s).")` for characters'
+        yield trap("A433", message, loop.iterable, fix)
+    elif kind in ("Int", "Float", "Bool", "Bytes"):
+        message = f"`for` runs once, with the whole {kind}"
+        yield trap("A433", message, loop.iterable, "to count, write `range(0, n)`")
+    elif kind in MAPS and (var := scopes.var(loop)) and var.reads:
+        members = (one for one in walk(loop.body) if isinstance(one, n.Field | n.Method))
+        if all(scopes.var(member.target) is not var for member in members):
+            message = f"`{loop.name}` is a Map with `key` and `value`, not a key"
+            fix = f"write `for (key, value) in {whole}` or `{whole}.keys()`"
+            yield trap("A433", message, loop.iterable, fix)
+
+
+def _unreachable_arms(match: n.Match) -> Iterator[Diagnostic]:
+    literals: dict[n.Pattern, n.Pattern] = {}  # looked up, as a table may have thousands of arms
+    others: list[n.Pattern] = []
+    for arm in match.arms:
+        for pattern in arm.patterns:
+            first = literals.get(pattern) or next((p for p in others if _covers(p, pattern)), None)
+            if first is not None:
+                message = f"unreachable pattern: `{first.span.text}` matches first"
+                fix = "remove it, or move it before that arm"
+                if isinstance(first, n.Binding):
+                    fix = f'a name matches anything; write `"{first.name}"`, or compare in a guard'
+                yield trap("A427", message, pattern, fix)
+                return
+            if arm.guard is None and isinstance(pattern, n.LiteralPattern):
+                literals[pattern] = pattern
+            elif arm.guard is None:
+                others.append(pattern)
+
+
+def _covers(first: n.Pattern, later: n.Pattern) -> bool:
+    """Return whether `first` matches every value that `later` does."""
+    match first, later:
+        case n.Wildcard() | n.Binding(), _:
+            return True
+        case n.RangePattern(low, high), n.RangePattern(start, end):
+            return low <= start and end <= high
+        case n.RangePattern(low, high), n.LiteralPattern(n.Int(value)):
+            return low <= value <= high
+        case n.PrefixPattern(prefix), n.PrefixPattern(text) | n.LiteralPattern(n.Str(text)):
+            return text.startswith(prefix)
+        case n.MapPattern(fields), n.MapPattern(given):  # a missing field matches a name
+            return all(_covers(one, dict(given).get(key, n.Wildcard())) for key, one in fields)
+        case n.ListPattern(items, rest), n.ListPattern(others, more):
+            fits = len(items) <= len(others) if rest else len(items) == len(others) and not more
+            return fits and all(map(_covers, items, others))
+        case n.VariantPattern() as a, n.VariantPattern() as b:
+            return (
+                (a.name, a.shape) == (b.name, b.shape)
+                and a.type_name in (None, b.type_name)
+                and (a.rest or (not b.rest and len(a.fields) == len(b.fields)))
+                and _covers(n.ListPattern(a.items), n.ListPattern(b.items))
+                and _covers(n.MapPattern(a.fields), n.MapPattern(b.fields))
+            )
+    return first == later

@@ -1,0 +1,218 @@
+"""Each trap warns in edition 2027, and is an error or has its expected meaning in 2028."""
+
+from pathlib import Path
+
+import pytest
+
+from somac.check import check
+from somac.cli.commands import invoke
+from somac.frontend.diagnostics import Severity
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+
+MACHINES = "state ticket { open -> closed } state invoice { unpaid -> paid }"
+ROWS = 'let rows = [{ k: "a", n: 1 }, { k: "b", n: 2 }]\n'
+
+
+def program(code):
+    """Return a program from `SECTIONS @ BODY`, or from a body alone."""
+    sections, _, body = code.rpartition(" @ ")
+    return f"""cell type User {{ name: String, age: Int = 3, boss: User? }}
+cell A {{
+    memory {{ users: Map<String, User> [persistent] }}
+    {sections}
+    on add(a: Int, b: Int) -> Int {{ a + b }}
+    on run() {{
+        {body}
+    }}
+}}
+"""
+
+
+def codes(code, edition, severity):
+    loaded = load_text(program(code), edition=edition)
+    found = check(loaded.program, Manifest()) if loaded.program else loaded.diagnostics
+    assert all(one.span for one in found)
+    return {one.code for one in found if one.severity is severity}
+
+
+@pytest.fixture
+def soma(tmp_path, monkeypatch, capsys):
+    """Return a function that runs a command, after writing the program if one is given."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(command, code=None, edition="2028"):
+        if code is not None:
+            Path("main.cell").write_text(program(code))
+            Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"\n')
+        status = invoke([*command.split(), "main.cell"])
+        out, err = capsys.readouterr()
+        return status, (out + err).strip()
+
+    return run
+
+
+REJECTED = [
+    ("A420", 'env("A") ?? "guest" == "admin"'),
+    ("A420", '"admin" == env("A") ?? "guest"'),
+    ("A420", "to_int(1) ?? 0 + 1"),
+    ("A422", "let total = 0  for n in [1] { totl = total + n }  total"),
+    ("A423", "let n = 0  [1] |> map(x => { n += x })"),
+    ("A425", 'let p = "[0-9]{3}"  regex_test("1", p)'),
+    ("A427", 'match "a" { closed -> 1  open -> 2 }'),
+    ("A427", "match 1 { 0..5 -> 1  3 -> 2  _ -> 3 }"),
+    ("A427", 'match "a" { "/" + r -> 1  "/a" -> 2  _ -> 3 }'),
+    ("A427", "match [1] { [a, ...r] -> 1  [a, b] -> 2  _ -> 3 }"),
+    ("A427", "match { a: 1, b: 2 } { { a } -> 1  { b } -> 2 }"),
+    ("A427", "state s { a -> b { guard { false } }  a -> b } @ 1"),
+    ("A428", "let t = { tags: [1] }  push(t.tags, 2)  t"),
+    ("A428", 'if true { response(404, "no") }  1'),
+    ("A428", "let x = 1  x == 2  x"),
+    ("A428", "let xs = [1]  xs |> filter(x => x > 1)  xs"),
+    ("A429", f'{MACHINES} @ get_status("1")'),
+    ("A429", f'{MACHINES} @ "1" |> valid_transitions()'),
+    ("A430", "200 * 19%"),
+    ("A430", "every 500 { print(1) } @ 1"),
+    ("A431", "let a = 5\n-1"),
+    ("A431", "return\nprint(1)"),
+    ("A431", "add(1, 2)\n- 1"),
+    ("A432", 'User { name: "a", name: "b" }'),
+    ("A432", "state s { a -> b { guard { false } guard { true } } } @ 1"),
+    ("A433", 'for x in "abc" { print(x) }'),
+    ("A433", "for k in { a: 1 } { print(k) }"),
+    ("A434", "let xs = [1]  list(xs, 2)"),
+    ("A435", 'memory { m: Map<String, Any> } @ m.set("a", "[1]")'),
+    ("A436", "on abs(n: Int) { 0 } @ abs(1)"),
+    ("A436", "let add = (a, b) => 0  add(1, 2)"),
+    ("A437", 'split("ab", "")'),
+    ("A437", "users.entries"),
+    ("A309", "on add() { 1 } @ 1"),
+    ("A302", '"{1 +}"'),
+    ("W294", "now() + 1h"),
+    ("W294", "format_date(now_ms())"),
+]
+
+
+@pytest.mark.parametrize(("code", "text"), REJECTED)
+def test_a_trap_is_a_warning_and_then_an_error(code, text):
+    assert code in codes(text, "2027", Severity.WARNING)
+    assert not codes(text, "2027", Severity.ERROR)
+    assert code in codes(text, "2028", Severity.ERROR)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "text"),
+    [
+        ("A424", "A302", 'let p = 1.5  "{p:.2f}"'),
+        ("A424", "A302", 'let p = 1  "{ p:>5 }"'),
+        ("A424", "A302", 'let p = 1  "{p p}"'),
+        ("A424", "A425", 'match "a" { "/u/{id}" -> 1  _ -> 2 }'),
+        ("A424", "A425", 'on f(n: Int) [native] { "{n}" } @ 1'),
+        ("A426", "E005", r'"\q"'),
+        ("A426", "E005", r'"\ud800"'),
+        ("A426", "E005", r'"\u{110000}"'),
+    ],
+)
+def test_a_string_is_evaluated_or_rejected(before, after, text):
+    assert before in codes(text, "2027", Severity.WARNING)
+    assert after in codes(text, "2028", Severity.ERROR)
+
+
+@pytest.mark.parametrize("command", ["run", "test", "build", "serve"])
+def test_an_error_of_2028_stops_every_command(soma, command):
+    for text, message in (("200 * 19%", "is 19.0"), ("abs(1, 2)", "takes 1 argument")):
+        status, said = soma(command, text)
+        assert (status, message in said) == (1, True)
+
+
+@pytest.mark.parametrize(
+    ("text", "result"),
+    [
+        ("let (a, [b, ...r]) = (1, [2, 3])  let (b, a) = (a, b)  [a, b, r]", "[2, 1, [3]]"),
+        ("let { size, b: { c }, ...r } = { size: 9, b: { c: 2 }, d: 3 }  [size, c, r]", '[9, 2, {"d": 3}]'),
+        ("for (k, v) in { a: 1 } { print(k, v) }  for [i, _] in [[1, 2]] { print(i) }", "a 1\n1\nnull"),
+        ("each 2 (i, x) in enumerate([7]) { print(i, x) }  1", "0 7\n1"),
+        ('users.set("a", User { name: "x" })  [users["b"]?.name, users["a"]?.name]', '[null, "x"]'),
+        ("users.values |> first()?.boss?.name", "null"),
+        ('users["a"]?.name.split(",")', "null"),
+        ("(try { { a: 1 } }?).a", "1"),
+        ("if true { return }  1", "null"),
+        ("let p = if true { return 1 } else { 2 }  p + 10", "1"),
+        ("[-1, 2] |> map(abs) |> reduce(0, A.add)", "3"),
+        ("let f = add  f(1, 2)", "3"),
+        ('try { users["a"] ?? fail(404, "no") }.error', "require failed: no: constraint violated"),
+        ("on fail(a: Int, b: Int) { b } @ fail(404, 2)", "2"),
+        ('on f(n: Int) { require n > 1 else "{n}!" } @ try { f(1) }.error', "require failed: 1!: constraint violated"),
+        ('let u = { name: "a" }  User { ...u }.age', "3"),
+        (r'from_json("[{\"name\": \"a\"}]", List<User>)[0].age', "3"),
+        ('[try { from_json("x") }.error != (), from_json("x", "lenient")]', '[true, "x"]'),
+        (r'"{format_time(0, \"UTC\", \"%H:%M\")} {if true { 1 } else { 2 }}"', "00:00 1"),
+        (r'"{{a}} {{{1}}} {} p { a: b; } {\"a\": {\"b\": {2}}}"', '{a} {1} {} p { a: b; } {"a": {"b": 2}}'),
+        (r'["\u00e9\u{1f600}\ud83d\ude00\u007b1}\r"]', r'["é😀😀{1}\r"]'),
+        (r'regex_test("AB12", "^\\p{Lu}{2}[0-9]{1,2}$")', "true"),
+        (f'{MACHINES} @ transition("1", "paid")  [get_status("1", "ticket"), get_status("1", "invoice")]', '["open", "paid"]'),
+        ("match 3 { n if n > 5 -> 1  1 || 2 -> 2  0..5 -> 3  _ -> 4 }", "3"),
+        ("to_int(2) ?? 60 * 1000", "2"),
+    ],
+)
+def test_the_expected_meaning(soma, text, result):
+    assert soma("run", text) == (0, result)
+    assert not codes(text, "2028", Severity.WARNING)
+
+
+@pytest.mark.parametrize(
+    ("text", "rewritten"),
+    [
+        ("x = 1  x + 1", "let x = 1"),
+        ("200 * 19% / 100", "19.0"),
+        ("let xs = [1]  list(xs, 2)", "push(xs, 2)"),
+        (r'"a\d\r"', r'"a\\d\\r"'),
+        ('"p{color:red} {1} {{x}}"', '"p{{color:red}} {1} {{{{x}}}}"'),
+        ('const T = "Hi {who}" @ render(T, "who", 1)', '"Hi {{who}}"'),
+        ("let r = try { { a: 1 } }  return r?.a", "(r?).a"),
+        (r'"{from_json(\"x\")}"', r"\"lenient\""),
+        ('["x"] |> map(from_json)', 'x => from_json(x, "lenient")'),
+        ("memory { m: Map<Int, Int> } @ m.set(2, 2)  m.set(10, 10)  m.keys", "m: Map<String, Int>"),
+        (f'{MACHINES} @ get_status("1") == "open"', 'get_status("1", "ticket")'),
+        ('map("a", list(1, (2)), "b-c", map())', '{ a: [1, (2)], "b-c": {} }'),
+        ('map(\n"a", 1, // one, two\n"b", 2 // three\n)', "{\na: 1, // one, two\nb: 2 // three\n}"),
+        ("[1] |> map(x => map())", "x => ({})"),
+        (r'"{map(\"a\", 1)}"', '"{({ a: 1 })}"'),
+        ('let k = "b"  let m = { a: 1 }  m |> with(k, 2).b', '{ ...m, "{k}": 2 }.b'),
+        ("merge({ a: 1 }, { b: 2 })", "{ ...{ a: 1 }, ...{ b: 2 } }"),
+        ('[[1].length, "ab".len(), users.count]', '[len([1]), len("ab"), users.len]'),
+        ("let xs = [1, 2]  [nth(xs, 0), nth(xs, 5)]", "[first(xs), xs.get(5)]"),
+        ("[1, 2, 3] |> top(2) |> bottom(1)", "take(2) |> slice(-1)"),
+        ('substring("abc", 1, -1)', 'slice("abc", 1)'),
+        (ROWS + 'rows |> filter_by("n", ">", 1) |> pluck("k")', "filter(row => row.n > 1) |> map(row => row.k)"),
+        (ROWS + 'count_by(rows, "k", "a")', 'count(rows, row => row.k == "a")'),
+        ("[format_date(86400), now() > 0]", "format_time(86400 * 1000"),
+        ("require true else Never", 'else "Never"'),
+        ("users.values |> bottom(2)", "bottom(2)"),
+        ("on take() { 1 } @ top([1, 2], 1)", "top("),
+    ],
+)
+def test_fix_keeps_the_meaning(soma, text, rewritten):
+    before = soma("run", text, "2027")
+    assert before[0] == 0
+    assert soma("fix")[0] == 0
+    assert '"2028"' in Path("soma.toml").read_text()
+    assert rewritten in Path("main.cell").read_text()
+    assert soma("run") == before
+    assert soma("fix") == (0, "✓ nothing to fix, checking...\n✓ All checks passed.")
+
+
+@pytest.mark.parametrize(
+    "text", [ROWS + 'filter_by(rows, "k", ">", "9")', 'let i = -1  substring("abc", i, 2)']
+)
+def test_fix_leaves_a_synonym_whose_result_could_differ(soma, text):
+    assert "is deprecated" in soma("fix", text)[1]
+    assert Path("main.cell").read_text() == program(text)
+
+
+def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
+    text = "let p = if true { return 1 } else { 2 }  p + 10"
+    assert "main.cell:7:27" in soma("fix", text, "2027")[1]
+    assert soma("run") == (0, "11")
+    soma("fix --accept-changes")
+    assert soma("run") == (0, "1")
