@@ -39,7 +39,7 @@ from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
 from .storage.migrations import check_migrations
 from .storage.scale import check_agent, check_scale, check_single_shard
-from .storage.slot_properties import check_slots
+from .storage.slot_properties import check_key_components, check_slots
 from .storage.unique_constraints import check_unique
 from .traps.passes import unreported_traps
 from .types.constraints import check_constraints
@@ -55,7 +55,8 @@ CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
 def check_properties(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check the properties of each slot."""
-    return check_slots(cell, context.properties)
+    yield from check_slots(cell, context.properties)
+    yield from check_key_components(cell, context.program)
 
 
 def check_children(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:

@@ -794,88 +794,88 @@ static bool ts_lex(TSLexer *lexer, TSStateId state) {
   eof = lexer->eof(lexer);
   switch (state) {
     case 0:
-      if (eof) ADVANCE(22);
+      if (eof) ADVANCE(27);
       ADVANCE_MAP(
-        '!', 42,
-        '"', 55,
+        '!', 47,
+        '"', 60,
         '&', 5,
-        '(', 29,
-        ')', 30,
-        '*', 42,
-        '+', 42,
-        '-', 44,
-        '.', 41,
-        '/', 40,
-        ':', 28,
-        '<', 42,
-        '=', 44,
-        '>', 42,
-        '?', 43,
-        '[', 31,
-        '\\', 18,
-        ']', 32,
-        '{', 25,
-        '|', 15,
-        '}', 26,
-        '%', 39,
-        ',', 39,
+        '(', 34,
+        ')', 35,
+        '*', 47,
+        '+', 47,
+        '-', 49,
+        '.', 46,
+        '/', 45,
+        ':', 33,
+        '<', 47,
+        '=', 49,
+        '>', 47,
+        '?', 48,
+        '[', 36,
+        '\\', 13,
+        ']', 37,
+        '{', 30,
+        '|', 17,
+        '}', 31,
+        '%', 44,
+        ',', 44,
       );
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(35);
-      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(19);
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(40);
+      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(24);
       if (('A' <= lookahead && lookahead <= 'Z') ||
           lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(33);
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(38);
       END_STATE();
     case 1:
       ADVANCE_MAP(
-        '!', 42,
+        '!', 47,
         '&', 5,
-        '*', 42,
-        '+', 42,
-        '-', 44,
-        '.', 41,
-        '/', 40,
-        '<', 42,
-        '=', 44,
-        '>', 42,
-        '?', 43,
-        '[', 31,
-        '{', 24,
-        '|', 15,
-        '%', 39,
-        ',', 39,
-        ':', 39,
+        '*', 47,
+        '+', 47,
+        '-', 49,
+        '.', 46,
+        '/', 45,
+        '<', 47,
+        '=', 49,
+        '>', 47,
+        '?', 48,
+        '[', 36,
+        '{', 29,
+        '|', 17,
+        '%', 44,
+        ',', 44,
+        ':', 44,
       );
       if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(1);
       if (('A' <= lookahead && lookahead <= 'Z') ||
           lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(33);
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(38);
       END_STATE();
     case 2:
-      if (lookahead == '"') ADVANCE(45);
+      if (lookahead == '"') ADVANCE(50);
       END_STATE();
     case 3:
-      if (lookahead == '"') ADVANCE(54);
-      if (lookahead == '/') ADVANCE(57);
-      if (lookahead == '\\') ADVANCE(18);
-      if (lookahead == '{') ADVANCE(25);
-      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(60);
-      if (lookahead != 0) ADVANCE(61);
+      if (lookahead == '"') ADVANCE(59);
+      if (lookahead == '/') ADVANCE(62);
+      if (lookahead == '\\') ADVANCE(13);
+      if (lookahead == '{') ADVANCE(30);
+      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(65);
+      if (lookahead != 0) ADVANCE(66);
       END_STATE();
     case 4:
-      if (lookahead == '"') ADVANCE(49);
-      if (lookahead == '/') ADVANCE(50);
-      if (lookahead == '\\') ADVANCE(18);
-      if (lookahead == '{') ADVANCE(25);
-      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(48);
-      if (lookahead != 0) ADVANCE(53);
+      if (lookahead == '"') ADVANCE(54);
+      if (lookahead == '/') ADVANCE(55);
+      if (lookahead == '\\') ADVANCE(13);
+      if (lookahead == '{') ADVANCE(30);
+      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(53);
+      if (lookahead != 0) ADVANCE(58);
       END_STATE();
     case 5:
-      if (lookahead == '&') ADVANCE(39);
+      if (lookahead == '&') ADVANCE(44);
       END_STATE();
     case 6:
       if (lookahead == '*') ADVANCE(6);
-      if (lookahead == '/') ADVANCE(64);
+      if (lookahead == '/') ADVANCE(70);
       if (lookahead != 0) ADVANCE(7);
       END_STATE();
     case 7:
@@ -890,380 +890,415 @@ static bool ts_lex(TSLexer *lexer, TSStateId state) {
       END_STATE();
     case 10:
       if (lookahead == 'i') ADVANCE(11);
-      if (lookahead == 's') ADVANCE(34);
+      if (lookahead == 's') ADVANCE(39);
       END_STATE();
     case 11:
-      if (lookahead == 'n') ADVANCE(34);
+      if (lookahead == 'n') ADVANCE(39);
       END_STATE();
     case 12:
-      if (lookahead == 'r') ADVANCE(38);
+      if (lookahead == 'r') ADVANCE(43);
       END_STATE();
     case 13:
-      if (lookahead == '}') ADVANCE(63);
+      if (lookahead == 'u') ADVANCE(68);
+      if (lookahead != 0) ADVANCE(67);
+      END_STATE();
+    case 14:
+      if (lookahead == '}') ADVANCE(67);
+      if (('0' <= lookahead && lookahead <= '9') ||
+          ('A' <= lookahead && lookahead <= 'F') ||
+          ('a' <= lookahead && lookahead <= 'f')) ADVANCE(14);
+      END_STATE();
+    case 15:
+      if (lookahead == '}') ADVANCE(69);
       if (lookahead != 0 &&
           lookahead != '"' &&
           lookahead != '\\' &&
-          lookahead != '{') ADVANCE(13);
-      END_STATE();
-    case 14:
-      if (lookahead == '+' ||
-          lookahead == '-') ADVANCE(17);
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(37);
-      END_STATE();
-    case 15:
-      if (lookahead == '>' ||
-          lookahead == '|') ADVANCE(39);
+          lookahead != '{') ADVANCE(15);
       END_STATE();
     case 16:
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(36);
+      if (lookahead == '+' ||
+          lookahead == '-') ADVANCE(19);
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(42);
       END_STATE();
     case 17:
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(37);
+      if (lookahead == '>' ||
+          lookahead == '|') ADVANCE(44);
       END_STATE();
     case 18:
-      if (lookahead != 0) ADVANCE(62);
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(41);
       END_STATE();
     case 19:
-      if (eof) ADVANCE(22);
-      ADVANCE_MAP(
-        '!', 42,
-        '"', 55,
-        '&', 5,
-        '(', 29,
-        ')', 30,
-        '*', 42,
-        '+', 42,
-        '-', 44,
-        '.', 41,
-        '/', 40,
-        ':', 28,
-        '<', 42,
-        '=', 44,
-        '>', 42,
-        '?', 43,
-        '[', 31,
-        ']', 32,
-        '{', 24,
-        '|', 15,
-        '}', 26,
-        '%', 39,
-        ',', 39,
-      );
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(35);
-      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(19);
-      if (('A' <= lookahead && lookahead <= 'Z') ||
-          lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(33);
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(42);
       END_STATE();
     case 20:
-      if (eof) ADVANCE(22);
-      ADVANCE_MAP(
-        '!', 42,
-        '"', 55,
-        '&', 5,
-        '(', 29,
-        ')', 30,
-        '*', 42,
-        '+', 42,
-        '-', 44,
-        '.', 41,
-        '/', 40,
-        ':', 27,
-        '<', 42,
-        '=', 44,
-        '>', 42,
-        '?', 43,
-        '[', 31,
-        ']', 32,
-        '{', 24,
-        '|', 15,
-        '}', 26,
-        '%', 39,
-        ',', 39,
-      );
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(35);
-      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(20);
-      if (('A' <= lookahead && lookahead <= 'Z') ||
-          lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(33);
+      if (('0' <= lookahead && lookahead <= '9') ||
+          ('A' <= lookahead && lookahead <= 'F') ||
+          ('a' <= lookahead && lookahead <= 'f')) ADVANCE(67);
       END_STATE();
     case 21:
-      if (eof) ADVANCE(22);
-      ADVANCE_MAP(
-        '!', 42,
-        '"', 55,
-        '&', 5,
-        '(', 29,
-        '*', 42,
-        '+', 42,
-        '-', 44,
-        '.', 41,
-        '/', 40,
-        ':', 28,
-        '<', 42,
-        '=', 44,
-        '>', 42,
-        '?', 43,
-        '[', 31,
-        '{', 24,
-        '|', 15,
-        '%', 39,
-        ',', 39,
-      );
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(35);
-      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(21);
-      if (('A' <= lookahead && lookahead <= 'Z') ||
-          lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(33);
+      if (('0' <= lookahead && lookahead <= '9') ||
+          ('A' <= lookahead && lookahead <= 'F') ||
+          ('a' <= lookahead && lookahead <= 'f')) ADVANCE(14);
       END_STATE();
     case 22:
-      ACCEPT_TOKEN(ts_builtin_sym_end);
+      if (('0' <= lookahead && lookahead <= '9') ||
+          ('A' <= lookahead && lookahead <= 'F') ||
+          ('a' <= lookahead && lookahead <= 'f')) ADVANCE(20);
       END_STATE();
     case 23:
-      ACCEPT_TOKEN(anon_sym_COLON_COLON);
+      if (('0' <= lookahead && lookahead <= '9') ||
+          ('A' <= lookahead && lookahead <= 'F') ||
+          ('a' <= lookahead && lookahead <= 'f')) ADVANCE(22);
       END_STATE();
     case 24:
-      ACCEPT_TOKEN(anon_sym_LBRACE);
+      if (eof) ADVANCE(27);
+      ADVANCE_MAP(
+        '!', 47,
+        '"', 60,
+        '&', 5,
+        '(', 34,
+        ')', 35,
+        '*', 47,
+        '+', 47,
+        '-', 49,
+        '.', 46,
+        '/', 45,
+        ':', 33,
+        '<', 47,
+        '=', 49,
+        '>', 47,
+        '?', 48,
+        '[', 36,
+        ']', 37,
+        '{', 29,
+        '|', 17,
+        '}', 31,
+        '%', 44,
+        ',', 44,
+      );
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(40);
+      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(24);
+      if (('A' <= lookahead && lookahead <= 'Z') ||
+          lookahead == '_' ||
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(38);
       END_STATE();
     case 25:
+      if (eof) ADVANCE(27);
+      ADVANCE_MAP(
+        '!', 47,
+        '"', 60,
+        '&', 5,
+        '(', 34,
+        ')', 35,
+        '*', 47,
+        '+', 47,
+        '-', 49,
+        '.', 46,
+        '/', 45,
+        ':', 32,
+        '<', 47,
+        '=', 49,
+        '>', 47,
+        '?', 48,
+        '[', 36,
+        ']', 37,
+        '{', 29,
+        '|', 17,
+        '}', 31,
+        '%', 44,
+        ',', 44,
+      );
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(40);
+      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(25);
+      if (('A' <= lookahead && lookahead <= 'Z') ||
+          lookahead == '_' ||
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(38);
+      END_STATE();
+    case 26:
+      if (eof) ADVANCE(27);
+      ADVANCE_MAP(
+        '!', 47,
+        '"', 60,
+        '&', 5,
+        '(', 34,
+        '*', 47,
+        '+', 47,
+        '-', 49,
+        '.', 46,
+        '/', 45,
+        ':', 33,
+        '<', 47,
+        '=', 49,
+        '>', 47,
+        '?', 48,
+        '[', 36,
+        '{', 29,
+        '|', 17,
+        '%', 44,
+        ',', 44,
+      );
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(40);
+      if (set_contains(extras_character_set_1, 10, lookahead)) SKIP(26);
+      if (('A' <= lookahead && lookahead <= 'Z') ||
+          lookahead == '_' ||
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(38);
+      END_STATE();
+    case 27:
+      ACCEPT_TOKEN(ts_builtin_sym_end);
+      END_STATE();
+    case 28:
+      ACCEPT_TOKEN(anon_sym_COLON_COLON);
+      END_STATE();
+    case 29:
       ACCEPT_TOKEN(anon_sym_LBRACE);
+      END_STATE();
+    case 30:
+      ACCEPT_TOKEN(anon_sym_LBRACE);
+      if (lookahead == '{') ADVANCE(67);
       if (lookahead == '(' ||
           ('A' <= lookahead && lookahead <= 'Z') ||
           lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(13);
-      END_STATE();
-    case 26:
-      ACCEPT_TOKEN(anon_sym_RBRACE);
-      END_STATE();
-    case 27:
-      ACCEPT_TOKEN(anon_sym_COLON);
-      END_STATE();
-    case 28:
-      ACCEPT_TOKEN(anon_sym_COLON);
-      if (lookahead == ':') ADVANCE(23);
-      END_STATE();
-    case 29:
-      ACCEPT_TOKEN(anon_sym_LPAREN);
-      END_STATE();
-    case 30:
-      ACCEPT_TOKEN(anon_sym_RPAREN);
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(15);
       END_STATE();
     case 31:
-      ACCEPT_TOKEN(anon_sym_LBRACK);
+      ACCEPT_TOKEN(anon_sym_RBRACE);
       END_STATE();
     case 32:
-      ACCEPT_TOKEN(anon_sym_RBRACK);
+      ACCEPT_TOKEN(anon_sym_COLON);
       END_STATE();
     case 33:
+      ACCEPT_TOKEN(anon_sym_COLON);
+      if (lookahead == ':') ADVANCE(28);
+      END_STATE();
+    case 34:
+      ACCEPT_TOKEN(anon_sym_LPAREN);
+      END_STATE();
+    case 35:
+      ACCEPT_TOKEN(anon_sym_RPAREN);
+      END_STATE();
+    case 36:
+      ACCEPT_TOKEN(anon_sym_LBRACK);
+      END_STATE();
+    case 37:
+      ACCEPT_TOKEN(anon_sym_RBRACK);
+      END_STATE();
+    case 38:
       ACCEPT_TOKEN(sym_identifier);
       if (('0' <= lookahead && lookahead <= '9') ||
           ('A' <= lookahead && lookahead <= 'Z') ||
           lookahead == '_' ||
-          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(33);
+          ('a' <= lookahead && lookahead <= 'z')) ADVANCE(38);
       END_STATE();
-    case 34:
+    case 39:
       ACCEPT_TOKEN(sym_number);
       END_STATE();
-    case 35:
-      ACCEPT_TOKEN(sym_number);
-      ADVANCE_MAP(
-        '.', 16,
-        'm', 10,
-        'y', 9,
-        'E', 14,
-        'e', 14,
-        '%', 34,
-        'd', 34,
-        'h', 34,
-        's', 34,
-      );
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(35);
-      END_STATE();
-    case 36:
+    case 40:
       ACCEPT_TOKEN(sym_number);
       ADVANCE_MAP(
+        '.', 18,
         'm', 10,
         'y', 9,
-        'E', 14,
-        'e', 14,
-        '%', 34,
-        'd', 34,
-        'h', 34,
-        's', 34,
+        'E', 16,
+        'e', 16,
+        '%', 39,
+        'd', 39,
+        'h', 39,
+        's', 39,
       );
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(36);
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(40);
       END_STATE();
-    case 37:
+    case 41:
+      ACCEPT_TOKEN(sym_number);
+      ADVANCE_MAP(
+        'm', 10,
+        'y', 9,
+        'E', 16,
+        'e', 16,
+        '%', 39,
+        'd', 39,
+        'h', 39,
+        's', 39,
+      );
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(41);
+      END_STATE();
+    case 42:
       ACCEPT_TOKEN(sym_number);
       if (lookahead == 'm') ADVANCE(10);
       if (lookahead == 'y') ADVANCE(9);
       if (lookahead == '%' ||
           lookahead == 'd' ||
           lookahead == 'h' ||
-          lookahead == 's') ADVANCE(34);
-      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(37);
-      END_STATE();
-    case 38:
-      ACCEPT_TOKEN(sym_number);
-      if (lookahead == 's') ADVANCE(34);
-      END_STATE();
-    case 39:
-      ACCEPT_TOKEN(sym_operator);
-      END_STATE();
-    case 40:
-      ACCEPT_TOKEN(sym_operator);
-      if (lookahead == '*') ADVANCE(7);
-      if (lookahead == '/') ADVANCE(65);
-      if (lookahead == '=') ADVANCE(39);
-      END_STATE();
-    case 41:
-      ACCEPT_TOKEN(sym_operator);
-      if (lookahead == '.') ADVANCE(39);
-      END_STATE();
-    case 42:
-      ACCEPT_TOKEN(sym_operator);
-      if (lookahead == '=') ADVANCE(39);
+          lookahead == 's') ADVANCE(39);
+      if (('0' <= lookahead && lookahead <= '9')) ADVANCE(42);
       END_STATE();
     case 43:
-      ACCEPT_TOKEN(sym_operator);
-      if (lookahead == '?') ADVANCE(39);
+      ACCEPT_TOKEN(sym_number);
+      if (lookahead == 's') ADVANCE(39);
       END_STATE();
     case 44:
       ACCEPT_TOKEN(sym_operator);
-      if (lookahead == '=' ||
-          lookahead == '>') ADVANCE(39);
       END_STATE();
     case 45:
-      ACCEPT_TOKEN(anon_sym_DQUOTE_DQUOTE_DQUOTE);
+      ACCEPT_TOKEN(sym_operator);
+      if (lookahead == '*') ADVANCE(7);
+      if (lookahead == '/') ADVANCE(71);
+      if (lookahead == '=') ADVANCE(44);
       END_STATE();
     case 46:
-      ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '\n') ADVANCE(53);
-      if (lookahead == '"' ||
-          lookahead == '\\' ||
-          lookahead == '{') ADVANCE(65);
-      if (lookahead != 0) ADVANCE(46);
+      ACCEPT_TOKEN(sym_operator);
+      if (lookahead == '.') ADVANCE(44);
       END_STATE();
     case 47:
-      ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '"') ADVANCE(45);
+      ACCEPT_TOKEN(sym_operator);
+      if (lookahead == '=') ADVANCE(44);
       END_STATE();
     case 48:
-      ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '"') ADVANCE(49);
-      if (lookahead == '/') ADVANCE(50);
-      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(48);
-      if (lookahead != 0 &&
-          lookahead != '\\' &&
-          lookahead != '{') ADVANCE(53);
+      ACCEPT_TOKEN(sym_operator);
+      if (lookahead == '?') ADVANCE(44);
       END_STATE();
     case 49:
-      ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '"') ADVANCE(47);
+      ACCEPT_TOKEN(sym_operator);
+      if (lookahead == '=' ||
+          lookahead == '>') ADVANCE(44);
       END_STATE();
     case 50:
-      ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '*') ADVANCE(52);
-      if (lookahead == '/') ADVANCE(46);
-      if (lookahead != 0 &&
-          lookahead != '"' &&
-          lookahead != '\\' &&
-          lookahead != '{') ADVANCE(53);
+      ACCEPT_TOKEN(anon_sym_DQUOTE_DQUOTE_DQUOTE);
       END_STATE();
     case 51:
       ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '*') ADVANCE(51);
-      if (lookahead == '/') ADVANCE(53);
+      if (lookahead == '\n') ADVANCE(58);
       if (lookahead == '"' ||
           lookahead == '\\' ||
-          lookahead == '{') ADVANCE(7);
-      if (lookahead != 0) ADVANCE(52);
+          lookahead == '{') ADVANCE(71);
+      if (lookahead != 0) ADVANCE(51);
       END_STATE();
     case 52:
       ACCEPT_TOKEN(aux_sym_string_token1);
-      if (lookahead == '*') ADVANCE(51);
+      if (lookahead == '"') ADVANCE(50);
+      END_STATE();
+    case 53:
+      ACCEPT_TOKEN(aux_sym_string_token1);
+      if (lookahead == '"') ADVANCE(54);
+      if (lookahead == '/') ADVANCE(55);
+      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(53);
+      if (lookahead != 0 &&
+          lookahead != '\\' &&
+          lookahead != '{') ADVANCE(58);
+      END_STATE();
+    case 54:
+      ACCEPT_TOKEN(aux_sym_string_token1);
+      if (lookahead == '"') ADVANCE(52);
+      END_STATE();
+    case 55:
+      ACCEPT_TOKEN(aux_sym_string_token1);
+      if (lookahead == '*') ADVANCE(57);
+      if (lookahead == '/') ADVANCE(51);
+      if (lookahead != 0 &&
+          lookahead != '"' &&
+          lookahead != '\\' &&
+          lookahead != '{') ADVANCE(58);
+      END_STATE();
+    case 56:
+      ACCEPT_TOKEN(aux_sym_string_token1);
+      if (lookahead == '*') ADVANCE(56);
+      if (lookahead == '/') ADVANCE(58);
       if (lookahead == '"' ||
           lookahead == '\\' ||
           lookahead == '{') ADVANCE(7);
-      if (lookahead != 0) ADVANCE(52);
+      if (lookahead != 0) ADVANCE(57);
       END_STATE();
-    case 53:
+    case 57:
+      ACCEPT_TOKEN(aux_sym_string_token1);
+      if (lookahead == '*') ADVANCE(56);
+      if (lookahead == '"' ||
+          lookahead == '\\' ||
+          lookahead == '{') ADVANCE(7);
+      if (lookahead != 0) ADVANCE(57);
+      END_STATE();
+    case 58:
       ACCEPT_TOKEN(aux_sym_string_token1);
       if (lookahead != 0 &&
           lookahead != '"' &&
           lookahead != '\\' &&
-          lookahead != '{') ADVANCE(53);
+          lookahead != '{') ADVANCE(58);
       END_STATE();
-    case 54:
+    case 59:
       ACCEPT_TOKEN(anon_sym_DQUOTE);
       END_STATE();
-    case 55:
+    case 60:
       ACCEPT_TOKEN(anon_sym_DQUOTE);
       if (lookahead == '"') ADVANCE(2);
       END_STATE();
-    case 56:
-      ACCEPT_TOKEN(aux_sym_string_token2);
-      if (lookahead == '\n') ADVANCE(61);
-      if (lookahead == '"' ||
-          lookahead == '\\' ||
-          lookahead == '{') ADVANCE(65);
-      if (lookahead != 0) ADVANCE(56);
-      END_STATE();
-    case 57:
-      ACCEPT_TOKEN(aux_sym_string_token2);
-      if (lookahead == '*') ADVANCE(59);
-      if (lookahead == '/') ADVANCE(56);
-      if (lookahead != 0 &&
-          lookahead != '"' &&
-          lookahead != '\\' &&
-          lookahead != '{') ADVANCE(61);
-      END_STATE();
-    case 58:
-      ACCEPT_TOKEN(aux_sym_string_token2);
-      if (lookahead == '*') ADVANCE(58);
-      if (lookahead == '/') ADVANCE(61);
-      if (lookahead == '"' ||
-          lookahead == '\\' ||
-          lookahead == '{') ADVANCE(7);
-      if (lookahead != 0) ADVANCE(59);
-      END_STATE();
-    case 59:
-      ACCEPT_TOKEN(aux_sym_string_token2);
-      if (lookahead == '*') ADVANCE(58);
-      if (lookahead == '"' ||
-          lookahead == '\\' ||
-          lookahead == '{') ADVANCE(7);
-      if (lookahead != 0) ADVANCE(59);
-      END_STATE();
-    case 60:
-      ACCEPT_TOKEN(aux_sym_string_token2);
-      if (lookahead == '/') ADVANCE(57);
-      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(60);
-      if (lookahead != 0 &&
-          lookahead != '"' &&
-          lookahead != '\\' &&
-          lookahead != '{') ADVANCE(61);
-      END_STATE();
     case 61:
       ACCEPT_TOKEN(aux_sym_string_token2);
+      if (lookahead == '\n') ADVANCE(66);
+      if (lookahead == '"' ||
+          lookahead == '\\' ||
+          lookahead == '{') ADVANCE(71);
+      if (lookahead != 0) ADVANCE(61);
+      END_STATE();
+    case 62:
+      ACCEPT_TOKEN(aux_sym_string_token2);
+      if (lookahead == '*') ADVANCE(64);
+      if (lookahead == '/') ADVANCE(61);
       if (lookahead != 0 &&
           lookahead != '"' &&
           lookahead != '\\' &&
-          lookahead != '{') ADVANCE(61);
-      END_STATE();
-    case 62:
-      ACCEPT_TOKEN(sym_escape);
+          lookahead != '{') ADVANCE(66);
       END_STATE();
     case 63:
-      ACCEPT_TOKEN(sym_hole);
+      ACCEPT_TOKEN(aux_sym_string_token2);
+      if (lookahead == '*') ADVANCE(63);
+      if (lookahead == '/') ADVANCE(66);
+      if (lookahead == '"' ||
+          lookahead == '\\' ||
+          lookahead == '{') ADVANCE(7);
+      if (lookahead != 0) ADVANCE(64);
       END_STATE();
     case 64:
-      ACCEPT_TOKEN(sym_comment);
+      ACCEPT_TOKEN(aux_sym_string_token2);
+      if (lookahead == '*') ADVANCE(63);
+      if (lookahead == '"' ||
+          lookahead == '\\' ||
+          lookahead == '{') ADVANCE(7);
+      if (lookahead != 0) ADVANCE(64);
       END_STATE();
     case 65:
+      ACCEPT_TOKEN(aux_sym_string_token2);
+      if (lookahead == '/') ADVANCE(62);
+      if (set_contains(extras_character_set_1, 10, lookahead)) ADVANCE(65);
+      if (lookahead != 0 &&
+          lookahead != '"' &&
+          lookahead != '\\' &&
+          lookahead != '{') ADVANCE(66);
+      END_STATE();
+    case 66:
+      ACCEPT_TOKEN(aux_sym_string_token2);
+      if (lookahead != 0 &&
+          lookahead != '"' &&
+          lookahead != '\\' &&
+          lookahead != '{') ADVANCE(66);
+      END_STATE();
+    case 67:
+      ACCEPT_TOKEN(sym_escape);
+      END_STATE();
+    case 68:
+      ACCEPT_TOKEN(sym_escape);
+      if (lookahead == '{') ADVANCE(21);
+      if (('0' <= lookahead && lookahead <= '9') ||
+          ('A' <= lookahead && lookahead <= 'F') ||
+          ('a' <= lookahead && lookahead <= 'f')) ADVANCE(23);
+      END_STATE();
+    case 69:
+      ACCEPT_TOKEN(sym_hole);
+      END_STATE();
+    case 70:
+      ACCEPT_TOKEN(sym_comment);
+      END_STATE();
+    case 71:
       ACCEPT_TOKEN(sym_comment);
       if (lookahead != 0 &&
-          lookahead != '\n') ADVANCE(65);
+          lookahead != '\n') ADVANCE(71);
       END_STATE();
     default:
       return false;
@@ -1895,79 +1930,79 @@ static bool ts_lex_keywords(TSLexer *lexer, TSStateId state) {
 
 static const TSLexerMode ts_lex_modes[STATE_COUNT] = {
   [0] = {.lex_state = 0},
-  [1] = {.lex_state = 20},
-  [2] = {.lex_state = 20},
-  [3] = {.lex_state = 20},
-  [4] = {.lex_state = 20},
-  [5] = {.lex_state = 20},
-  [6] = {.lex_state = 20},
-  [7] = {.lex_state = 20},
-  [8] = {.lex_state = 20},
-  [9] = {.lex_state = 20},
-  [10] = {.lex_state = 20},
-  [11] = {.lex_state = 20},
-  [12] = {.lex_state = 20},
-  [13] = {.lex_state = 20},
-  [14] = {.lex_state = 20},
-  [15] = {.lex_state = 20},
-  [16] = {.lex_state = 20},
-  [17] = {.lex_state = 20},
-  [18] = {.lex_state = 20},
-  [19] = {.lex_state = 20},
-  [20] = {.lex_state = 21},
-  [21] = {.lex_state = 21},
-  [22] = {.lex_state = 20},
-  [23] = {.lex_state = 21},
-  [24] = {.lex_state = 20},
-  [25] = {.lex_state = 20},
-  [26] = {.lex_state = 20},
-  [27] = {.lex_state = 20},
-  [28] = {.lex_state = 21},
-  [29] = {.lex_state = 20},
-  [30] = {.lex_state = 20},
-  [31] = {.lex_state = 20},
-  [32] = {.lex_state = 20},
-  [33] = {.lex_state = 20},
-  [34] = {.lex_state = 20},
-  [35] = {.lex_state = 20},
-  [36] = {.lex_state = 20},
-  [37] = {.lex_state = 20},
-  [38] = {.lex_state = 20},
-  [39] = {.lex_state = 20},
-  [40] = {.lex_state = 20},
-  [41] = {.lex_state = 20},
-  [42] = {.lex_state = 20},
-  [43] = {.lex_state = 20},
-  [44] = {.lex_state = 20},
-  [45] = {.lex_state = 20},
-  [46] = {.lex_state = 20},
-  [47] = {.lex_state = 20},
-  [48] = {.lex_state = 20},
-  [49] = {.lex_state = 20},
-  [50] = {.lex_state = 20},
-  [51] = {.lex_state = 20},
-  [52] = {.lex_state = 20},
-  [53] = {.lex_state = 20},
-  [54] = {.lex_state = 20},
-  [55] = {.lex_state = 20},
-  [56] = {.lex_state = 20},
-  [57] = {.lex_state = 20},
-  [58] = {.lex_state = 20},
-  [59] = {.lex_state = 20},
-  [60] = {.lex_state = 20},
-  [61] = {.lex_state = 20},
-  [62] = {.lex_state = 20},
-  [63] = {.lex_state = 20},
-  [64] = {.lex_state = 20},
-  [65] = {.lex_state = 20},
-  [66] = {.lex_state = 20},
-  [67] = {.lex_state = 20},
-  [68] = {.lex_state = 20},
-  [69] = {.lex_state = 20},
-  [70] = {.lex_state = 20},
-  [71] = {.lex_state = 20},
-  [72] = {.lex_state = 20},
-  [73] = {.lex_state = 20},
+  [1] = {.lex_state = 25},
+  [2] = {.lex_state = 25},
+  [3] = {.lex_state = 25},
+  [4] = {.lex_state = 25},
+  [5] = {.lex_state = 25},
+  [6] = {.lex_state = 25},
+  [7] = {.lex_state = 25},
+  [8] = {.lex_state = 25},
+  [9] = {.lex_state = 25},
+  [10] = {.lex_state = 25},
+  [11] = {.lex_state = 25},
+  [12] = {.lex_state = 25},
+  [13] = {.lex_state = 25},
+  [14] = {.lex_state = 25},
+  [15] = {.lex_state = 25},
+  [16] = {.lex_state = 25},
+  [17] = {.lex_state = 25},
+  [18] = {.lex_state = 25},
+  [19] = {.lex_state = 25},
+  [20] = {.lex_state = 26},
+  [21] = {.lex_state = 26},
+  [22] = {.lex_state = 25},
+  [23] = {.lex_state = 26},
+  [24] = {.lex_state = 25},
+  [25] = {.lex_state = 25},
+  [26] = {.lex_state = 25},
+  [27] = {.lex_state = 25},
+  [28] = {.lex_state = 26},
+  [29] = {.lex_state = 25},
+  [30] = {.lex_state = 25},
+  [31] = {.lex_state = 25},
+  [32] = {.lex_state = 25},
+  [33] = {.lex_state = 25},
+  [34] = {.lex_state = 25},
+  [35] = {.lex_state = 25},
+  [36] = {.lex_state = 25},
+  [37] = {.lex_state = 25},
+  [38] = {.lex_state = 25},
+  [39] = {.lex_state = 25},
+  [40] = {.lex_state = 25},
+  [41] = {.lex_state = 25},
+  [42] = {.lex_state = 25},
+  [43] = {.lex_state = 25},
+  [44] = {.lex_state = 25},
+  [45] = {.lex_state = 25},
+  [46] = {.lex_state = 25},
+  [47] = {.lex_state = 25},
+  [48] = {.lex_state = 25},
+  [49] = {.lex_state = 25},
+  [50] = {.lex_state = 25},
+  [51] = {.lex_state = 25},
+  [52] = {.lex_state = 25},
+  [53] = {.lex_state = 25},
+  [54] = {.lex_state = 25},
+  [55] = {.lex_state = 25},
+  [56] = {.lex_state = 25},
+  [57] = {.lex_state = 25},
+  [58] = {.lex_state = 25},
+  [59] = {.lex_state = 25},
+  [60] = {.lex_state = 25},
+  [61] = {.lex_state = 25},
+  [62] = {.lex_state = 25},
+  [63] = {.lex_state = 25},
+  [64] = {.lex_state = 25},
+  [65] = {.lex_state = 25},
+  [66] = {.lex_state = 25},
+  [67] = {.lex_state = 25},
+  [68] = {.lex_state = 25},
+  [69] = {.lex_state = 25},
+  [70] = {.lex_state = 25},
+  [71] = {.lex_state = 25},
+  [72] = {.lex_state = 25},
+  [73] = {.lex_state = 25},
   [74] = {.lex_state = 0},
   [75] = {.lex_state = 0},
   [76] = {.lex_state = 1},
@@ -1991,17 +2026,17 @@ static const TSLexerMode ts_lex_modes[STATE_COUNT] = {
   [94] = {.lex_state = 3},
   [95] = {.lex_state = 4},
   [96] = {.lex_state = 3},
-  [97] = {.lex_state = 20},
-  [98] = {.lex_state = 20},
+  [97] = {.lex_state = 25},
+  [98] = {.lex_state = 25},
   [99] = {.lex_state = 1},
-  [100] = {.lex_state = 20},
+  [100] = {.lex_state = 25},
   [101] = {.lex_state = 1},
   [102] = {.lex_state = 0},
-  [103] = {.lex_state = 20},
-  [104] = {.lex_state = 20},
-  [105] = {.lex_state = 20},
+  [103] = {.lex_state = 25},
+  [104] = {.lex_state = 25},
+  [105] = {.lex_state = 25},
   [106] = {.lex_state = 0},
-  [107] = {.lex_state = 20},
+  [107] = {.lex_state = 25},
   [108] = {.lex_state = 0},
   [109] = {.lex_state = 0},
   [110] = {.lex_state = 0},

@@ -11,6 +11,7 @@ from ...frontend.lazy_dataclass import Frozen
 from ...frontend.program import Program, sections
 from ...frontend.spelling import misspelt, nearest
 from ...resolve.index_queries import INDEXED
+from ...frontend.builtin_types import formatted_types
 from ...resolve.key_queries import tuple_key
 from ...resolve.scale_settings import REFERENCE
 from ...resolve.unique_fields import UNIQUE
@@ -184,7 +185,6 @@ def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:
             yield from _implications(slot, table)
             yield from _requirements(slot, table)
             yield from _lifetimes(slot)
-            yield from _key_components(slot)
 
 
 def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
@@ -312,12 +312,16 @@ def _lifetimes(slot: n.Slot) -> Iterator[Diagnostic]:
         )
 
 
-def _key_components(slot: n.Slot) -> Iterator[Diagnostic]:
-    for part in slot.type.args[0].args if tuple_key(slot) else ():
-        if part.name not in ("Int", "String") or part.optional or part.args:
-            message = f"a component of the key of '{slot.name}' must be an Int or a String"
-            fix = "write `Int` or `String`"
-            yield Diagnostic("E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix)
+def check_key_components(cell: n.Cell, program: Program) -> Iterator[Diagnostic]:
+    """Check the types in the tuple keys of a cell's slots."""
+    enums = (name for name, of in program.sums.items() if all(v.shape == "unit" for v in of.values()))
+    allowed = {"Int", "String", *formatted_types(program), *enums}
+    for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
+        for part in slot.type.args[0].args if tuple_key(slot) else ():
+            if part.name not in allowed or part.optional or part.args:
+                message = f"a component of the key of '{slot.name}' must be an Int or a String"
+                fix = "write `Int`, `String` or an enum; edition 2028 also allows UUIDs and dates"
+                yield Diagnostic("E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix)
 
 
 def format_duration(milliseconds: int) -> str:
