@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from collections.abc import Iterable
+from dataclasses import replace
 
 from somac.frontend import nodes as n
 from somac.frontend.printer import (
     ExpressionPrinter,
     calendar_text,
     number_text,
-    params_text,
     param_text,
+    params_text,
     quoted,
     type_text,
 )

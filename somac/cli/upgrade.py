@@ -11,6 +11,7 @@ from ..autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
 from ..autofix.edition_upgrade import upgrade_fixes, with_edition
 from ..check import check
 from ..check.context import CheckContext
+from ..check.traps.changes import silent_changes
 from ..check.traps.passes import find_traps
 from ..check.traps.synonyms import check_synonyms
 from ..formatter import format_text
@@ -25,8 +26,8 @@ from .terminal import print_stderr, report_diagnostics
 Texts = dict[Path, str]
 
 _UNLOCATED = (
-    'note: edition 2028 rejects "5" for an Int in a JSON body, converts an Int that is stored as a'
-    " Float, and fails a route whose result is not of its declared type"
+    'note: edition 2028 rejects "5" for an Int in a JSON body, checks dynamic values against'
+    " declared types, shares all cells on PostgreSQL, and requires a token for the dashboard"
 )
 
 
@@ -61,9 +62,15 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
         if (program := load(main).program) is not None:
             context = CheckContext(program, load_manifest(main)[0])
             before += dict.fromkeys((*check(program, context.manifest), *find_traps(context)))
-            located += () if program.edition else upgrade_fixes(program)
+            if program.edition is None:
+                located += upgrade_fixes(program)
+            else:
+                before += silent_changes(context)
     affected = [d for d in before if edition in (CHANGED.get(d.code), ERRORS.get(d.code))]
-    found = _by_file([*located, *(fix_of(one) for one in affected if one.edits)])
+    changes = [d for d in affected if d.code in CHANGED and not d.edits]
+    undecided = {one.span for one in changes}
+    located += (fix_of(one) for one in affected if one.edits and one.span not in undecided)
+    found = _by_file(located)
     try:
         texts = {file: apply_fixes(read_source(file), fixes) for file, fixes in found.items()}
     except ValueError:
@@ -72,7 +79,6 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
     # Before 2028, a program runs despite most errors, so those that it already has do not matter.
     known = {replace(d, span=None) for d in before if edition < "2028"}
     errors = [d for d in _errors(mains, texts, edition) if replace(d, span=None) not in known]
-    changes = [d for d in affected if d.code in CHANGED and not d.edits]
     report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
     if errors or (changes and not accept_changes):
         print_stderr(f"the edition was not set: edition {edition} rejects or changes the lines above")

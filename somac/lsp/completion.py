@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
 from ..frontend.builtin_types import FORMATTED
+from ..frontend.builtins import BUILTINS
 from ..frontend.derived_records import PATCH
 from ..frontend.printer import type_text
-from ..frontend.builtins import BUILTINS
 from ..frontend.program import Program, sections
 from ..frontend.slot_operations import OPERATIONS
 from ..reference.entries import entries

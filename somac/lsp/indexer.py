@@ -14,7 +14,7 @@ from ..frontend.source import Source, Span
 from ..resolve import Resolution, resolve
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
-from ..resolve.name_resolution import HandlerCall, VariantCall
+from ..resolve.name_resolution import HandlerCall
 from ..resolve.scopes import Var
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 

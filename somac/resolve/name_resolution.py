@@ -11,7 +11,15 @@ from dataclasses import dataclass
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, ROUND_PLACES, HIGHER_ORDER, IN_TESTS, NATIVE, NATIVE_SHARED, Builtin
+from ..frontend.builtins import (
+    BUILTINS,
+    HIGHER_ORDER,
+    IN_TESTS,
+    NATIVE,
+    NATIVE_SHARED,
+    ROUND_PLACES,
+    Builtin,
+)
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, VariantInfo, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies

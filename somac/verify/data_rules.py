@@ -12,7 +12,6 @@ from ..frontend.builtins import Effect, builtins_with
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
-from ..frontend.ast_walk import rewrite
 from ..frontend.shorthands import optional_chain
 from ..frontend.source import Source, Span
 from ..manifest import DATA_KEYS, Manifest, span_of_key

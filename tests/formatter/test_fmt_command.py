@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.formatter import format_text
 from somac.cli.commands import invoke
+from somac.formatter import format_text
 
 UGLY = "cell A{on f( a:Int )->Int{a+1}}"
 NEAT = "cell A { on f(a: Int) -> Int { a + 1 } }\n"

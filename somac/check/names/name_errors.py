@@ -153,7 +153,7 @@ class NameChecker:
             hint = f"a slot is not a value: use `{name}.values` or `{name}.get(key)`"
             fix = f"call a method of slot '{name}'"
         elif name in BUILTINS or name in self.handlers_below:
-            hint = f"a function is not a value here: call it as `{name}(…)`"
+            hint = f"a function is not a value: call it as `{name}(…)`"
             fix = f"write `{name}(…)`"
         elif name in bound:
             hint = f"'{name}' is declared in a block and is out of scope here"

@@ -113,7 +113,7 @@ def _hidden_handler(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     nodes = context.resolution.nodes(body)
-    lets = (one for one in nodes if isinstance(one, n.Let) and isinstance(one.value, n.Lambda))
+    lets = (one for one in nodes if type(one) is n.Let and isinstance(one.value, n.Lambda))
     starts = {one.name: one.span.end for one in lets}
     for name, args, node in calls(nodes) if starts else ():
         is_visible = name in starts and starts[name] <= node.span.start

@@ -9,7 +9,6 @@ from somart.errors import SomaError
 from somart.values.json_codec import from_json
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from ...frontend.builtin_types import formatted_types, has_int_keys
 from ...frontend.builtins import Effect
 from ...frontend.desugar import LENIENT
@@ -17,26 +16,46 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.shorthands import is_optional_access
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
+from ...typecheck import infer
 from ...typecheck.model import JSON_STRING
 from ..context import CheckContext
+from ..types.type_errors import dynamic_traps
 from .findings import BuiltinUse, builtin_uses, insert, quiet, trap
 
 _REVIEW = "check that clients and stored data allow this"
 
 
 def check_changes(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the changes to declarations, then those in each body."""
+    """Yield the changes that remove a trap, and so may deserve a warning."""
     if context.program.since("2028"):
         return
     yield from _declarations(context)
-    for body in (one for one in context.bodies if not one.native):
-        yield from _propagations(context, body)
+    for body in (one for one in context.bodies if "from_json" in one.root.span.text):
         for use in builtin_uses(context, body):
             if use.name == "from_json" and len(use.args) == 1 and LENIENT not in use.node.span.text:
                 yield from _lenient_json(use)
-            elif use.name in ("to_csv", "write_csv") and use.args and _may_have_unit(use):
-                yield _change("writes `()` as an empty cell", use.node)
+
+
+def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield the changes to code that is correct as it is, which only an upgrade must consider."""
+    yield from (replace(one, code="A439") for one in dynamic_traps(context))
+    conversions = infer(replace(context.program, edition="2028", analyses={})).facts.conversions
+    for body in (one for one in context.bodies if not one.native):
+        yield from _propagations(context, body)
         yield from _json_result(context, body)
+        for use in builtin_uses(context, body):
+            if use.name in ("to_csv", "write_csv") and use.args and _may_have_unit(use):
+                yield _change("writes `()` as an empty cell", use.node)
+        for node in context.resolution.nodes(body):
+            if isinstance(node, n.Record) and node.name not in context.program.variants:
+                yield _change("stores and sends this record without `_type`", node)
+            elif isinstance(node, n.Field) and node.name == "size":
+                is_slot = context.resolution.slot(body, node.target) is not None
+                if not is_slot and context.types.of(node.target).dynamic:
+                    yield _change("reads the entry 'size' here, if there is one", node)
+            elif (how := conversions.get(id(node))) and how.wanted.kind == "Float":
+                if context.types.of(node).kind == "Int":
+                    yield _change("converts this Int to a Float", node)
 
 
 def _change(what: str, node: n.Node) -> Diagnostic:
@@ -50,7 +69,7 @@ def _declarations(context: CheckContext) -> Iterator[Diagnostic]:
     reads = context.effects.in_bodies(context.bodies, Effect.READ_SLOT)
     listed = {r.slot[1].type.span for r in reads if r.slot and r.name in ("keys", "values", "list")}
     unlisted = {slot.type.span for found in program.slots.values() for _, slot in found} - listed
-    for node in (node for module in program.modules for node in walk(module)):
+    for node in (node for module in program.modules for node in context.nodes(module) if type(node) in (n.TypeRef, n.VariantDecl)):
         if isinstance(node, n.VariantDecl) and node.shape != "unit":
             yield _change(f'writes this variant in JSON as {{"{node.name}": …}}', node)
         elif isinstance(node, n.TypeRef) and node.name in formatted:

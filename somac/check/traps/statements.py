@@ -25,14 +25,16 @@ _VALIDATING = frozenset(("decimal", "from_json", "from_csv", "parse_time", "date
 def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Check the statements of one body."""
     nodes = context.resolution.nodes(body)
-    yield from _assignments(context.resolution.scopes(body), nodes)
-    if not context.program.since("2028"):
+    kinds = set(map(type, nodes))
+    if n.Assign in kinds:
+        yield from _assignments(context.resolution.scopes(body), nodes)
+    if n.IfExpr in kinds and not context.program.since("2028"):
         yield from _returns(body, nodes)
     for value in () if body.native else _discarded(body, nodes):
         if _has_no_effect(context, body, value):
             fix = "assign or return it: values are immutable; `let _ = …` discards it"
             yield trap("A428", "the result of this expression is not used", value, fix)
-    for node in nodes:
+    for node in nodes if kinds & {n.Match, n.For} else ():
         if isinstance(node, n.Match) and not node.sugar:
             yield from _unreachable_arms(node)
         elif isinstance(node, n.For):
@@ -104,7 +106,7 @@ def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
 def _discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
     roots = [body.root] if body.kind in ("every", "after", "effect", "test") else []
     for node in nodes:
-        if isinstance(node, n.Block):
+        if type(node) is n.Block:
             roots += node.statements[:-1]
         elif isinstance(node, n.For | n.While):
             roots.append(node.body)
@@ -136,7 +138,7 @@ def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
 def _iteration(context: CheckContext, body: Body, loop: n.For) -> Iterator[Diagnostic]:
     kind, scopes = context.types.of(loop.iterable).kind, context.resolution.scopes(body)
     whole = loop.iterable.span.text
-    if kind == "String":
+    if kind == "String" and loop.name != "line":
         message = "`for` iterates over the non-empty lines of a String, not its characters"
         fix = f'write `split({whole}, "\\n")`, or `regex_find_all({whole}, "(?s).")` for characters'
         yield trap("A433", message, loop.iterable, fix)

@@ -30,13 +30,14 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
     for body in (one for one in context.bodies if not one.native):
         for node in context.nodes(body.root):
-            if isinstance(node, n.Str):
+            if type(node) is n.Str and node.parts[1:]:
                 yield from _repetitions(node)
-    constants = {one.name for m in program.modules for one in walk(m, _has_items) if type(one) is n.Const}
-    for item in (one for module in program.modules for one in walk(module, _has_items)):
-        if _has_items(item) or '"' not in item.span.text:
+    items = [one for module in program.modules for one in walk(module, _has_items)]
+    constants = {one.name for one in items if type(one) is n.Const}
+    for item in items:
+        nodes = () if _has_items(item) else context.nodes(item)
+        if not [one for one in nodes if type(one) in (n.Str, n.Require) and "{" in one.span.text]:
             continue
-        nodes = context.nodes(item)
         is_native = isinstance(item, n.Handler) and "native" in item.annotations
         holes = (one for one in nodes if isinstance(one, n.Hole) and one.expr and not is_native)
         evaluated = {h.span for h in holes if type(item) is not n.Const or _uses_only(h, constants)}

@@ -72,9 +72,17 @@ def _member(context: CheckContext, body: Body, node: n.Field | n.Method) -> Iter
         if name in _SLOT_ALIASES:
             new = f".{OPERATIONS[name].name}"
             yield _deprecated(f".{name}", new, node, Edit(at, at + 1 + len(name), new))
-    elif name in _SIZES.get(context.types.of(node.target).kind, ()) and "?." not in span.text:
+    elif _is_size(context, node) and "?." not in span.text:
         edits = insert(span.start, "len("), Edit(at, span.end, ")")
         yield _deprecated(f".{name}", "len(x)", node, *edits)
+
+
+def _is_size(context: CheckContext, node: n.Field | n.Method) -> bool:
+    owner = context.types.of(node.target)
+    fields = context.types.declarations.fields(owner)
+    if fields is not None:
+        return node.name in _SIZES["Bytes"] and node.name not in fields
+    return node.name in _SIZES.get(owner.kind, ())
 
 
 def _statement(node: n.Require | n.Ensure | n.Emit) -> Iterator[Diagnostic]:

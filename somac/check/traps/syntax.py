@@ -7,7 +7,6 @@ from collections.abc import Callable, Hashable, Iterable, Iterator
 from itertools import pairwise
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.foreign_syntax import code_only
 from ...frontend.operators import COMPARISONS
@@ -29,9 +28,12 @@ def check_syntax(context: CheckContext) -> Iterator[Diagnostic]:
     cells = (cell for module in modules for cell in module.cells)
     yield from _repeated(((cell.kind, cell.name), f"cell '{cell.name}'", cell) for cell in cells)
     for module in modules:
-        for node in walk(module, lambda one: not isinstance(one, n.Property | n.Face)):
-            if (rule := _RULES.get(type(node))) is not None:
-                yield from rule(node)
+        skipped: set[int] = set()  # properties and promises may have percentages
+        for node in context.nodes(module):
+            if type(node) in (n.Property, n.Promise):
+                skipped.update(map(id, context.nodes(node)))
+            elif type(node) in _RULES and id(node) not in skipped:
+                yield from _RULES[type(node)](node)
 
 
 def _binary(node: n.Binary) -> Iterator[Diagnostic]:

@@ -13,10 +13,9 @@ from .. import nodes as n
 from ..ast_walk import walk
 from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..operators import PRECEDENCE
-from ..source import Source, Span
 from ..shorthands import lambda_of, map_literal, type_value, whole_name
+from ..source import Source, Span
 from . import braces, fast_matcher
-from ..printer import type_text
 from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern

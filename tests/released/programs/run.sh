@@ -45,6 +45,7 @@ failed=0
 for program in "$@"; do
     name=$(basename "$program" .cell)
     rm -rf .soma_data
+    [ -z "${UPGRADED:-}" ] || cp -r "$UPGRADED"/. .  # see test_upgrade.py
     while read -r line; do
         echo "\$ $line"
         read -r command rest <<<"$line"

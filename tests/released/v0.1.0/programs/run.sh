@@ -49,6 +49,7 @@ for program in "$@"; do
     grep -v '^//\$ ' "$here/$name.cell" >app.cell
     [ ! -e "$here/$name.toml" ] || cp "$here/$name.toml" soma.toml
     [ ! -e "$here/$name.py" ] || cp "$here/$name.py" beside.py
+    [ -z "${UPGRADED:-}" ] || cp -r "$UPGRADED"/. .  # see test_upgrade.py
     mapfile -t lines < <(sed -n 's#^//\$ ##p' "$here/$name.cell")
     for line in "${lines[@]}"; do
         echo "\$ $line"

@@ -49,6 +49,7 @@ for program in "$@"; do
     grep -v '^//\$ ' "$here/$name.cell" >app.cell
     printf '[package]\nname = "app"\nedition = "2027"\n' >soma.toml
     [ ! -e "$here/$name.toml" ] || cat "$here/$name.toml" >>soma.toml
+    [ -z "${UPGRADED:-}" ] || cp -r "$UPGRADED"/. .  # see test_upgrade.py
     mapfile -t lines < <(sed -n 's#^//\$ ##p' "$here/$name.cell")
     for line in "${lines[@]}"; do
         echo "\$ $line"
