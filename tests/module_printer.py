@@ -126,7 +126,9 @@ def _plain_section(section: n.Section, indent: int) -> str:
             head = f"migrate {number}{' [hold]' if hold else ''}"
             return _braces(head, [_migration_step(step, indent + 1) for step in steps], indent)
         case n.Variants(variants):
-            return _braces("variants", [_variant(v) + _wire(v) + _notes((), v.was) for v in variants], indent)
+            return _braces(
+                "variants", [_variant(v) + _wire(v) + _notes((), v.was) for v in variants], indent
+            )
     raise AssertionError(f"not a section: {type(section).__name__}")
 
 

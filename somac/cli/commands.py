@@ -135,7 +135,16 @@ def check(file: File = None, json: Json = False) -> None:
 
 
 @app.command()
-def fix(file: File = None, json: Json = False, accept_changes: Annotated[bool, typer.Option("--accept-changes", help="Upgrade even if the listed lines change their meaning.")] = False) -> None:
+def fix(
+    file: File = None,
+    json: Json = False,
+    accept_changes: Annotated[
+        bool,
+        typer.Option(
+            "--accept-changes", help="Upgrade even if the listed lines change their meaning."
+        ),
+    ] = False,
+) -> None:
     """Apply automatic fixes in place, upgrade to the latest edition, then check again."""
     from .fix import fix_program
 

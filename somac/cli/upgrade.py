@@ -81,7 +81,9 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
     errors = [d for d in _errors(mains, texts, edition) if replace(d, span=None) not in known]
     report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
     if errors or (changes and not accept_changes):
-        print_stderr(f"the edition was not set: edition {edition} rejects or changes the lines above")
+        print_stderr(
+            f"the edition was not set: edition {edition} rejects or changes the lines above"
+        )
         if not errors:
             print_stderr("if the new meanings are right, run `soma fix --accept-changes`")
         return None
@@ -141,7 +143,9 @@ def _load(main: Path, texts: Texts, edition: str) -> LoadResult:
 def _errors(mains: list[Path], texts: Texts, edition: str) -> list[Diagnostic]:
     """Return the errors of the programs. A file that another one imports is no program itself."""
     loaded = {main: _load(main, texts, edition) for main in mains}
-    imports = {main.resolve(): {Path(f).resolve() for f in one.files} for main, one in loaded.items()}
+    imports = {
+        main.resolve(): {Path(f).resolve() for f in one.files} for main, one in loaded.items()
+    }
     found: list[Diagnostic] = []
     for main, one in loaded.items():
         if not any(imports[main.resolve()] < others for others in imports.values()):

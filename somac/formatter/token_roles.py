@@ -110,7 +110,9 @@ class _RoleAssigner:
                 visitor(node)  # type: ignore[operator]
             if isinstance(node, n.Lambda):
                 stack.append(self.lambda_body(node))
-            elif type(node) is not n.Str or node.type:  # Interpolations have no tokens of their own.
+            elif (
+                type(node) is not n.Str or node.type
+            ):  # Interpolations have no tokens of their own.
                 stack.extend(children(node))
 
     # --- Shared helpers ---------------------------------------------------------------------------

@@ -117,7 +117,9 @@ class _CellRewriter:
         self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
         section = rewrite(section, lambda node: self._shorthand(self._node(node)), nodes)
         for one in self.unread_types.values():
-            self.report("E052", f"the type {one.value} is not a value", one, "pass it to `from_json`")
+            self.report(
+                "E052", f"the type {one.value} is not a value", one, "pass it to `from_json`"
+            )
         return self._with_requests(section) if isinstance(section, n.Test) else section
 
     def _with_requests(self, test: n.Test) -> n.Test:
@@ -207,7 +209,8 @@ class _CellRewriter:
             args[second : second + 1] = self._type_argument(call, args[second : second + 1])
         elif name in _READS_STATE and len(args) == second + 1:
             # Indexes and the verifier know the first machine's states by the short form.
-            if any(_is_text(args[-1], one.name) for one in sections(self.cell, n.Machine)[:1]):
+            machines = sections(self.cell, n.Machine)
+            if machines and _is_text(args[-1], machines[0].name):
                 args.pop()
         return call if tuple(args) == call.args else replace(call, args=tuple(args))
 

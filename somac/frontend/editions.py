@@ -32,7 +32,9 @@ ERRORS: Mapping[str, str] = {
 }
 """The codes that are warnings in older editions, and the edition that makes each an error."""
 
-CHANGED: Mapping[str, str] = dict.fromkeys(("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A439", "A441"), "2028")
+CHANGED: Mapping[str, str] = dict.fromkeys(
+    ("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A439", "A441"), "2028"
+)
 """The warnings about code whose meaning an edition changes. `soma fix` applies their edits."""
 
 

@@ -33,7 +33,9 @@ def _result(span: Span) -> n.ExprStmt:
 # --- Lambdas and records --------------------------------------------------------------------------
 
 
-def lambda_of(params: Sequence[n.Name], body: n.Expr | n.Block, inner: Span, span: Span) -> n.Lambda:
+def lambda_of(
+    params: Sequence[n.Name], body: n.Expr | n.Block, inner: Span, span: Span
+) -> n.Lambda:
     """Return a lambda with one or more parameters. `inner` is the span of its body."""
     whole = ", ".join(param.name for param in params)
     if len(params) == 1:

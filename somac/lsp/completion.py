@@ -24,7 +24,20 @@ from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 LOOK_BACK = 4000
 """The number of characters before the cursor that are examined to determine the context."""
-TYPES = ("Int", "Float", "Decimal", "String", "Bool", "Map", "List", "Any", "Bytes", "Request", PATCH, *FORMATTED)
+TYPES = (
+    "Int",
+    "Float",
+    "Decimal",
+    "String",
+    "Bool",
+    "Map",
+    "List",
+    "Any",
+    "Bytes",
+    "Request",
+    PATCH,
+    *FORMATTED,
+)
 CONSTRAINTS = ("min_length", "max_length", "ge", "gt", "le", "lt", "pattern", "email")
 SECTIONS = {
     "on": "a handler: one transaction",
@@ -43,7 +56,19 @@ RULE_ANNOTATIONS = {
     "enforced": "a transaction that violates the rule is rejected",
     "proved": "`soma verify` fails unless it proves the rule",
 }
-STATEMENTS = ("let", "if", "for", "while", "match", "return", "require", "emit", "later", "try", "fail")
+STATEMENTS = (
+    "let",
+    "if",
+    "for",
+    "while",
+    "match",
+    "return",
+    "require",
+    "emit",
+    "later",
+    "try",
+    "fail",
+)
 _STATE = re.compile(
     r'transition\((?:[^()"]|"[^"]*"|\([^()]*\))*,\s*"(\w*)$|get_status\([^()]*\)\s*[=!]=\s*"(\w*)$'
 )

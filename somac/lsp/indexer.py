@@ -130,7 +130,9 @@ class _SymbolIndexer:
             if isinstance(node, n.TypeRef | n.Name | n.Record):
                 name: str | None = node.name.partition(".")[0]
             else:
-                name = node.type if isinstance(node, n.Machine) else getattr(node, "type_name", None)
+                name = (
+                    node.type if isinstance(node, n.Machine) else getattr(node, "type_name", None)
+                )
             if name in self.types and name not in parameters:
                 self._record_word(self.types[name], node.span, name)
 

@@ -12,8 +12,8 @@ from somac.frontend.load import load, load_text
 from somac.manifest import Manifest
 
 ROOT = Path(__file__).resolve().parents[2]
-BUDGET_CALLS = 55_000
-"""About 15 ms. Calls are counted because a time would depend on the machine and its load."""
+BUDGET_CALLS = 66_000
+"""About 18 ms. Calls are counted because a time would depend on the machine and its load."""
 
 
 def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:

@@ -53,8 +53,8 @@ def soma(tmp_path, monkeypatch, capsys):
 
 
 REJECTED = [
-    ("A420", 'env("A") ?? "guest" == "admin"'),
-    ("A420", '"admin" == env("A") ?? "guest"'),
+    ("A420", 'from_json("1") ?? "guest" == "admin"'),
+    ("A420", '"admin" == from_json("1") ?? "guest"'),
     ("A420", "to_int(1) ?? 0 + 1"),
     ("A422", "let total = 0  for n in [1] { totl = total + n }  total"),
     ("A423", "let n = 0  [1] |> map(x => { n += x })"),
@@ -128,8 +128,14 @@ def test_an_error_of_2028_stops_every_command(soma, command):
     ("text", "result"),
     [
         ("let (a, [b, ...r]) = (1, [2, 3])  let (b, a) = (a, b)  [a, b, r]", "[2, 1, [3]]"),
-        ("let { size, b: { c }, ...r } = { size: 9, b: { c: 2 }, d: 3 }  [size, c, r]", '[9, 2, {"d": 3}]'),
-        ("for (k, v) in { a: 1 } { print(k, v) }  for [i, _] in [[1, 2]] { print(i) }", "a 1\n1\nnull"),
+        (
+            "let { size, b: { c }, ...r } = { size: 9, b: { c: 2 }, d: 3 }  [size, c, r]",
+            '[9, 2, {"d": 3}]',
+        ),
+        (
+            "for (k, v) in { a: 1 } { print(k, v) }  for [i, _] in [[1, 2]] { print(i) }",
+            "a 1\n1\nnull",
+        ),
         ("each 2 (i, x) in enumerate([7]) { print(i, x) }  1", "0 7\n1"),
         ('users.set("a", User { name: "x" })  [users["b"]?.name, users["a"]?.name]', '[null, "x"]'),
         ("users.values |> first()?.boss?.name", "null"),
@@ -141,15 +147,24 @@ def test_an_error_of_2028_stops_every_command(soma, command):
         ("let f = add  f(1, 2)", "3"),
         ('try { users["a"] ?? fail(404, "no") }.error', "require failed: no: constraint violated"),
         ("on fail(a: Int, b: Int) { b } @ fail(404, 2)", "2"),
-        ('on f(n: Int) { require n > 1 else "{n}!" } @ try { f(1) }.error', "require failed: 1!: constraint violated"),
+        (
+            'on f(n: Int) { require n > 1 else "{n}!" } @ try { f(1) }.error',
+            "require failed: 1!: constraint violated",
+        ),
         ('let u = { name: "a" }  User { ...u }.age', "3"),
         (r'from_json("[{\"name\": \"a\"}]", List<User>)[0].age', "3"),
         ('[try { from_json("x") }.error != (), from_json("x", "lenient")]', '[true, "x"]'),
         (r'"{format_time(0, \"UTC\", \"%H:%M\")} {if true { 1 } else { 2 }}"', "00:00 1"),
-        (r'"{{a}} {{{1}}} {} p { a: b; } {\"a\": {\"b\": {2}}}"', '{a} {1} {} p { a: b; } {"a": {"b": 2}}'),
+        (
+            r'"{{a}} {{{1}}} {} p { a: b; } {\"a\": {\"b\": {2}}}"',
+            '{a} {1} {} p { a: b; } {"a": {"b": 2}}',
+        ),
         (r'["\u00e9\u{1f600}\ud83d\ude00\u007b1}\r"]', r'["é😀😀{1}\r"]'),
         (r'regex_test("AB12", "^\\p{Lu}{2}[0-9]{1,2}$")', "true"),
-        (f'{MACHINES} @ transition("1", "paid")  [get_status("1", "ticket"), get_status("1", "invoice")]', '["open", "paid"]'),
+        (
+            f'{MACHINES} @ transition("1", "paid")  [get_status("1", "ticket"), get_status("1", "invoice")]',
+            '["open", "paid"]',
+        ),
         ("match 3 { n if n > 5 -> 1  1 || 2 -> 2  0..5 -> 3  _ -> 4 }", "3"),
         ("to_int(2) ?? 60 * 1000", "2"),
     ],
@@ -183,7 +198,10 @@ def test_the_expected_meaning(soma, text, result):
         ("let xs = [1, 2]  [nth(xs, 0), nth(xs, 5)]", "[first(xs), xs.get(5)]"),
         ("[1, 2, 3] |> top(2) |> bottom(1)", "take(2) |> slice(-1)"),
         ('substring("abc", 1, -1)', 'slice("abc", 1)'),
-        (ROWS + 'rows |> filter_by("n", ">", 1) |> pluck("k")', "filter(row => row.n > 1) |> map(row => row.k)"),
+        (
+            ROWS + 'rows |> filter_by("n", ">", 1) |> pluck("k")',
+            "filter(row => row.n > 1) |> map(row => row.k)",
+        ),
         (ROWS + 'count_by(rows, "k", "a")', 'count(rows, row => row.k == "a")'),
         ("[format_date(86400), now() > 0]", "format_time(86400 * 1000"),
         ("require true else Never", 'else "Never"'),

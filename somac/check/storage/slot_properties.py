@@ -314,14 +314,18 @@ def _lifetimes(slot: n.Slot) -> Iterator[Diagnostic]:
 
 def check_key_components(cell: n.Cell, program: Program) -> Iterator[Diagnostic]:
     """Check the types in the tuple keys of a cell's slots."""
-    enums = (name for name, of in program.sums.items() if all(v.shape == "unit" for v in of.values()))
+    enums = (
+        name for name, of in program.sums.items() if all(v.shape == "unit" for v in of.values())
+    )
     allowed = {"Int", "String", *formatted_types(program), *enums}
     for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
         for part in slot.type.args[0].args if tuple_key(slot) else ():
             if part.name not in allowed or part.optional or part.args:
                 message = f"a component of the key of '{slot.name}' must be an Int or a String"
                 fix = "write `Int`, `String` or an enum; edition 2028 also allows UUIDs and dates"
-                yield Diagnostic("E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix)
+                yield Diagnostic(
+                    "E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix
+                )
 
 
 def format_duration(milliseconds: int) -> str:

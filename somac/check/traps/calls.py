@@ -32,7 +32,12 @@ _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
     ),
     ("pow", lambda use: len(use.args) < 2, "is 0.0 without an exponent", "add the exponent"),
     ("nth", _is_negative(1), "returns `()` for a negative index", "write `xs[-1]`"),
-    ("top take bottom drop", _is_negative(1), "keeps all items for a negative count", "use `slice`"),
+    (
+        "top take bottom drop",
+        _is_negative(1),
+        "keeps all items for a negative count",
+        "use `slice`",
+    ),
     (
         "substring",
         lambda use: _is_negative(1)(use) or (use.integer(2) or 0) < -1,
@@ -82,7 +87,9 @@ def may_append(use: BuiltinUse) -> bool:
     if len(use.args) < 2:
         return False
     first = use.args[0]
-    return not (isinstance(first, n.ListLit) or (isinstance(first, n.Call) and first.name == "list"))
+    return not (
+        isinstance(first, n.ListLit) or (isinstance(first, n.Call) and first.name == "list")
+    )
 
 
 def is_update(use: BuiltinUse) -> bool:
@@ -147,7 +154,7 @@ def _ambiguous_machine(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 
 def _names_machine(use: BuiltinUse) -> bool:
-    """Return whether the source has a second argument, which loading drops for the first machine."""
+    """Return whether the source names the first machine, an argument that loading drops."""
     span = use.node.span
     start = max(span.start + len(use.name), use.args[0].span.end)
     return re.search(r"\w", span.source.text[start : span.end]) is not None

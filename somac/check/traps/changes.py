@@ -17,7 +17,7 @@ from ...frontend.shorthands import is_optional_access
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
 from ...typecheck import infer
-from ...typecheck.model import JSON_STRING
+from ...typecheck.model import JSON_STRING, Type
 from ..context import CheckContext
 from ..types.type_errors import dynamic_traps
 from .findings import BuiltinUse, builtin_uses, insert, quiet, trap
@@ -53,9 +53,21 @@ def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
                 is_slot = context.resolution.slot(body, node.target) is not None
                 if not is_slot and context.types.of(node.target).dynamic:
                     yield _change("reads the entry 'size' here, if there is one", node)
-            elif (how := conversions.get(id(node))) and how.wanted.kind == "Float":
-                if context.types.of(node).kind == "Int":
-                    yield _change("converts this Int to a Float", node)
+            how = conversions.get(id(node))
+            if how and _widens(context, context.types.of(node), how.wanted):
+                yield _change("converts an Int to a Float here", node)
+
+
+def _widens(context: CheckContext, given: Type, wanted: Type) -> bool:
+    if given.fields is not None:
+        fields = context.types.declarations.fields(wanted) or {}
+        return any(
+            _widens(context, one, fields.get(name, wanted.element))
+            for name, one in given.fields.items()
+        )
+    if given.item is not None:
+        return _widens(context, given.item, wanted.element)
+    return wanted.kind == "Float" and any(one.kind == "Int" for one in given.options)
 
 
 def _change(what: str, node: n.Node) -> Diagnostic:
@@ -69,12 +81,19 @@ def _declarations(context: CheckContext) -> Iterator[Diagnostic]:
     reads = context.effects.in_bodies(context.bodies, Effect.READ_SLOT)
     listed = {r.slot[1].type.span for r in reads if r.slot and r.name in ("keys", "values", "list")}
     unlisted = {slot.type.span for found in program.slots.values() for _, slot in found} - listed
-    for node in (node for module in program.modules for node in context.nodes(module) if type(node) in (n.TypeRef, n.VariantDecl)):
+    for node in (
+        node
+        for module in program.modules
+        for node in context.nodes(module)
+        if type(node) in (n.TypeRef, n.VariantDecl)
+    ):
         if isinstance(node, n.VariantDecl) and node.shape != "unit":
             yield _change(f'writes this variant in JSON as {{"{node.name}": …}}', node)
         elif isinstance(node, n.TypeRef) and node.name in formatted:
             yield _change(f"accepts only a valid {node.name} here, and normalizes it", node)
-        elif isinstance(node, n.TypeRef) and has_int_keys(later, node) and node.span not in unlisted:
+        elif (
+            isinstance(node, n.TypeRef) and has_int_keys(later, node) and node.span not in unlisted
+        ):
             key = node.args[0].span
             message = "the keys of this Map are Strings, which sort as 1, 10, 2"
             fix = "declare them as String, or use edition 2028, which has Int keys"

@@ -56,7 +56,9 @@ def _has_items(node: n.Node) -> bool:
 
 
 def _uses_only(hole: n.Hole, constants: AbstractSet[str]) -> bool:
-    qualifiers = {id(f.target) for f in walk(hole) if isinstance(f, n.Field) and f.name in constants}
+    qualifiers = {
+        id(f.target) for f in walk(hole) if isinstance(f, n.Field) and f.name in constants
+    }
     names = (one for one in walk(hole) if isinstance(one, n.Name) and id(one) not in qualifiers)
     return all(name.name in constants for name in names)
 
@@ -97,7 +99,9 @@ def _changed_braces(
         text = value[start + 1 : end]
         if "{{" in text or any(one not in 'nt\\"' for one in _ESCAPE.findall(text)):
             message = "edition 2028 reads the string inside this interpolation differently"
-            yield quiet(trap("A424", message, n.Node(span=literal), "assign it to a variable first"))
+            yield quiet(
+                trap("A424", message, n.Node(span=literal), "assign it to a variable first")
+            )
     holes = _holes(literal, legacy=True) if any(" " in value[a:b] for a, b in kept) else []
     for hole in holes:
         if hole.span in evaluated and (hole.error or "").startswith("expected '}'"):
@@ -114,7 +118,9 @@ def _changed_braces(
             yield trap("A424", message, hole, "use `+`" if place else interpolation_fix(hole))
             return
     edits = _doubled_braces(value, offsets, kept)
-    yield quiet(trap("A424", "these braces are literal text", n.Node(span=literal), _LITERAL, *edits))
+    yield quiet(
+        trap("A424", "these braces are literal text", n.Node(span=literal), _LITERAL, *edits)
+    )
 
 
 def interpolation_fix(hole: n.Hole) -> str:

@@ -31,7 +31,11 @@ from .findings import BuiltinUse, builtin_uses, insert, trap
 DEPRECATED = "A438"
 _PATH = re.compile(r"[\w.]+")
 _SLOT_ALIASES = ("size", "count", "put", "remove", "contains", "all")
-_SIZES = {"List": ("len", "length"), "String": ("len", "length"), "Bytes": ("len", "length", "size")}
+_SIZES = {
+    "List": ("len", "length"),
+    "String": ("len", "length"),
+    "Bytes": ("len", "length", "size"),
+}
 
 
 class _NoEquivalent(Exception):
@@ -133,7 +137,9 @@ def _arguments(use: BuiltinUse) -> list[str]:
 def _call(use: BuiltinUse, name: str, *rest: str) -> Edit:
     """Return the edit that calls `name` with the same first argument, and then `rest`."""
     hides = use.context.resolution.handler(use.body.cell, name) is not None
-    if BUILTINS[name].late and (hides or may_hold_function(use.body, use.context.nodes(use.body.root), name)):
+    if BUILTINS[name].late and (
+        hides or may_hold_function(use.body, use.context.nodes(use.body.root), name)
+    ):
         raise _NoEquivalent
     first = [] if is_piped(use.node, use.args) else _arguments(use)[:1]
     listed = ", ".join(text.lstrip() for text in (*first, *rest))
@@ -141,7 +147,7 @@ def _call(use: BuiltinUse, name: str, *rest: str) -> Edit:
 
 
 def _literal(use: BuiltinUse, opening: str, items: list[str], closing: str) -> Edit | None:
-    """Return the edit that replaces the call with a literal, unless its neighbors would absorb it."""
+    """Return the edit that makes the call a literal, unless its neighbors would absorb that."""
     span, start = use.node.span, _start(use)
     code, inside = _without_comments(span.source), ",".join(items)
     last = span.start + len(code[span.start : span.end - 1].rstrip())
@@ -258,7 +264,11 @@ def _substring(use: BuiltinUse) -> Edit | None:
 def _is_natural(node: n.Expr) -> bool:
     if isinstance(node, n.Binary):
         return node.op in "+*" and _is_natural(node.left) and _is_natural(node.right)
-    return node.value >= 0 if isinstance(node, n.Int) else isinstance(node, n.Call) and node.name == "len"
+    return (
+        node.value >= 0
+        if isinstance(node, n.Int)
+        else isinstance(node, n.Call) and node.name == "len"
+    )
 
 
 def _field_lambda(use: BuiltinUse) -> str | None:
@@ -283,8 +293,13 @@ def _by_field(use: BuiltinUse) -> Edit | None:
     function, op = _field_lambda(use), use.string(2) if len(use.args) == 4 else "=="
     if function is None or len(use.args) < 3 or op not in COMPARISONS:
         return None
-    column = (use.context.types.declarations.fields(use.type(0).element) or {}).get(use.string(1) or "")
-    alike = [("Int", "Decimal"), *([("String",), ("Bool",)] if op in ("==", "!=") else [("Int", "Float")])]
+    column = (use.context.types.declarations.fields(use.type(0).element) or {}).get(
+        use.string(1) or ""
+    )
+    alike = [
+        ("Int", "Decimal"),
+        *([("String",), ("Bool",)] if op in ("==", "!=") else [("Int", "Float")]),
+    ]
     if use.name == "count_by":  # it compares texts, in which 1.0 is not 1.00
         alike[0] = ("Int",)
     value = use.args[-1]

@@ -38,7 +38,9 @@ def check_syntax(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _binary(node: n.Binary) -> Iterator[Diagnostic]:
     left, right, span = node.left, node.right, node.span
-    if node.op == "-" and _SIGN_ON_NEW_LINE.search(span.source.text, left.span.end, right.span.start):
+    if node.op == "-" and _SIGN_ON_NEW_LINE.search(
+        span.source.text, left.span.end, right.span.start
+    ):
         message = "this `-` subtracts from the previous line"
         yield trap("A431", message, right, "write `return -…`, or put a space after the `-`")
     if node.op != "??":
@@ -52,7 +54,9 @@ def _binary(node: n.Binary) -> Iterator[Diagnostic]:
             inner = inner.left
         default = inner.left.span.text
         if right.op in COMPARISONS or default in _NEUTRAL.get(inner.op, ()):
-            message = f"`{right.op}` applies only to the default: this is `… ?? ({right.span.text})`"
+            message = (
+                f"`{right.op}` applies only to the default: this is `… ?? ({right.span.text})`"
+            )
             fix = f"write `({left.span.text} ?? {default})`, or put the default in parentheses"
             yield trap("A420", message, node, fix)
 
@@ -96,7 +100,9 @@ def _record(node: n.Record) -> Iterator[Diagnostic]:
 def _cell(cell: n.Cell) -> Iterator[Diagnostic]:
     settings = (entry for scale in sections(cell, n.Scale) for entry in scale.entries)
     yield from _repeated((one.key, f"`{one.key}`", one) for one in settings)
-    yield from _repeated((m.name, f"state machine '{m.name}'", m) for m in sections(cell, n.Machine))
+    yield from _repeated(
+        (m.name, f"state machine '{m.name}'", m) for m in sections(cell, n.Machine)
+    )
 
 
 def _machine(machine: n.Machine) -> Iterator[Diagnostic]:

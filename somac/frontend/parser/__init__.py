@@ -36,7 +36,9 @@ class ParseResult(Frozen):
     diagnostics: tuple[Diagnostic, ...]
 
 
-def parse(source: Source, scanned: ScanResult | None = None, edition: str | None = None) -> ParseResult:
+def parse(
+    source: Source, scanned: ScanResult | None = None, edition: str | None = None
+) -> ParseResult:
     """Parse a source, reusing the lexer output `scanned` if it is given.
 
     Invalid input never raises. The first diagnostic is the one that a parser without error recovery

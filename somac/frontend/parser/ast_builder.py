@@ -49,7 +49,9 @@ class AstBuilder:
     `legacy` selects the strings and the `return` of editions before 2028.
     """
 
-    def __init__(self, source: Source, text: str, offsets: Sequence[int] | None = None, legacy: bool = True) -> None:
+    def __init__(
+        self, source: Source, text: str, offsets: Sequence[int] | None = None, legacy: bool = True
+    ) -> None:
         self.legacy = legacy
         self.source = source
         self.text = text
@@ -1158,7 +1160,7 @@ class AstBuilder:
             return string_value(word(tree), tree.start, self.legacy)
         except InvalidEscape as invalid:
             escape = ParseTree("", invalid.args[0], invalid.args[1], [], self.text)
-            hint = r'the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`'
+            hint = r"the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`"
             shown = word(escape) if word(escape).isprintable() else "\\"
             raise self.reject("E005", f"invalid escape `{shown}`", escape, hint) from None
 
@@ -1185,7 +1187,9 @@ def interpolate(
     visible = value
     if not legacy and "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
         escaped = (source.text[at] == "\\" for at in offsets)
-        visible = "".join(_MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False))
+        visible = "".join(
+            _MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False)
+        )
     parts: list[str | n.Hole] = []
     for piece in braces.legacy_pieces(value) if legacy else braces.pieces(visible):
         if isinstance(piece, str):
@@ -1196,14 +1200,15 @@ def interpolate(
             parts.append(n.Hole(text, None, _UNCLOSED, span=Span(source, places[0], places[-1])))
         else:
             parts.append(_parse_interpolation(source, text, places, legacy))
-    return merged(parts)
+    return _merged(parts)
 
 
-def merged(parts: Sequence[str | n.Hole]) -> tuple[str | n.Hole, ...]:
+def _merged(parts: Sequence[str | n.Hole]) -> tuple[str | n.Hole, ...]:
     """Return the parts of a string with adjacent text joined, and without empty text."""
     found: list[str | n.Hole] = []
     for kind, run in groupby(filter(None, parts), type):
-        found += ["".join(map(str, run))] if kind is str else run
+        items = list(run)
+        found += ["".join(map(str, items))] if kind is str else items
     return tuple(found)
 
 
