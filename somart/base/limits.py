@@ -106,6 +106,9 @@ HTTP_KEEPALIVE_SECONDS = 15
 TOKEN_LEEWAY_SECONDS = 30
 """The clock difference to an identity provider that the times in its tokens may have."""
 
+TOKENS_CACHED = 4_096
+"""How many of a program's own tokens a node remembers; verifying one costs as much as a request."""
+
 JWKS_FRESH_SECONDS = 600
 JWKS_STALE_SECONDS = 6 * 3_600
 """How long a provider's keys are cached, and how long they are used while it is unavailable."""

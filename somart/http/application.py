@@ -6,7 +6,7 @@ import json
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from inspect import isawaitable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -93,6 +93,8 @@ TOKEN_HEADER = "Soma-Token"
 _TOKEN = TOKEN_HEADER.lower().encode()
 
 Postpone = Callable[["BoundHandler", Sequence["Value"]], bool]
+InlineCall = tuple["BoundHandler", list[Value], str]
+"""A handler, its arguments and its caller."""
 
 
 class NodeStatusSource(Protocol):
@@ -271,11 +273,15 @@ class Site:
                 else:
                     response = await self._serve_page(route, request, local)
         except Exception as error:  # from the client, the program or the runtime
-            response, shown = self._error_response(error, request, local)
-            if self._error_handler is not None and not request.path.startswith("/__soma"):
-                response = await self._shape_error(
-                    self._error_handler, request, error, response, shown
-                )
+            return await self._failure(request, error, local)
+        return self._finish(request, response)
+
+    async def _failure(self, request: Request, error: Exception, local: bool) -> Response:
+        """Return the finished response to an error, which the program's error handler may shape."""
+        response, shown = self._error_response(error, request, local)
+        if self._error_handler is not None and not request.path.startswith("/__soma"):
+            trace_context.CURRENT.set(request.trace)
+            response = await self._shape_error(self._error_handler, request, error, response, shown)
         return self._finish(request, response)
 
     async def _shape_error(
@@ -380,13 +386,26 @@ class Site:
         info = self._handlers[route.cell or self.cell, route.handler]
         await self._confirm_session(request, sender)
         await self.gate.verify_token(info, request)
+        call, caller = self._admitted(route, info, request, sender)
+        response = await self._call(call, request, sender, caller)
+        return self._secured(info, caller, sender, request, response)
+
+    def _admitted(
+        self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str
+    ) -> tuple[HandlerCall, Caller]:
+        """Authorize a request, and only then parse its arguments."""
         caller = self.gate.admit(info, request, sender)
         call = route.call()
         call.cell = route.cell
         if info.requests:
             whole = self.gate.value(caller, request, path_of(request), sender)
             call.args = with_request(info, call.args, whole)
-        response = await self._call(call, request, sender, caller)
+        return call, caller
+
+    def _secured(
+        self, info: HandlerInfo, caller: Caller, sender: str, request: Request, response: Response
+    ) -> Response:
+        """Tie a guarded handler's response, and any stream that follows it, to its caller."""
         if response.stream is not None and info.access is not None:
             response.is_authorized = self._access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
@@ -523,23 +542,14 @@ class Site:
         try:
             if not known.is_open and not self._allows_fast_path(known, request, sender):
                 return None
-            if known.ready is not None and isinstance(request.route, HandlerCall):
-                ready, args = known.ready, request.route.args
-            elif known.contract is not None and known.ready is not None:
-                ready, args = known.ready, self._router.arguments(known.contract, (), request)
-                request.route = known
-            else:
-                route = request.route = self._router.route(request)
-                if isinstance(route, GuardedRoute) and route.is_open:
-                    route = request.route = route.call()
-                if not isinstance(route, HandlerCall):
-                    return None
-                ready, args = self._served(route.cell, route.handler), route.args
+            if (call := self._inline_call(known, request, sender)) is None:
+                return None
+            ready, args, by = call
             ended = None
             if postpone is None or not postpone(ready, args):
                 if known.is_traced or self._is_tracing():
                     self._trace(request)
-                ended = self.app.start(ready, args, known.by)
+                ended = self.app.start(ready, args, by)
             if ended is None and request.route is known:  # it need not be parsed again
                 request.route = HandlerCall(ready.info.name, args)
             return ended
@@ -548,6 +558,34 @@ class Site:
         finally:  # the next callback in this context serves another request
             if request.trace is not None:
                 trace_context.CURRENT.set(None)
+
+    def _inline_call(self, known: FastPath, request: Request, sender: str) -> InlineCall | None:
+        """Route and authorize a request, or return None if that may have to wait."""
+        if known.ready is not None and isinstance(request.route, HandlerCall):
+            return known.ready, request.route.args, known.by
+        if known.contract is not None and known.ready is not None:
+            args = self._router.arguments(known.contract, (), request)
+            request.route = known
+            return known.ready, args, known.by
+        route = request.route = self._router.route(request)
+        if isinstance(route, GuardedRoute):
+            if not route.is_open:
+                return self._guarded_inline(route, request, sender)
+            route = request.route = route.call()
+        if not isinstance(route, HandlerCall):
+            return None
+        return self._served(route.cell, route.handler), route.args, known.by
+
+    def _guarded_inline(self, route: GuardedRoute, request: Request, sender: str) -> InlineCall | None:
+        """Admit a caller with a known token or a key. A retry in `respond` is authorized anew."""
+        ready = self._served(route.cell, route.handler)
+        info, gate = ready.info, self.gate
+        may_run = ready.at_once or ready.method in self.app.loop.local_runs
+        if not may_run or gate.may_have_session(request) or not gate.recall_token(info, request):
+            return None
+        call, caller = self._admitted(route, info, request, sender)
+        request.secured = partial(self._secured, info, caller, sender)
+        return ready, call.args, caller.user or request.fast_path.by
 
     def _is_tracing(self) -> bool:
         """Return whether all requests are traced, or a previous trace is still set in this task."""
@@ -562,7 +600,6 @@ class Site:
             fast_path.is_open = not (
                 request.method == "HEAD"
                 or self._only_jobs
-                or self._error_handler is not None  # `finish_attempt` could not wait for it
                 or self.origins.is_cross_origin(request)
                 or _CALL_HEADER in headers
                 or HEADER in headers
@@ -593,7 +630,11 @@ class Site:
             response = self._reply(request, ended[0], self.app.end(ended), sender)
             if self._causal is not None:
                 _with_token(response, self._causal)
+            if request.secured is not None:
+                response = request.secured(request, response)
         except Exception as error:  # from the program or the runtime; sent to the client
+            if self._error_handler is not None:  # it may wait, so the connection's task runs it
+                return Response(500, shaped=partial(self._failure, request, error, local))
             response, _ = self._error_response(error, request, local)
         return self._finish(request, response)
 

@@ -119,8 +119,15 @@ class Authenticator:
     async def verify_token(self, info: HandlerInfo, request: Request) -> None:
         """Verify the request's bearer token for `admit`. Raises RequestRejected (503)."""
         tokens, token = self._credentials.tokens, self._token_for(info, request)
-        if tokens is not None and token is not None and request.bearer is None:
+        if tokens is not None and token is not None and not self.recall_token(info, request):
             request.bearer = await tokens.verify(token)
+
+    def recall_token(self, info: HandlerInfo, request: Request) -> bool:
+        """Return whether `admit` needs no `verify_token`: there is no token, or it is known."""
+        tokens, token = self._credentials.tokens, self._token_for(info, request)
+        if tokens and tokens.issuer and token and request.bearer is None:
+            request.bearer = tokens.issuer.recall(token)
+        return token is None or request.bearer is not None
 
     def _token_for(self, info: HandlerInfo, request: Request) -> str | None:
         """Return the request's bearer token, if it matters to the handler who calls."""

@@ -239,7 +239,8 @@ class HttpConnection:
         """Send as much as possible without blocking, and leave the rest to the task."""
         request, response, started = responded
         server = self._server
-        if response.stream is not None or response.application or response.close or server.stopping:
+        waits = response.stream is not None or response.application or response.shaped
+        if waits or response.close or server.stopping:
             self._done = responded
             return LEAVE
         data = _encode_response(request, response, True)
@@ -278,6 +279,8 @@ class HttpConnection:
         """Send a response of any kind. Return False if the connection must be closed."""
         request, response, started = responded
         server = self._server
+        if response.shaped is not None:
+            response = await response.shaped()
         if response.stream is not None and request.method != "HEAD":
             server.log_request(request, response, started, self._pipe.address)
             await self._stream(request, response)

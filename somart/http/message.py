@@ -49,6 +49,7 @@ class Request:
     * `entity`: the entity whose state its handler read or changed.
     * `revoked`: on a remote store, False once its session has been found not to be revoked.
     * `bearer`: the identity in its bearer token, once that has been verified.
+    * `secured`: completes the response of a guarded call that runs inline.
     * `fast_path`: shared by the connection's requests that have the same head.
     """
 
@@ -67,6 +68,7 @@ class Request:
         "query",
         "revoked",
         "route",
+        "secured",
         "span",
         "target",
         "trace",
@@ -94,6 +96,7 @@ class Request:
         self.entity: str | None = None
         self.revoked = True
         self.bearer: TokenIdentity | None = None
+        self.secured: Callable[[Request, Response], Response] | None = None
         self.fast_path = FastPath()
 
     def again(self, body: bytes) -> Request:
@@ -107,7 +110,7 @@ class Request:
         new.body = body
         new.keep_alive = self.keep_alive
         new.http10 = self.http10
-        new.route = new.trace = new.span = new.entity = new.bearer = None
+        new.route = new.trace = new.span = new.entity = new.bearer = new.secured = None
         new.revoked = True
         new.fast_path = self.fast_path
         return new
@@ -125,6 +128,7 @@ class Response:
     * `application`: an ASGI application that produces the response, plus `headers`.
     * `error` and `location`: the message and location of a failure, for the log.
     * `close`: whether to close the connection afterwards.
+    * `shaped`: returns the response to send instead, once the program's error handler has run.
     """
 
     status: int = 200
@@ -139,6 +143,7 @@ class Response:
     close: bool = False
     progress: tuple[str, str] | None = None
     admits: EventFilter | None = None
+    shaped: Callable[[], Awaitable[Response]] | None = None
 
 
 class RequestRejected(Exception):

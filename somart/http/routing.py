@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -214,16 +214,17 @@ class Router:
         if (cell, handler.name) in self._signed:
             _reject_unsigned(_own_query(handler, request))
             request = _signed_part(request)
-        query = _own_query(handler, request)
-        in_url = {name for name, _ in query if handler.types[handler.params.index(name)].plain}
-        left = handler.body_params({*found.variables, *in_url})
+        query = _own_query(handler, request) if request.query else []
+        in_url = [name for name, _ in query if handler.types[handler.params.index(name)].plain]
+        left = handler.body_params([*found.variables, *in_url])
         content: Value | Form | None = None
         with handler.reading():
             if left and request.method in _WITH_CONTENT:
                 content = _content(handler, () if route.embed else left, request)
                 if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
                     content = _without_files(handler, content)
-            with _bounded_validation():
+            is_small = len(request.body) + len(request.target) < _SMALL_BODY
+            with nullcontext() if is_small else _bounded_validation():
                 args = handler.route_arguments(found.variables, query, content, route.embed)
         return HandlerCall(handler.name, args, cell)
 

@@ -398,7 +398,7 @@ class RecordType(Type):
         if type(value) is not dict:
             raise mismatch(self.name, value)
         fields, completes = self.fields, direction in (IN, OUT)
-        spend(1 + len(fields) // 8)
+        work = 1 + len(fields) // 8
         found, problems = {} if completes else value.copy(), []
         if direction != OUT and not value.keys() <= fields.keys():
             problems = self._remove_undeclared(value, found, direction)
@@ -411,11 +411,12 @@ class RecordType(Type):
             elif type(item := value[key]) is wanted.exact:
                 found[key] = item
             elif len(problems) < MAX_PROBLEMS:
-                spend(1)
+                work += 1
                 try:
                     found[key] = wanted.convert(item, direction)
                 except TypeMismatch as error:
                     problems += error.inside(key)
+        spend(work)
         if problems:
             raise TypeMismatch(*problems)
         return found

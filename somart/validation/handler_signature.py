@@ -104,6 +104,7 @@ class HandlerContract:
         declared = () if loose or handler.name == CATCH_ALL else handler.types
         known = [codecs.of(text) for text in declared]
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
+        self.typed_params = list(zip(self.params, self.types, strict=True))
         self.strict = bool(declared)
         self.exact_json = self.strict and codecs.types.strict
         """Whether a JSON body must have the shape that OpenAPI describes."""
@@ -158,7 +159,7 @@ class HandlerContract:
 
         These are the ones that do not fit in a URL. If there is none, it is all of them.
         """
-        left = [pair for pair in zip(self.params, self.types, strict=True) if pair[0] not in bound]
+        left = [pair for pair in self.typed_params if pair[0] not in bound]
         return [name for name, kind in left if not kind.plain] or [name for name, _ in left]
 
     def values(self, given: Sequence[Value]) -> list[Value]:
@@ -255,8 +256,7 @@ class _ArgumentBinder:
 
     @property
     def _unbound_params(self) -> list[tuple[str, Type]]:
-        both = zip(self._contract.params, self._contract.types, strict=True)
-        return [(name, kind) for name, kind in both if name not in self._given]
+        return [pair for pair in self._contract.typed_params if pair[0] not in self._given]
 
     def _bind_next(self, convert: Callable[[Type, Any], Value], given: object) -> None:
         """Bind the first unbound parameter, or count an extra argument."""
@@ -368,6 +368,8 @@ class _ArgumentBinder:
         Missing arguments are reported by name if the call was `named`, else as a wrong count.
         """
         contract, got = self._contract, len(self._given) + self._surplus
+        if len(self._given) == got == len(contract.params) and not self._problems:
+            return
         for name, kind in self._unbound_params:
             if name in contract.defaults:
                 self._given[name] = contract.defaults[name]

@@ -19,7 +19,9 @@ BODY = "_body"
 
 def is_response(value: Value) -> bool:
     """Return whether a value comes from `response`, `html`, `redirect` or `sse`."""
-    return type(value) is dict and (has_marker(value, STATUS) or has_marker(value, STREAM))
+    if type(value) is not dict or (STATUS not in value and STREAM not in value):
+        return False
+    return has_marker(value, STATUS) or has_marker(value, STREAM)
 
 
 def with_body(result: Value, convert: Callable[[Value], Value]) -> Value:

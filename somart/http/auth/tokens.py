@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+import time
+from hashlib import sha256
 from typing import Any
 
 import jwt
@@ -31,6 +33,7 @@ class TokenIssuer:
         self._program = program
         self._secret = secret
         self._seconds = round(hours * 3_600)
+        self._verified: dict[bytes, TokenIdentity] = {}
 
     def issue(self, user: str, roles: Sequence[str], now: int) -> str:
         """Return a token for a user. `now` is in Unix seconds."""
@@ -48,7 +51,20 @@ class TokenIssuer:
             # The issuing node's clock may be ahead of this one's.
             options={"require": ["exp"], "verify_iat": False},
         )
-        return _identity(claims, "sub", "roles", 0)
+        if len(self._verified) >= limits.TOKENS_CACHED:
+            self._verified.clear()
+        identity = self._verified[_digest(token)] = _identity(claims, "sub", "roles", 0)
+        return identity
+
+    def recall(self, token: str) -> TokenIdentity | None:
+        """Return the identity of a token that `verify` has accepted, unless it has expired."""
+        found = self._verified.get(_digest(token))
+        return found if found is not None and time.time() < found.expires else None
+
+
+def _digest(token: str) -> bytes:
+    """Return a token's key in the cache, so that the time of a lookup reveals no token."""
+    return sha256(token.encode()).digest()
 
 
 @dataclass(frozen=True)
