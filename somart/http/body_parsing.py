@@ -134,7 +134,8 @@ def _needs_strict_parser(raw: bytes) -> bool:
     This avoids regular expressions, which would take longer than either parser.
     """
     alike = raw.translate(_NUMBERS_ALIKE)
-    return b"0e" in alike or _LONG_NUMBER in alike or b"-0" in raw or b"\\u" in raw
+    has_zero = b"-0" in raw and alike.count(b"-0") > alike.count(b"-00")  # unlike a date's `-02`
+    return b"0e" in alike or _LONG_NUMBER in alike or has_zero or b"\\u" in raw
 
 
 def _sorted(value: Value, depth: int) -> Value:

@@ -26,6 +26,8 @@ class RouteMatch(NamedTuple):
 
     endpoint: Endpoint
     variables: dict[str, str]
+    takes_record: bool
+    """Whether the body is a record, and the only argument that is not in the path."""
 
 
 class _Node:
@@ -33,17 +35,20 @@ class _Node:
 
     def __init__(self) -> None:
         self.children: dict[str | None, _Node] = {}
-        self.endpoints: dict[str, Endpoint] = {}
+        self.endpoints: dict[str, tuple[Endpoint, dict[str, int], bool]] = {}
+        """By method: a `RouteMatch` with the positions of its variables."""
 
-    def matches(self, segments: Sequence[str]) -> Iterator[_Node]:
-        """Yield the nodes with endpoints that match a path, the most specific first."""
-        if not segments:
-            if self.endpoints:
-                yield self
-            return
-        for key in (segments[0], None) if segments[0] else ("",):
-            if key in self.children:
-                yield from self.children[key].matches(segments[1:])
+    def matches(self, segments: Sequence[str]) -> list[_Node]:
+        """Return the nodes that match a path, the most specific first."""
+        nodes = [self]
+        for segment in segments:
+            parents, nodes = nodes, []
+            for parent in parents:
+                if segment in parent.children:
+                    nodes.append(parent.children[segment])
+                if segment and None in parent.children:
+                    nodes.append(parent.children[None])
+        return nodes
 
 
 class RouteTable:
@@ -53,20 +58,24 @@ class RouteTable:
         self._root = _Node()
         self._responses: Counter[tuple[HttpRoute, int]] = Counter()
         for endpoint in endpoints:
-            node = self._root
-            for segment in endpoint.route.path.split("/")[1:]:
+            node, route = self._root, endpoint.route
+            segments = route.path.split("/")[1:]
+            for segment in segments:
                 key = None if segment.startswith("{") else segment
                 node = node.children.setdefault(key, _Node())
-            node.endpoints[endpoint.route.method] = endpoint
+            positions = {one[1:-1]: at for at, one in enumerate(segments) if one.startswith("{")}
+            has_body = route.method != "GET" and not route.embed
+            takes_record = has_body and endpoint.contract.takes_one_record(positions)
+            node.endpoints[route.method] = endpoint, positions, takes_record
 
     def find(self, method: str, path: str) -> RouteMatch | None:
         """Return the most specific route for a method and path. HEAD is routed like GET."""
         segments = _segments(path)
         for node in self._root.matches(segments):
-            endpoint = node.endpoints.get("GET" if method == "HEAD" else method)
-            if endpoint is not None:
-                both = zip(endpoint.route.path.split("/")[1:], segments, strict=True)
-                return RouteMatch(endpoint, {k[1:-1]: v for k, v in both if k.startswith("{")})
+            if found := node.endpoints.get("GET" if method == "HEAD" else method):
+                endpoint, positions, takes_record = found
+                variables = {name: segments[at] for name, at in positions.items()}
+                return RouteMatch(endpoint, variables, takes_record)
         return None
 
     def allowed(self, path: str) -> str:
@@ -109,4 +118,5 @@ class RouteTable:
 
 def _segments(path: str) -> list[str]:
     """Split before decoding, so that a variable can contain `%2F`. Raises RequestRejected."""
-    return [decode_percent(segment) for segment in path.split("/")[1:]]
+    segments = path.split("/")[1:]
+    return list(map(decode_percent, segments)) if "%" in path else segments

@@ -214,6 +214,11 @@ class Router:
         if (cell, handler.name) in self._signed:
             _reject_unsigned(_own_query(handler, request))
             request = _signed_part(request)
+        is_small = len(request.body) + len(request.target) < _SMALL_BODY
+        if found.takes_record and is_small and not request.query:  # the commonest kind of write
+            with handler.reading():
+                if args := handler.record_arguments(found.variables, content_of(request)):
+                    return HandlerCall(handler.name, args, cell)
         query = _own_query(handler, request) if request.query else []
         in_url = [name for name, _ in query if handler.types[handler.params.index(name)].plain]
         left = handler.body_params([*found.variables, *in_url])
@@ -223,7 +228,6 @@ class Router:
                 content = _content(handler, () if route.embed else left, request)
                 if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
                     content = _without_files(handler, content)
-            is_small = len(request.body) + len(request.target) < _SMALL_BODY
             with nullcontext() if is_small else _bounded_validation():
                 args = handler.route_arguments(found.variables, query, content, route.embed)
         return HandlerCall(handler.name, args, cell)

@@ -79,6 +79,8 @@ class Slot:
         self._translation: RowTranslation | None = None
         self.view: Callable[[], Transaction] = CURRENT.get
         """Returns the current transaction, with this slot's rows as the program sees them."""
+        self._stores_unchanged = False
+        """Whether a write can bypass `view`."""
         self._queries: SlotQueries | None = None
         self._parses = not _holds_strings(decl.type_text)
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
@@ -109,6 +111,7 @@ class Slot:
             self._translation, self.view = found, found.view
             indexes = tuple(map(found.columns, indexes))
             self._unique = [unique.translated(found) for unique in self._unique]
+        self._stores_unchanged = not (self.rules.encrypted or types.is_translated(row))
         if indexes:
             self._engine.index(self._table, indexes, states, initial)
             self._queries = SlotQueries(self._table, states, initial)
@@ -292,7 +295,9 @@ class Slot:
             key = key_for_write(key, value)
         if ESCAPE <= key < AFTER_ESCAPED:
             key = self._key_to_write(key)
-        if self._free:
+        if self._free and self._stores_unchanged:
+            CURRENT.get().write(self._table, key, TableEntry(storable(value)))
+        elif self._free:
             self.view().write(self._table, key, TableEntry(storable(value)))
         else:
             self._put(key, storable(value), TableEntry)

@@ -7,21 +7,23 @@ import operator
 import re
 from collections.abc import Callable, Sequence
 from decimal import Decimal
+from functools import partial
 from typing import NamedTuple
 
 from ..model.stored_types import Constraint
 from ..values import Value
 from ..values.markup import plain
-from .declared_types import Direction, Schema, Type
+from .declared_types import WITHIN, Direction, Schema, Type
 from .mismatch import Problem, TypeMismatch, preview_value
 from .work_budget import spend
 
 _BOUNDS = {
-    "ge": (operator.ge, ">=", "minimum"),
-    "gt": (operator.gt, ">", "exclusiveMinimum"),
-    "le": (operator.le, "<=", "maximum"),
-    "lt": (operator.lt, "<", "exclusiveMaximum"),
+    "ge": (operator.le, ">=", "minimum"),
+    "gt": (operator.lt, ">", "exclusiveMinimum"),
+    "le": (operator.ge, "<=", "maximum"),
+    "lt": (operator.gt, "<", "exclusiveMaximum"),
 }
+"""How the bound compares with a valid value, its sign in errors, and its JSON Schema keyword."""
 _SIZES = {
     "String": ("character", "Length"),
     "Bytes": ("byte", "Length"),
@@ -66,22 +68,23 @@ class ConstrainedType(Type):
         return found
 
     def convert(self, value: Value, direction: Direction) -> Value:
-        inner = self.inner
-        return self._checked(value if type(value) is inner.exact else inner.convert(value, direction))
-
-    def read(self, word: str) -> Value:
-        return self._checked(self.inner.read(word))
-
-    def read_all(self, words: Sequence[Value]) -> Value:
-        return self._checked(self.inner.read_all(words))
-
-    def _checked(self, value: Value) -> Value:
-        tested = plain(value)
+        tested = value
+        if type(value) is not self.inner.exact:
+            tested = plain(value := self.inner.convert(value, direction))
         for rule in self._rules:
             if not rule.holds(tested):
-                broken = (one.wanted for one in self._rules if not one.holds(tested))
-                raise TypeMismatch(*(Problem(wanted, preview_value(value)) for wanted in broken))
+                raise self._violation(tested)
         return value
+
+    def read(self, word: str) -> Value:
+        return self.convert(self.inner.read(word), WITHIN)
+
+    def read_all(self, words: Sequence[Value]) -> Value:
+        return self.convert(self.inner.read_all(words), WITHIN)
+
+    def _violation(self, value: Value) -> TypeMismatch:
+        broken = (rule.wanted for rule in self._rules if not rule.holds(value))
+        return TypeMismatch(*(Problem(wanted, preview_value(value)) for wanted in broken))
 
 
 def _rule(type_name: str, name: str, argument: str) -> _Rule:
@@ -95,7 +98,7 @@ def _rule(type_name: str, name: str, argument: str) -> _Rule:
     if name in _BOUNDS:
         compare, sign, keyword = _BOUNDS[name]
         bound = Decimal(argument) if type_name == "Decimal" else given
-        return _Rule(lambda x: compare(x, bound), f"{type_name} {sign} {argument}", {keyword: given})
+        return _Rule(partial(compare, bound), f"{type_name} {sign} {argument}", {keyword: given})
     return _length_rule(type_name, name == "min_length", given)
 
 

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Callable, Container, Iterable, Sequence
 from decimal import Decimal
 from itertools import islice
+from functools import lru_cache
 from typing import Any, Literal
 
 from ..model.stored_types import RECORD_MARK
@@ -46,6 +47,7 @@ _TRUTH |= {"false": False, "0": False, "off": False, "no": False}
 _EXACT = 2.0**53
 """Above this, several Ints round to the same Float, so the intended one is unknown."""
 _INT_KEY = re.compile(r"0|-?[1-9][0-9]{0,3999}")
+_LONGEST_FORMATTED = 40
 _FORMATS = {
     "UUID": ("uuid", "UUID"),
     "Date": ("date", "Date (such as 2028-02-29)"),
@@ -131,11 +133,17 @@ class FormattedType(Type):
         return {"type": "string", "format": _FORMATS[self.name][0]}
 
     def convert(self, value: Value, direction: Direction) -> Value:
-        spend(2)
-        found = PARSERS[self.name](value) if type(value) is str else None
+        is_short = type(value) is str and len(value) <= _LONGEST_FORMATTED
+        found = _canonical(self.name, value) if is_short else None
         if found is None or (direction == STORED and found != value):
             raise mismatch(_FORMATS[self.name][1], value)
         return found
+
+
+@lru_cache(maxsize=256)  # a request's value is checked again when it is stored and returned
+def _canonical(type_name: str, value: str) -> str | None:
+    spend(3)
+    return PARSERS[type_name](value)
 
 
 class IntType(Type):

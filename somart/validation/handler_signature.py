@@ -19,7 +19,7 @@ from ..model.stored_types import parse_type
 from ..values import I64_MAX, I64_MIN, Value
 from ..values.json_codec import keeping_digits
 from .codecs import Codecs
-from .declared_types import ANYTHING, BoolType, DecimalType, ListType, MapType, OptionalType, RecordType, Type, convert_each, is_bytes, is_string
+from .declared_types import ANYTHING, IN, BoolType, DecimalType, ListType, MapType, OptionalType, RecordType, Type, convert_each, is_bytes, is_string
 from .mismatch import LONGEST_NAME, NOTHING, Problem, TypeMismatch, mismatch, preview_value
 from .sum_types import SumType
 
@@ -153,6 +153,26 @@ class HandlerContract:
     ) -> list[Value]:
         """Return the arguments for a request to a route, all by name. Raises ValidationError."""
         return _ArgumentBinder(self).fill_route(variables, query, body, embed)
+
+    def takes_one_record(self, variables: Container[str]) -> bool:
+        """Return whether a record is the only parameter besides a route's variables."""
+        left = [type(kind) for name, kind in self.typed_params if name not in variables]
+        return left == [RecordType]
+
+    def record_arguments(self, variables: Mapping[str, str], body: Value) -> list[Value] | None:
+        """Bind path variables and one record. None: `route_arguments` must decide."""
+        args = []
+        try:
+            for name, kind in self.typed_params:
+                if name in variables:
+                    args.append(_segment(kind, variables[name]))
+                elif type(body) is dict and name not in body:
+                    args.append(kind.convert(body, IN))
+                else:
+                    return None
+        except TypeMismatch:
+            return None
+        return args
 
     def body_params(self, bound: Container[str]) -> list[str]:
         """Return the parameters besides `bound` that belong in a route's body.

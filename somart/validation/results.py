@@ -40,9 +40,11 @@ def with_body(result: Value, convert: Callable[[Value], Value]) -> Value:
 
 def checked_result(kind: Type, handler: str, result: Value, direction: Direction = OUT) -> Value:
     """Return a result with only its declared fields. Raises SomaError if it has another type."""
-    if kind.base.name == "Map" and is_response(result):  # the type describes the response itself
-        return result
     try:
+        if not is_response(result):
+            return kind.convert(result, direction)
+        if kind.base.name == "Map":  # the type describes the response itself
+            return result
         return with_body(result, lambda body: kind.convert(body, direction))
     except TypeMismatch as error:
         # The message has no values, which may be just what the type was meant to hide.
