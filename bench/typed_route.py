@@ -24,7 +24,13 @@ from serving import free_port
 
 CLIENTS = 16
 WAVES = 60
-DRAFT = {"title": "Printer on fire", "priority": "urgent", "due": "2028-02-29", "tags": ["office", "hardware"], "estimate": 3}
+DRAFT = {
+    "title": "Printer on fire",
+    "priority": "urgent",
+    "due": "2028-02-29",
+    "tags": ["office", "hardware"],
+    "estimate": 3,
+}
 
 
 def token(client: int, role: str = "agent") -> str:
@@ -52,7 +58,11 @@ def response(link: socket.socket) -> tuple[int, object]:
 
 def check_guards(target: Server) -> None:
     """Fail unless the server authenticates, authorizes and validates."""
-    cases = {401: ("x", DRAFT), 403: (token(0, "guest"), DRAFT), 422: (token(0), DRAFT | {"title": ""})}
+    cases = {
+        401: ("x", DRAFT),
+        403: (token(0, "guest"), DRAFT),
+        422: (token(0), DRAFT | {"title": ""}),
+    }
     with socket.create_connection(("127.0.0.1", target.port), 30) as link:
         for status, (bearer, draft) in cases.items():
             link.sendall(request(0, 0, bearer, draft))

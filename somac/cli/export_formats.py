@@ -15,8 +15,8 @@ from typing import Any
 import apsw
 
 from somart.base import limits
-from somart.std.csv_writer import escape_formula
 from somart.model.stored_types import RECORD_MARK
+from somart.std.csv_writer import escape_formula
 from somart.values import Value, text
 from somart.values.json_codec import to_json
 

@@ -15,9 +15,9 @@ from somart.executor.command_line_arguments import EntryCall, choose_entry, pars
 from somart.executor.interior_runner import first_child_handler
 from somart.model.stored_types import parse_type
 from somart.validation.declared_types import BytesType, DecimalType, FormattedType, Type
-from somart.validation.sum_types import SumType
 from somart.validation.handler_signature import ContractRegistry, ValidationError
 from somart.validation.request_type import COMMAND_LINE, request_value, with_request
+from somart.validation.sum_types import SumType
 from somart.values.json_codec import InvalidJSON, keeping_digits
 
 from ..frontend import nodes as n
@@ -185,7 +185,11 @@ def _needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
     """Return whether the spelling of a word cannot give an argument of its declared type."""
     types = spec.types
     parts = (one for declared in info.types for one in types.reachable(parse_type(declared)))
-    return types.strict or types.decimals or any(one.constraints or types.is_enum(one.name) for one in parts)
+    return (
+        types.strict
+        or types.decimals
+        or any(one.constraints or types.is_enum(one.name) for one in parts)
+    )
 
 
 def _has_untyped_arguments(program: Program, entry: EntryCall, handler: n.Handler) -> bool:

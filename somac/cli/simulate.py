@@ -11,7 +11,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..frontend.printer import type_text
 from ..frontend.program import Program, handlers_of
 from ..manifest import VERIFY_KEYS
 from .compile_pipeline import compile_for_models, read_runnable

@@ -8,7 +8,6 @@ from contextlib import suppress
 from somart.storage.value_codec import encode
 
 from ..frontend import nodes as n
-from ..frontend.printer import type_text
 from ..frontend.program import Program, sections
 from ..resolve.constant_values import NotConstant, default_of
 from ..resolve.id_flow import id_sources

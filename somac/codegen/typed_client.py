@@ -18,12 +18,12 @@ from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, names_of
 from ..resolve.routes import START_HOOKS, route_of, routed_handlers, status_of
-from .name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .literals import literal, string
-from .type_facts import param_default
+from .name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .response_types import ResponseAnalysis
 from .routines import Routines
 from .templates import render
+from .type_facts import param_default
 
 _PLAIN = {
     "Int": "int",

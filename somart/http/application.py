@@ -576,7 +576,9 @@ class Site:
             return None
         return self._served(route.cell, route.handler), route.args, known.by
 
-    def _guarded_inline(self, route: GuardedRoute, request: Request, sender: str) -> InlineCall | None:
+    def _guarded_inline(
+        self, route: GuardedRoute, request: Request, sender: str
+    ) -> InlineCall | None:
         """Admit a caller with a known token or a key. A retry in `respond` is authorized anew."""
         ready = self._served(route.cell, route.handler)
         info, gate = ready.info, self.gate

@@ -18,7 +18,6 @@ from typing import Any
 from ..model.program_spec import HandlerInfo, HttpRoute, ManifestSpec
 from ..model.stored_types import without_constraints
 from ..validation.declared_types import (
-    ANYTHING,
     BytesType,
     FloatType,
     ListType,
@@ -258,8 +257,16 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
     found: Json = {success: usual}
     for made in info.answers:
         status, _, media = made.partition(" ")
-        if is_enforced and status[0] == "2" and not media and "content" in usual and status != "204":
-            found.setdefault(status, _response(status, JSON_TYPE, {}) | {"content": dict(usual["content"])})
+        if (
+            is_enforced
+            and status[0] == "2"
+            and not media
+            and "content" in usual
+            and status != "204"
+        ):
+            found.setdefault(
+                status, _response(status, JSON_TYPE, {}) | {"content": dict(usual["content"])}
+            )
             continue
         if status == success == "200" and not media:  # `response(200, …)` may have any body
             found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}

@@ -152,7 +152,9 @@ def error_status(error: SomaError) -> int:
     return error.status or _STATUS.get(error.kind, 500)
 
 
-def error_reply(error: SomaError, shown: dict[str, Value] | None = None, to_wire: Convert = unchanged) -> Response:
+def error_reply(
+    error: SomaError, shown: dict[str, Value] | None = None, to_wire: Convert = unchanged
+) -> Response:
     """Return the response for an error. The fields in `shown` replace its message.
 
     Cluster errors include `definite`, which is true if the request certainly had no effect and can

@@ -30,7 +30,9 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
     """Return a method whose result has only what its type declares, in its wire form."""
     steps = _restrictions(info, codecs)
     wrapped = (Variant,) * codecs.to_wire.is_needed + (str,) * wraps_strings(info, codecs)
-    is_object = codecs.types.strict and steps and parse_type(info.returns).name in codecs.types.records
+    is_object = (
+        codecs.types.strict and steps and parse_type(info.returns).name in codecs.types.records
+    )
     if wrapped and info.name != "ws" and not is_object:
         steps.append(partial(with_body, convert=partial(_under_result, wrapped)))
     if codecs.to_wire.is_needed:

@@ -138,9 +138,7 @@ class Router:
         self._below = {(cell, name): self._handlers[name] for name in self.public}
         for other, info in others:
             if other != cell:
-                self._below.setdefault(
-                    (other, info.name), HandlerContract(info, codecs, loose)
-                )
+                self._below.setdefault((other, info.name), HandlerContract(info, codecs, loose))
 
     @property
     def paths(self) -> dict[str, tuple[str, str]]:

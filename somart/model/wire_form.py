@@ -30,7 +30,10 @@ class WireForm:
             return {key: convert(x) if type(x) in _NESTED else x for key, x in value.items()}
         if kind is list:
             return [convert(x) if type(x) in _NESTED else x for x in value]
-        if kind is not Variant or (wire := self._renamed.get((value.type_name, value.name))) is None:
+        if (
+            kind is not Variant
+            or (wire := self._renamed.get((value.type_name, value.name))) is None
+        ):
             return value
         if value.items:
             return {wire.name: convert(list(value.items) if value.items[1:] else value.items[0])}

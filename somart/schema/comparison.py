@@ -178,13 +178,17 @@ def _layout(declared: TypeName) -> str:
     return str(declared.args[0]) if declared.args[1:] else "String"
 
 
-def _has_invalid_key(changes: TypeChanges, old: TypeName, new: TypeName, key: Key, _value: Value) -> bool:
+def _has_invalid_key(
+    changes: TypeChanges, old: TypeName, new: TypeName, key: Key, _value: Value
+) -> bool:
     """Return whether a stored key is not the canonical text of a key of the type `new`."""
     parts = decode_key(str(key)) if old.args else [unescaped(str(key))]
     kinds = new.args or (new,)
     if parts is None or len(parts) != len(kinds):
         return True
-    is_retyped = any((a.name == "Int") != (b.name == "Int") for a, b in zip(old.args, new.args, strict=False))
+    is_retyped = any(
+        (a.name == "Int") != (b.name == "Int") for a, b in zip(old.args, new.args, strict=False)
+    )
     return is_retyped or not all(map(changes.fits_key, kinds, map(str, parts)))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from ..errors import SomaError
@@ -102,7 +102,9 @@ class _JobComparison:
 
         for change in changes.between(old, new, whole):
             test = partial(affects, change)
-            yield self._difference(change.harm, change.text, change.line, test, is_legacy=change.is_legacy)
+            yield self._difference(
+                change.harm, change.text, change.line, test, is_legacy=change.is_legacy
+            )
 
     def _difference(
         self,

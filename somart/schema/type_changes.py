@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import replace
-from decimal import Decimal
 from typing import Any, NamedTuple
 
+from ..model.normalizer import Convert, unchanged
 from ..model.stored_types import (
     ANY,
     RECORD_MARK,
@@ -20,7 +20,6 @@ from ..model.stored_types import (
     TypeName,
     parse_type,
 )
-from ..model.normalizer import Convert, unchanged
 from ..storage.value_codec import decode
 from ..txn.translation import Translator
 from ..validation.codecs import Codecs
@@ -28,7 +27,6 @@ from ..validation.constraints import implies
 from ..validation.declared_types import STORED
 from ..validation.mismatch import TypeMismatch
 from ..values import Value, Variant, equal
-from ..values.markup import is_markup
 
 EVERY_VALUE: Any = object()
 ORPHANS, MISREADS, MISNAMES = "orphans", "misreads", "misnames"
@@ -178,7 +176,9 @@ class TypeChanges:
         if value is EVERY_VALUE or type(value) is str:
             yield from _unread_strings(new, before, after, value)
         if type(value) is str:
-            value = Variant(old, before.by_string[value].stored if value in before.by_string else "")
+            value = Variant(
+                old, before.by_string[value].stored if value in before.by_string else ""
+            )
         known = {one.stored for one in before.variants}
         added = [one for one in after.variants if one.stored not in known]
         for was in before.variants:
@@ -198,7 +198,9 @@ class TypeChanges:
         """Return whether a stored value of any origin is read as a value of a new type."""
         if wanted not in self._readers:
             is_translated = self._new.is_translated(wanted)
-            self._readers[wanted] = Translator(self._new, True).of(wanted) if is_translated else unchanged
+            self._readers[wanted] = (
+                Translator(self._new, True).of(wanted) if is_translated else unchanged
+            )
         try:
             self._codecs.of(wanted.text).convert(self._readers[wanted](value), STORED)
         except TypeMismatch:
@@ -227,7 +229,9 @@ class TypeChanges:
         return [TypeChange(f"keys that are not {new} are invalid now", is_legacy=True)] * is_new
 
     def _changes_keys(self, old: TypeName, new: TypeName) -> bool:
-        return any(not one.is_legacy for one in self._changes(old, new, TypeChange(""), EVERY_VALUE))
+        return any(
+            not one.is_legacy for one in self._changes(old, new, TypeChange(""), EVERY_VALUE)
+        )
 
     def depend_only_on_shapes(self, new: TypeName) -> bool:
         """Return whether values with the same `shape_of` are affected by the same changes."""
@@ -241,7 +245,9 @@ class TypeChanges:
         return has_default or self._fits(field.declared, value)
 
 
-def _unread_strings(name: str, old: StoredSum, new: StoredSum, value: Value) -> Iterator[TypeChange]:
+def _unread_strings(
+    name: str, old: StoredSum, new: StoredSum, value: Value
+) -> Iterator[TypeChange]:
     """Yield a change for each String that stands for a variant only in the old type."""
     kept, strings = {one.stored for one in new.variants}, new.by_string
     for word, was in old.by_string.items():

@@ -5,11 +5,11 @@ The values come from small sets, so that calls often touch the same keys.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from decimal import Decimal
 from random import Random
 from uuid import UUID
-from contextlib import suppress
 
 from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
 from ..validation.codecs import Codecs
@@ -91,7 +91,9 @@ class ArgumentGenerator:
             return self._collection(rng, declared, window, depth)
         if name in types.sums and depth <= _DEEPEST:
             variants = types.sums[name].variants
-            one = rng.choice([v for v in variants if depth < _NESTING or not self._recurs(name, v)] or variants)
+            one = rng.choice(
+                [v for v in variants if depth < _NESTING or not self._recurs(name, v)] or variants
+            )
             empty = Variant(name, one.name, () if one.is_tuple else None)
             return empty.with_payload(self._fields(rng, one, window, depth))
         if name in types.formats:
@@ -151,5 +153,3 @@ class ArgumentGenerator:
                 return word if rng.random() < 0.3 else f"{word}{window}"
             case _:
                 return rng.choice((rng.randrange(10), rng.choice(WORDS), True, None))
-
-

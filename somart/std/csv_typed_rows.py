@@ -5,7 +5,15 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from ..validation.declared_types import BoolType, DecimalType, FloatType, IntType, RecordType, Type, is_string
+from ..validation.declared_types import (
+    BoolType,
+    DecimalType,
+    FloatType,
+    IntType,
+    RecordType,
+    Type,
+    is_string,
+)
 from ..validation.mismatch import TypeMismatch, mismatch
 from ..values.json_codec import keeping_digits
 from ..values.string_format import excerpt
@@ -107,7 +115,9 @@ def _value(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool) 
         cell = _SQL_TRUTH.get(cell, cell)
     elif type(base) is not Type:
         time = _SQL_TIME.fullmatch(cell) if base.name == "DateTime" else None
-        cell = f"{time[1]}T{time[2]}{time[3] or time[4] + ':00'}" if time else unescape_formula(cell)
+        cell = (
+            f"{time[1]}T{time[2]}{time[3] or time[4] + ':00'}" if time else unescape_formula(cell)
+        )
     try:
         return kind.read(cell)
     except TypeMismatch:

@@ -9,8 +9,8 @@ from ..model.program_spec import InvariantInfo, ManifestSpec, Prop, ScaleSpec, T
 from ..model.query import Columns
 from ..model.stored_types import StoredTypes, parse_type, without_constraints
 from ..model.wire_form import WireForm
-from ..values import Value
 from ..storage.interface import Store, TableHandle
+from ..values import Value
 
 
 class SlotSpec:

@@ -18,7 +18,13 @@ from ..model.program_spec import (
     SourceMap,
     StorageFacts,
 )
-from ..model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, without_constraints
+from ..model.stored_types import (
+    StoredField,
+    StoredRecord,
+    StoredSum,
+    StoredTypes,
+    without_constraints,
+)
 from ..model.wire_form import WireForm
 
 if TYPE_CHECKING:
@@ -63,7 +69,9 @@ class ProgramSpec:
             variant = StoredRecord(name, stored, fields, wire=facts.wire_names.get(qualified))
             variants.setdefault(owner, []).append(variant)
         records = {
-            name: StoredRecord(name, former.get(name, name), self._fields(name, own), name in facts.patches)
+            name: StoredRecord(
+                name, former.get(name, name), self._fields(name, own), name in facts.patches
+            )
             for name, own in self.records.items()
         }
         sums = {name: StoredSum(former.get(name, name), (*own,)) for name, own in variants.items()}

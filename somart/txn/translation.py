@@ -5,12 +5,12 @@ Rows keep their stored names, so indexes, backups and older nodes are unaffected
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, cast
 
+from ..model.normalizer import Convert, Normalizer, unchanged
 from ..model.query import EQUAL, Columns, QueryCondition, is_state
 from ..model.query import STATE_OF as _STATE_OF
-from ..model.normalizer import Convert, Normalizer, unchanged
 from ..model.stored_types import RECORD_MARK, StoredRecord, StoredTypes, TypeName, parse_type
 from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
@@ -100,7 +100,9 @@ class Translator:
         variants: dict[str, tuple[str, dict[str, Convert]]] = {}
         for one in declared.variants:
             source, target = self._direction(one.name, one.stored)
-            variants[source] = target, {f.name: self._renaming(parse_type(f.type)) for f in one.fields}
+            variants[source] = target, {
+                f.name: self._renaming(parse_type(f.type)) for f in one.fields
+            }
 
         def convert(value: Value) -> Value:
             if type(value) is not Variant or value.type_name != before:

@@ -71,7 +71,9 @@ class TupleSlot(Slot):
 
     def _stored(self, key: Value) -> str:
         if self._typed and type(key) is list:
-            key = [self._typed[at].stored(x) if at in self._typed else x for at, x in enumerate(key)]
+            key = [
+                self._typed[at].stored(x) if at in self._typed else x for at, x in enumerate(key)
+            ]
         if not self._is_prefix(key) or len(key) != len(self._types):
             raise invalid_value(
                 f"a key of slot '{self.name}' is ({', '.join(self._types)}), got {excerpt(key)}"

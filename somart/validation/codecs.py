@@ -48,7 +48,9 @@ class Codecs:
         # Types may be recursive, so all exist before any gets its fields.
         for record, stored in [*self._declare_sums(), *self._declare_records()]:
             record.fields = as_data({one.name: self._build(one.declared) for one in stored.fields})
-            record.defaults = {one.name: decode(*one.default) for one in stored.fields if one.default}
+            record.defaults = {
+                one.name: decode(*one.default) for one in stored.fields if one.default
+            }
 
     def _declare_sums(self) -> list[tuple[RecordType, StoredRecord]]:
         found, types = [], self.types

@@ -106,7 +106,9 @@ def _length_rule(type_name: str, is_least: bool, length: int) -> _Rule:
     unit, ending = _SIZES[type_name.partition("<")[0]]
     size = f"{length} {unit}{'s' * (length != 1)}"
     shown = length
-    if type_name == "Bytes":  # the schema counts the characters of Base64, whose padding is optional
+    if (
+        type_name == "Bytes"
+    ):  # the schema counts the characters of Base64, whose padding is optional
         shown = (4 * length + 2) // 3 if is_least else (length + 2) // 3 * 4
     if is_least:
         wanted = f"{type_name} of at least {size}"

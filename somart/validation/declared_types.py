@@ -11,7 +11,6 @@ import re
 import sys
 from collections.abc import Callable, Container, Iterable, Sequence
 from decimal import Decimal
-from itertools import islice
 from functools import lru_cache
 from typing import Any, Literal
 
@@ -23,7 +22,15 @@ from ..values.decimals import PATTERN, parse_decimal
 from ..values.json_codec import InvalidJSON, parse_json, written_digits
 from ..values.markup import is_markup
 from ..values.numbers import int_to_float
-from .mismatch import LONGEST_NAME, MAX_PROBLEMS, NOTHING, Problem, TypeMismatch, mismatch, preview_value
+from .mismatch import (
+    LONGEST_NAME,
+    MAX_PROBLEMS,
+    NOTHING,
+    Problem,
+    TypeMismatch,
+    mismatch,
+    preview_value,
+)
 from .work_budget import spend
 
 Schema = dict[str, Any]

@@ -64,7 +64,9 @@ def visible_handlers(handlers: Mapping[str, HandlerInfo], is_served: bool) -> li
 class Dispatcher:
     """The handlers that a program publishes, by cell and name, and their contracts."""
 
-    def __init__(self, spec: ProgramSpec, served: str | None = None, codecs: Codecs | None = None) -> None:
+    def __init__(
+        self, spec: ProgramSpec, served: str | None = None, codecs: Codecs | None = None
+    ) -> None:
         default = served_cell(spec)
         self.served = served or ("" if default is None else default.soma_name)
         self.contracts = ContractRegistry(spec, codecs)

@@ -19,7 +19,20 @@ from ..model.stored_types import parse_type
 from ..values import I64_MAX, I64_MIN, Value
 from ..values.json_codec import keeping_digits
 from .codecs import Codecs
-from .declared_types import ANYTHING, IN, BoolType, DecimalType, ListType, MapType, OptionalType, RecordType, Type, convert_each, is_bytes, is_string
+from .declared_types import (
+    ANYTHING,
+    IN,
+    BoolType,
+    DecimalType,
+    ListType,
+    MapType,
+    OptionalType,
+    RecordType,
+    Type,
+    convert_each,
+    is_bytes,
+    is_string,
+)
 from .mismatch import LONGEST_NAME, NOTHING, Problem, TypeMismatch, mismatch, preview_value
 from .sum_types import SumType
 
@@ -319,7 +332,9 @@ class _ArgumentBinder:
                 self._bind_param(name, kind, _accept, body[name])
         is_exact = self._contract.exact_json and not isinstance(body, Form)
         if waiting:
-            self._reject_unknown(_unknown(body, dict(waiting) if is_exact else self._contract.params))
+            self._reject_unknown(
+                _unknown(body, dict(waiting) if is_exact else self._contract.params)
+            )
 
     def _is_whole_argument(self, name: str, kind: Type, body: dict[str, Any]) -> bool:
         """Return whether the body is the value of the only unbound parameter.
@@ -329,7 +344,9 @@ class _ArgumentBinder:
         """
         declared = kind.base
         if isinstance(declared, SumType):
-            return name not in body and not (declared.plain and body.keys().isdisjoint(declared.variants))
+            return name not in body and not (
+                declared.plain and body.keys().isdisjoint(declared.variants)
+            )
         if not takes_maps(kind):
             return False
         if name not in body:

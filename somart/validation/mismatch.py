@@ -69,5 +69,3 @@ def _beginning(value: Value, budget: list[int]) -> Value:
         items = takewhile(lambda _: budget[0] > 0, value.items())
         return {key[:_SHOWN_CHARS]: _beginning(item, budget) for key, item in items}
     return value[:_SHOWN_CHARS] if type(value) in (str, bytes) else value
-
-

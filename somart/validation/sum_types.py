@@ -7,7 +7,17 @@ from collections.abc import Mapping
 
 from ..model.stored_types import StoredRecord, StoredSum
 from ..values import Value, Variant, quote
-from .declared_types import IN, STORED, Direction, RecordType, Schema, Type, convert_each, is_string, json_in
+from .declared_types import (
+    IN,
+    STORED,
+    Direction,
+    RecordType,
+    Schema,
+    Type,
+    convert_each,
+    is_string,
+    json_in,
+)
 from .mismatch import TypeMismatch, mismatch
 from .work_budget import spend
 
@@ -121,7 +131,9 @@ class SumType(Type):
             }
         except TypeMismatch:
             return None
-        return Variant(self.name, variant.name, () if variant.is_tuple else None).with_payload(payload)
+        return Variant(self.name, variant.name, () if variant.is_tuple else None).with_payload(
+            payload
+        )
 
 
 def _split(content: str, separator: str, kinds: list[Type]) -> list[str]:

@@ -278,7 +278,7 @@ def test_stored_values_match_their_type(run) -> None:
         (("add", '{"id": "a", "amout": 5}'), "add(): order.amout: expected a field of Order"),
         (
             ("add", "{}", "x"),
-            'add(): order.id: expected String, got nothing;'
+            "add(): order.id: expected String, got nothing;"
             ' order.amount: expected Int, got nothing; times: expected Int, got "x"',
         ),
         (("note_of", "x"), 'note_of(): order: expected Order, got "x"'),

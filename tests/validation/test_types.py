@@ -8,7 +8,10 @@ from somart import ProgramSpec
 from somart.validation.codecs import Codecs
 from somart.validation.mismatch import TypeMismatch
 
-SPEC = ProgramSpec("app", (), records={
+SPEC = ProgramSpec(
+    "app",
+    (),
+    records={
         "Order": (
             ("id", "String"),
             ("amount", "Int"),
@@ -16,7 +19,7 @@ SPEC = ProgramSpec("app", (), records={
             ("lines", "List<Line>"),
         ),
         "Line": (("item", "String"), ("parts", "List<Line>?")),
-    }
+    },
 )
 type_of = Codecs(SPEC.types).of
 

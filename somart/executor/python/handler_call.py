@@ -17,8 +17,8 @@ from ...errors import type_error
 from ...model.program_spec import HandlerInfo
 from ...txn.replay_recording import observe_async
 from ...txn.transaction import check_final
-from ...validation.mismatch import TypeMismatch
 from ...validation.handler_signature import ContractRegistry, ValidationError
+from ...validation.mismatch import TypeMismatch
 from ...values import Lambda, Value
 from ...values.from_python import from_python, to_python
 from ...values.response_marker import as_data

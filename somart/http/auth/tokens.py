@@ -5,9 +5,9 @@ Each kind has its own fixed algorithms and keys, so a token cannot choose how it
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-import time
 from hashlib import sha256
 from typing import Any
 
