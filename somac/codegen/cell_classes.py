@@ -427,6 +427,7 @@ class CellLowering:
             "embed": route and EMBED in handler.annotations,
             "error_handler": ERROR_HANDLER in handler.annotations,
             "returns": None if returns is None else runtime_type(returns),
+            "shape": self._module.responses.shape(routine),
             "inferred": self._module.responses.is_inferred(routine),
             "answers": self._module.responses.of(routine),
             "user": access and access.user,

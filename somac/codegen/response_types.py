@@ -14,7 +14,7 @@ from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
 from ..resolve.name_resolution import BuiltinCall
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
-from .inferred_results import inferred_type
+from .inferred_results import inferred_shape, inferred_type
 from .routines import Routine
 from .type_inference import TypeInference
 
@@ -60,6 +60,14 @@ class ResponseAnalysis:
     def is_inferred(self, routine: Routine) -> bool:
         """Return whether `value` gives a type that the program does not declare."""
         return self.value(routine) is not _declared(routine)
+
+    def shape(self, routine: Routine) -> object:
+        """Return the `inferred_shape` of an undeclared result that a client may receive."""
+        routines = self._routines
+        is_hidden = id(routine.body) in routines.inner or routine.name.startswith("_")
+        if is_hidden or _declared(routine) is not None or not routines.shows_types:
+            return None
+        return inferred_shape(routines.program, routine.source)
 
     def of(self, routine: Routine) -> tuple[str, ...]:
         """Return the responses that a handler may send instead of its value.

@@ -17,6 +17,7 @@ from typing import Any
 
 from ..model.program_spec import HandlerInfo, HttpRoute, ManifestSpec
 from ..model.stored_types import without_constraints
+from ..validation.codecs import Codecs
 from ..validation.declared_types import (
     BytesType,
     FloatType,
@@ -245,8 +246,8 @@ def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
 
 
 def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
-    kind = contracts.codecs.of(info.returns)
-    is_enforced = contracts.codecs.types.strict and not info.inferred and kind.base.name != "Map"
+    kind = _shaped(info.shape or info.returns, contracts.codecs)
+    covers_responses = contracts.codecs.types.strict and kind.base.name not in ("Map", "Any")
     binary = isinstance(kind, BytesType)
     success = "200" if info.route is None else str(info.route.status)
     usual = (
@@ -258,7 +259,7 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
     for made in info.answers:
         status, _, media = made.partition(" ")
         if (
-            is_enforced
+            covers_responses
             and status[0] == "2"
             and not media
             and "content" in usual
@@ -285,6 +286,25 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
         if not (reading and name in _OF_BODIES):
             found.setdefault(status, {"$ref": f"#/components/responses/{name}"})
     return dict(sorted(found.items()))
+
+
+class _UnnamedRecord(RecordType):
+    def schema(self) -> Json:
+        return {**self.definition(), "additionalProperties": True}  # nothing restricts it
+
+
+def _shaped(shape: Any, codecs: Codecs) -> Type:
+    """Return the type that a `HandlerInfo.shape` describes."""
+    if isinstance(shape, str):
+        return codecs.of(shape)
+    if isinstance(shape, dict):
+        record = _UnnamedRecord("", strict=True)
+        record.fields = {name: _shaped(field, codecs) for name, field in shape.items()}
+        return record
+    name, item = shape[0], _shaped(shape[1], codecs)
+    return (
+        OptionalType(item) if name == "?" else (ListType if name == "List" else MapType)("", item)
+    )
 
 
 def _schema_of(media: str) -> Json:

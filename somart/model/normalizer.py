@@ -5,13 +5,13 @@ These are an Int for a Decimal or Float, a String for a variant, and a record wi
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from decimal import Decimal
 from operator import is_
 
 from ..values import Value, Variant
 from ..values.numbers import int_to_float
-from .stored_types import RECORD_MARK, StoredRecord, StoredTypes, TypeName
+from .stored_types import RECORD_MARK, StoredRecord, StoredSum, StoredTypes, TypeName
 
 Convert = Callable[[Value], Value]
 
@@ -22,9 +22,13 @@ def unchanged(value: Value) -> Value:
 
 
 class Normalizer:
-    """The conversions of a program's types. They never fail, and copy only what they change."""
+    """The conversions of a program's types. They never fail, and copy only what they change.
 
-    def __init__(self, types: StoredTypes) -> None:
+    `defaults` has the values for absent fields, by the name of their record.
+    """
+
+    def __init__(self, types: StoredTypes, defaults: Mapping[str, Value] | None = None) -> None:
+        self._defaults = defaults or {}
         self._types = types
         self._known: dict[TypeName, Convert] = {}
 
@@ -38,18 +42,22 @@ class Normalizer:
 
     def _build(self, declared: TypeName) -> Convert:
         name, types = declared.name, self._types
-        if not types.has_older_forms(declared):
+        has_defaults = any(self._defaults.get(one.name) for one in types.reachable(declared))
+        if not (has_defaults or types.has_older_forms(declared)):
             return unchanged
         if name in types.records:
-            return self._record(types.records[name])
+            return self._record(types.records[name], self._defaults.get(name, {}))
         if name in types.sums:
             return self._sum(name)
         if name in ("Decimal", "Float"):
             widen = Decimal if name == "Decimal" else int_to_float
             return lambda value: widen(value) if type(value) is int else value
-        return _collection(self.of(declared.item)) if name in ("List", "Map") else unchanged
+        items = _collection(self.of(declared.item)) if name in ("List", "Map") else unchanged
+        if name == "Map" and types.strict and declared.key.name in types.sums:
+            return _with_variant_keys(types.sums[declared.key.name], items)
+        return items
 
-    def _record(self, record: StoredRecord) -> Convert:
+    def _record(self, record: StoredRecord, defaults: Mapping[str, Value]) -> Convert:
         every = {one.name: self.of(one.declared) for one in record.fields}
         fields = [(name, convert) for name, convert in every.items() if convert is not unchanged]
         drops_mark = self._types.strict and RECORD_MARK not in every
@@ -59,6 +67,8 @@ class Normalizer:
                 return value
             if drops_mark and RECORD_MARK in value:
                 value = {key: item for key, item in value.items() if key != RECORD_MARK}
+            if defaults and not defaults.keys() <= value.keys():
+                value = {**value, **defaults, **value}
             for name, convert in fields:
                 if (new := convert(old := value.get(name))) is not old:
                     value = {**value, name: new}
@@ -70,7 +80,7 @@ class Normalizer:
         declared = self._types.sums[name]
         strings = declared.by_string if self._types.is_enum(name) else {}
         named = {word: Variant(name, one.name) for word, one in strings.items()}
-        payloads = {one.name: self._record(one) for one in declared.variants if one.fields}
+        payloads = {one.name: self._record(one, {}) for one in declared.variants if one.fields}
 
         def normalize(value: Value) -> Value:
             if type(value) is str:
@@ -81,6 +91,18 @@ class Normalizer:
             return value if new is old else value.with_payload(new)
 
         return normalize
+
+
+def _with_variant_keys(declared: StoredSum, convert: Convert) -> Convert:
+    names = {word: one.name for word, one in declared.by_string.items() if word != one.name}
+
+    def normalize(value: Value) -> Value:
+        if type(value) is dict and not names.keys().isdisjoint(value):
+            renamed = {names.get(key, key): item for key, item in value.items()}
+            value = renamed if len(renamed) == len(value) else value
+        return convert(value)
+
+    return normalize
 
 
 def _collection(convert: Convert) -> Convert:

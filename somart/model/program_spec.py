@@ -187,6 +187,8 @@ class HandlerInfo:
     * `steps`: whether it contains an `each`.
     * `defaults`: the default values of parameters, by name.
     * `returns`: the result type. Responses are checked against it, unless it is `inferred`.
+    * `shape`: an inferred result with undeclared records: a type, a dict with the shape of each
+      field, or a pair of "List", "Map" or "?" and a shape.
     * `answers`: its other responses, each a status with the media type unless that is JSON (`404`,
       `200 text/html`, or `default` for a computed status).
     * `changes`: whether a call may have side effects.
@@ -221,6 +223,7 @@ class HandlerInfo:
     error_handler: bool = False
     was: str = ""
     inferred: bool = False
+    shape: object = field(default=None, hash=False)
 
     @property
     def capacity(self) -> int | None:

@@ -65,7 +65,10 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         yield Difference(name, ORPHANS, f"{after} would no longer be stored", advice=advice)
         return
     if before.kind == SLOT:
-        yield from _of_slot(TypeChanges(old.types, new.types), name, before, after)
+        changes = TypeChanges(old.types, new.types)
+        yield from _of_slot(changes, name, before, after)
+        if new.types.strict and not old.types.strict:
+            yield from _of_unchecked_rows(changes, old, name, after)
         # Otherwise the fence of the cell keeps the program from abandoning the migration.
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
             text = f"{after} would have rows of an unfinished migration of '{before.cell_name}'"
@@ -164,6 +167,29 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
         text = f"{after}: {change.text}"
         test = partial(affects, change)
         yield Difference(name, change.harm, text, change.line, advice, test, change.is_legacy)
+
+
+def _of_unchecked_rows(
+    changes: TypeChanges, old: Schema, name: str, after: Table
+) -> Iterator[Difference]:
+    """Strict code trusts its rows, so look for those that were stored without a check."""
+    was, row = (
+        parse_type(old.tables[name].type).row,
+        parse_type(after.constrained or after.type).row,
+    )
+    has_sums = any(one.name in old.types.sums for one in old.types.reachable(was))
+    if "Any" in (was.name, row.name) or not (old.edition is None or has_sums):
+        return
+
+    def affects(key: Key, value: Value) -> bool:
+        seen = looks_like_json(value) if type(value) is str and row.name != "String" else value
+        if _is_stamped(key, value) or changes.fits(row, seen):
+            return False
+        return not changes.between(was, row, TypeChange(""), seen)  # else it is reported already
+
+    advice = f"correct them with the previous version, or `{conversion_line(after.name, 'Any')}`"
+    text = f"{after}: rows that are not {row} are invalid now"
+    yield Difference(name, MISREADS, text, "", advice, affects, is_legacy=True)
 
 
 def _is_stamped(_key: Key, value: Value) -> bool:

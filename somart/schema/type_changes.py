@@ -83,13 +83,13 @@ class TypeChanges:
         if after == "Any" or (before != after and not is_widened):
             # Without the old type, nothing would restore its names or supply its defaults.
             is_lost = value is not None and self._old.is_translated(old)
-            if is_lost or (after != "Any" and (is_any or not self._fits(new, value))):
+            if is_lost or (after != "Any" and (is_any or not self.fits(new, value))):
                 yield whole
         else:
             if (is_any or value is None) and old.optional and not new.optional:
                 yield whole
             is_tighter = not all(implies(old.constraints, one) for one in new.constraints)
-            if is_tighter and (is_any or not self._fits(new, value)):
+            if is_tighter and (is_any or not self.fits(new, value)):
                 yield whole
             elif is_widened and is_any and old.optional <= new.optional:
                 yield whole._replace(harm=WIDENS)
@@ -101,7 +101,7 @@ class TypeChanges:
         kind, is_any = _kind(self._new, new), value is EVERY_VALUE
         if kind in _COLLECTIONS:
             keys = TypeName("Map", (new.key, ANY))
-            if is_any or (type(value) is dict and not self._fits(keys, value)):
+            if is_any or (type(value) is dict and not self.fits(keys, value)):
                 yield from self.of_keys(old.key, new.key, whole)
             for item in [value] if is_any else _items(value):
                 yield from self._changes(old.item, new.item, whole, item)
@@ -194,7 +194,7 @@ class TypeChanges:
                 row = value if value is EVERY_VALUE else value.payload
                 yield from self._fields(was, now, row, declarable=False)
 
-    def _fits(self, wanted: TypeName, value: Value) -> bool:
+    def fits(self, wanted: TypeName, value: Value) -> bool:
         """Return whether a stored value of any origin is read as a value of a new type."""
         if wanted not in self._readers:
             is_translated = self._new.is_translated(wanted)
@@ -211,7 +211,7 @@ class TypeChanges:
         """Return whether a stored key is found by a key of a new type."""
         if wanted.name in self._new.sums:
             return any(one.stored == key for one in self._new.sums[wanted.name].variants)
-        return self._fits(TypeName("Map", (wanted, ANY)), {key: None})
+        return self.fits(TypeName("Map", (wanted, ANY)), {key: None})
 
     def checks_keys(self, old: TypeName, new: TypeName) -> bool:
         """Return whether `of_keys` judges the keys of a slot that had the type `old`."""
@@ -242,7 +242,7 @@ class TypeChanges:
 
     def _field_fits(self, field: StoredField, value: Value) -> bool:
         has_default = value is None and field.default is not None
-        return has_default or self._fits(field.declared, value)
+        return has_default or self.fits(field.declared, value)
 
 
 def _unread_strings(

@@ -95,7 +95,7 @@ def read_csv(*args: Value) -> Value:
 
 
 def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
-    """Evaluate `read_csv(path, Row, options)`. It gives rows, so a missing file raises SomaError."""
+    """Evaluate `read_csv(path, Row, options)`. A missing file raises SomaError too."""
     options, row_type = csv_options("read_csv", rest), current_codecs().with_decimals.of(row)
     try:
         content = decode_csv(Path(text(path)).read_bytes(), options.encoding)

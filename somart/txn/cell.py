@@ -83,6 +83,7 @@ def handler(
     error_handler: bool = False,
     was: str = "",
     inferred: bool = False,
+    shape: object = None,
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
@@ -124,6 +125,7 @@ def handler(
         error_handler=error_handler,
         was=was,
         inferred=inferred,
+        shape=shape,
     )
     return _declare(info)
 

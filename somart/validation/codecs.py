@@ -22,7 +22,7 @@ from . import declared_types as t
 from .constraints import ConstrainedType
 from .declared_types import WITHIN, RecordType, Type
 from .mismatch import TypeMismatch
-from .results import checked_result
+from .results import checked_result, is_response, with_body
 from .sum_types import SumType
 
 _SCALARS: Mapping[str, type[Type]] = {
@@ -35,7 +35,7 @@ _SCALARS: Mapping[str, type[Type]] = {
 
 
 class Codecs:
-    """The codecs of a program's types. `added` has the fields that any of its versions has added."""
+    """The codecs of a program's types. `added` has the fields that any version has added."""
 
     def __init__(self, types: StoredTypes, added: TableHandle | None = None) -> None:
         self.types = types
@@ -144,11 +144,16 @@ class Codecs:
         except TypeMismatch as error:
             raise type_error(f"{what}: {error}") from None
 
+    @cached_property
+    def _lenient(self) -> Normalizer:
+        records = (one for one in self.declared.values() if isinstance(one, RecordType))
+        return Normalizer(self.types, {one.name: one.defaults for one in records})
+
     def _conversion(self, declared: str) -> Convert:
         parsed = parse_type(declared)
         if self.types.strict or any(one.constraints for one in self.types.reachable(parsed)):
             return partial(self.of(declared).convert, direction=WITHIN)
-        return self.normalizer.of(parsed)
+        return self._lenient.of(parsed)
 
     def arguments(self, info: HandlerInfo, args: Sequence[Value]) -> list[Value]:
         """Return the arguments of a job or a test's call, each as `typed` does."""
@@ -160,7 +165,9 @@ class Codecs:
         """Return a handler's result in its declared type. Raises SomaError if types are strict."""
         if self.types.strict:
             return checked_result(self.of(declared), handler, value, t.RESULT)
-        return self.normalizer.of(parse_type(declared))(value)
+        is_error = type(value) is dict and "error" in value
+        normalizer = self.normalizer if is_error or is_response(value) else self._lenient
+        return with_body(value, normalizer.of(parse_type(declared)))
 
 
 def _is_added(table: TableHandle | None, record: str, field: str) -> bool:

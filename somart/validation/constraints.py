@@ -69,7 +69,7 @@ class ConstrainedType(Type):
 
     def convert(self, value: Value, direction: Direction) -> Value:
         tested = value
-        if type(value) is not self.inner.exact:
+        if type(value) is not self.inner.exact or type(value) is float:
             tested = plain(value := self.inner.convert(value, direction))
         for rule in self._rules:
             if not rule.holds(tested):

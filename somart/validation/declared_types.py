@@ -103,9 +103,17 @@ class Type:
         """Parse a string from a URL, a form, CSV or a command line. Raises TypeMismatch."""
         return self.convert(word, IN)
 
-    def written(self, value: Value) -> str:
-        """Return a value as the key of a JSON object."""
-        return text(value)
+    def key_schema(self) -> Schema:
+        """Return the schema of the keys of a Map with this key type."""
+        is_int = isinstance(self.base, IntType)
+        return {"pattern": "^(0|-?[1-9][0-9]*)$"} if is_int else self.schema()
+
+    def convert_key(self, key: str, direction: Direction) -> str:
+        """Return the key of a Map as the canonical text of this type. Raises TypeMismatch."""
+        is_int = isinstance(self.base, IntType) and _INT_KEY.fullmatch(key)
+        return text(
+            self.convert(int(key) if is_int else key, WITHIN if direction == IN else direction)
+        )
 
     def read_all(self, words: Sequence[Value]) -> Value:
         """Parse the strings or files of a field that may be repeated. The last one wins."""
@@ -185,6 +193,8 @@ class FloatType(Type):
 
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is float:
+            if direction == OUT and not math.isfinite(value):  # JSON would have null for it
+                raise mismatch("a finite Float", value)
             return value
         if type(value) is int and direction != IN:
             return int_to_float(value) if self.strict else value
@@ -302,7 +312,7 @@ class ListType(Type):
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not list:
             raise mismatch(self.name, value)
-        if _all_exact(self.item, value):
+        if _all_exact(self.item, value, direction):
             return value
         return convert_each(enumerate(value), self.item.convert, direction)
 
@@ -342,16 +352,12 @@ class MapType(Type):
 
     def schema(self) -> Schema:
         found = {"type": "object", "additionalProperties": self.item.schema() or True}
-        if self.key is None:
-            return found
-        is_int = isinstance(self.key.base, IntType)
-        names = {"pattern": "^(0|-?[1-9][0-9]*)$"} if is_int else self.key.schema()
-        return {**found, "propertyNames": names}
+        return found if self.key is None else {**found, "propertyNames": self.key.key_schema()}
 
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not dict:
             raise mismatch(self.name, value)
-        if self.key is None and _all_exact(self.item, value.values()):
+        if self.key is None and _all_exact(self.item, value.values(), direction):
             return value
         found = dict(convert_each(zip(value, value.items(), strict=True), self._entry, direction))
         if len(found) < len(value):
@@ -361,9 +367,7 @@ class MapType(Type):
     def _entry(self, entry: tuple[str, Value], direction: Direction) -> tuple[str, Value]:
         key, item = entry
         if self.key is not None:
-            is_int = isinstance(self.key.base, IntType) and _INT_KEY.fullmatch(key)
-            typed = self.key.convert(int(key) if is_int else key, direction)
-            key = self.key.written(typed) if direction == OUT else text(typed)
+            key = self.key.convert_key(key, direction)
         return key, self.item.convert(item, direction)
 
     def read(self, word: str) -> Value:
@@ -423,7 +427,9 @@ class RecordType(Type):
                     problems.append(Problem(wanted.name, NOTHING, (key,)))
                 elif key in self.defaults or (completes and not self.partial):
                     found[key] = self.defaults.get(key)
-            elif type(item := value[key]) is wanted.exact:
+            elif type(item := value[key]) is wanted.exact and (
+                direction != OUT or type(item) is not float
+            ):
                 found[key] = item
             elif len(problems) < MAX_PROBLEMS:
                 work += 1
@@ -491,8 +497,10 @@ class OptionalType(Type):
         return self.inner.read_all(words)
 
 
-def _all_exact(wanted: Type, values: Iterable[Value]) -> bool:
+def _all_exact(wanted: Type, values: Iterable[Value], direction: Direction) -> bool:
     """Return whether all values pass unchanged, which takes no Python call for each."""
+    if direction == OUT and wanted.exact is float:
+        return False
     return type(wanted) is Type or set(map(type, values)) <= {wanted.exact}
 
 

@@ -9,6 +9,7 @@ from ..model.stored_types import StoredRecord, StoredSum
 from ..values import Value, Variant, quote
 from .declared_types import (
     IN,
+    OUT,
     STORED,
     Direction,
     RecordType,
@@ -92,8 +93,16 @@ class SumType(Type):
         is_json = word.lstrip()[:1] == "{" and word not in self._by_wire
         return self.convert(json_in(word, self._wanted) if is_json else word, IN)
 
-    def written(self, value: Value) -> str:
-        return next(wire for wire, one in self.variants.items() if one.name == value.name)
+    def key_schema(self) -> Schema:
+        return {"enum": list(self._by_string)}
+
+    def convert_key(self, key: str, direction: Direction) -> str:
+        """A Map's key is the name of a variant, which only a declared result type can translate."""
+        found = self._by_string.get(key)
+        if found is None:
+            raise mismatch(self._wanted, key)
+        wires = (wire for wire, one in self._by_wire.items() if one.name == found.name)
+        return next(wires) if direction == OUT else found.name
 
     def _from_json(self, content: Value, variant: StoredRecord) -> Variant:
         record, count = self.payloads[variant.name], len(variant.fields)

@@ -14,7 +14,7 @@ from somart.schema.check import check_schema_blocking
 
 @cache
 def compiled(text, edition="2027"):
-    loaded = load_text(text)
+    loaded = load_text(text, edition=edition if edition == "2028" else None)
     assert not loaded.diagnostics, loaded.diagnostics
     program = replace(loaded.program, edition=edition, analyses={})
     assert not list(former_name_errors(program))

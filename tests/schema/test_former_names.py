@@ -168,7 +168,7 @@ def test_the_old_version_can_write_back_a_row_with_a_newer_field(tmp_path):
         app.call("People", "shout")
         assert app.call("People", "one", ["x"])["lang"] == "en"
         with pytest.raises(SomaError, match="a field of User"), app.transaction():
-            app.slot_types.checked({**app.People.users.local.get("x"), "age": 1}, "users", "User")
+            app.codecs.checked({**app.People.users.local.get("x"), "age": 1}, "users", "User")
 
 
 @pytest.mark.parametrize("text", [NEW, DEFAULTS])

@@ -1,0 +1,128 @@
+"""Stored rows under enums, formats, constraints and edition 2028."""
+
+import tarfile
+from contextlib import nullcontext
+from pathlib import Path
+
+import pytest
+from schema_programs import compiled, started
+
+from somac.data.migration_check import compare
+from somart import SomaError
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.schema.check import SchemaMismatch
+from somart.schema.model import DIGEST, digest_of, schema_of
+from somart.values import debug
+
+ID = "1b4e28ba-2fa1-41d2-883f-0016d3cca427"
+
+
+def program(field="Int", key="String"):
+    return f"""cell type Plan {{ variants {{ Free, Paid = "paid" }} }}
+    cell type Row {{ x: {field} }}
+    cell A {{
+        memory {{ rows: Map<{key}, Row> [persistent] }}
+        on put(key: Any, x: Any) {{ rows.set(key, {{ x: x }}) }}
+        on seen() {{ rows.values |> map(row => type_of(row.x)) }}
+    }}"""
+
+
+@pytest.fixture
+def released(tmp_path):
+    """Unpack a program, and its data after `soma run app.cell fill Free Paid` in version 0.2.0."""
+    with tarfile.open(Path(__file__).with_name("strings_of_0_2_0.tar.xz")) as archive:
+        archive.extractall(tmp_path, filter="data")
+    return tmp_path / "data", (tmp_path / "app.cell").read_text()
+
+
+@pytest.mark.parametrize("edition", ["2027", "2028"])
+def test_strings_and_ints_of_0_2_0_have_their_declared_types(released, edition):
+    with started(*released, edition) as app:
+        paid, amount = app.codecs.of("Plan").read("Paid"), app.codecs.of("Decimal").read("3")
+        assert app.call("A", "paying") == 200
+        (row,) = app.call("A", "owing", [amount])
+        assert (row["plan"], debug(row["owed"])) == (paid, "Decimal(3)")
+        assert ("_type" in row) == (edition == "2027")
+        with pytest.raises(SomaError, match="unique"):
+            app.call("A", "add", [3, paid])
+        app.call("A", "add", [4, paid])
+        assert app.call("A", "paying") == 201
+
+
+def test_a_schema_of_0_2_0_keeps_its_digest(released):
+    spec = compiled(released[1])
+    with spec.app_class(spec, StandaloneEngine(released[0])) as app:
+        assert digest_of(schema_of(spec)) in app.hints().get(app.schema_tables[0], DIGEST).value
+
+
+def test_removing_a_variant_that_is_stored_as_a_string_is_detected(released):
+    folder, text = released
+    with (
+        pytest.raises(SchemaMismatch, match=r"'Free' .* \(400 rows\)"),
+        started(folder, text.replace("Free, ", "")),
+    ):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "good", "bad", "seen"),
+    [
+        ("String", "Plan", "paid", "Nonsense", "Variant"),
+        ("String", "UUID", ID, ID.upper(), "String"),
+        ("Date", "Date", "2028-02-29", "tomorrow", "String"),
+        ("String", "String [max_length(2)]", "ab", "abc", "String"),
+        ("List<Int [ge(0)]>", "List<Int [gt(0)]>", [1], [0], "List"),
+        ("Int", "Decimal [ge(0)]", 1, -1, "Decimal"),
+        ("Map<Int, Int>", "Map<Int, Int>", {"1": 1}, {"x": 1}, "Map"),
+    ],
+)
+def test_a_narrower_type_starts_only_if_all_rows_fit(tmp_path, old, new, good, bad, seen):
+    for name, last in (("good", good), ("bad", bad)):
+        with started(tmp_path / name, program(old)) as app:
+            app.call("A", "put", ["a", good])
+            app.call("A", "put", ["b", last])
+    with started(tmp_path / "good", program(new), "2028") as app:
+        assert app.call("A", "seen") == [seen, seen]
+    with (
+        pytest.raises(SchemaMismatch, match=r"\(1 row\)"),
+        started(tmp_path / "bad", program(new), "2028"),
+    ):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "good", "bad"),
+    [("Int", "Int", "7", "07"), ("String", "UUID", ID, "7"), ("Plan", "Plan", "Paid", "paid")],
+)
+def test_stored_keys_must_have_their_type_in_2028(tmp_path, old, new, good, bad):
+    for key, outcome in ((good, nullcontext()), (bad, pytest.raises(SchemaMismatch))):
+        with started(tmp_path / str(key == good), program(key=old)) as app:
+            app.call("A", "put", [key, 1])
+        with outcome, started(tmp_path / str(key == good), program(key=new), "2028"):
+            pass
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "weights"),
+    [
+        ("Int", "Decimal", ["stop"]),
+        ("Int [gt(1)]", "Int [ge(1)]", []),
+        ("Int [le(9)]", "Int [le(8)]", ["breaks"]),
+        ("String", "Plan", ["breaks"]),
+    ],
+)
+def test_the_comparison_of_two_sources(old, new, weights):
+    assert [
+        one.weight for one in compare(compiled(program(old)), compiled(program(new)))
+    ] == weights
+
+
+def test_rows_that_were_never_checked_are_examined_for_2028(tmp_path):
+    with started(tmp_path, program(), None) as app:
+        app.call("A", "put", ["a", 1])
+        app.call("A", "put", ["b", "one"])
+    with (
+        pytest.raises(SchemaMismatch, match=r"not Row .* \(1 row\)"),
+        started(tmp_path, program(), "2028"),
+    ):
+        pass

@@ -1,0 +1,235 @@
+"""Enums, constraints, patches and results at each boundary, in each edition."""
+
+import json
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from functools import cache
+from uuid import UUID
+
+import pytest
+from served_programs import Served
+
+from somart import SomaError, Variant
+from somart.embedded import open_app
+from somart.validation.mismatch import MAX_PROBLEMS
+
+EDITIONS = pytest.mark.parametrize("edition", [None, "2027", "2028"])
+JSON = {"Content-Type": "application/json"}
+ID = "1b4e28ba-2fa1-41d2-883f-0016d3cca427"
+PROGRAM = """
+cell type Status { variants { Open = "open", InProgress = "in_progress" } }
+cell type Shape { variants { Empty, Label(String, Int), Box { w: Int, inner: Shape } } }
+cell type Draft { title: String [min_length(1)], note: String?, status: Status = Open }
+cell type Profile { name: String, friends: List<Profile>? }
+cell type Login { username: String, password: String }
+cell type Line { unit_price: Decimal?, count: Int = 1, status: Status = Open }
+cell A {
+    memory { drafts: Map<String, Draft>  seen: Map<String, Int> }
+    on put(draft: Draft) [POST "/put"] { drafts.set("a", draft)  draft }
+    on many(items: List<Draft>) [POST "/many"] { len(items) }
+    on patch(change: Patch<Draft>) [POST "/patch"] { change }
+    on status(status: Status = InProgress) [GET "/status"] { [status, to_json(status)] }
+    on deny() [GET "/deny"] { require false else 409 { status: InProgress } }
+    on sample() [GET "/shape"] { { shape: Box { w: 1, inner: Label("a, b", 2) } } }
+    on same(shape: Shape) [POST "/shape"] { shape == Box { w: 1, inner: Label("a, b", 2) } }
+    on reply(status: Int, body: Any) -> Profile [POST "/reply"] {
+        seen.set("k", 1)
+        response(status, body)
+    }
+    on batches(body: Any) -> Profile [POST "/batches"] {
+        each 1 n in [1] { seen.set("n", n) }
+        body
+    }
+    on count() [GET "/count"] { len(seen.keys) }
+    on login(form: Login) [POST "/login"] { form.username }
+    on token(username: String, password: String) [POST "/token"] { username }
+    on upload(title: String, files: List<Bytes>?) [POST "/upload"] { [title, len(files ?? [])] }
+    on post(title: String, photo: Map?) [POST "/post"] { [title, photo] }
+    on search(tag: List<String>) [GET "/search"] { tag }
+    on lines(file: Bytes) [POST "/lines"] { from_csv(file, Line) }
+    on parse(text: String) [POST "/parse"] { from_json(text, List<Draft>) }
+}
+"""
+
+
+@cache
+def served(edition):
+    return Served(PROGRAM, edition=edition)
+
+
+def post(edition, target, body):
+    return served(edition).ask("POST", target, json.dumps(body), JSON)
+
+
+@EDITIONS
+def test_wire_names_are_used_without_a_declared_type(edition):
+    ask = served(edition).ask
+    assert ask("GET", "/status").json == ["in_progress", '"in_progress"']
+    assert ask("GET", "/status?status=open").json[0] == "open"
+    assert (
+        ask("GET", "/status?status=Open").json["error"]
+        == 'status: expected Status ("open", "in_progress"), got "Open"'
+    )
+    assert ask("GET", "/deny").json == {"status": "in_progress"}
+    app = served(edition).app
+    with app.transaction() as transaction:
+        app.A.publish("put", {"status": Variant("Status", "InProgress")})
+        assert str(transaction.events[0].payload["status"]) == "in_progress"
+
+
+@EDITIONS
+def test_a_variant_with_fields_comes_back(edition):
+    sent = served(edition).ask("GET", "/shape").json
+    structured = {"Box": {"w": 1, "inner": {"Label": ["a, b", 2]}}}
+    printed = "Box { w: 1,  inner: Label(a, b, 2) }"
+    assert sent == {"shape": structured if edition == "2028" else printed}
+    for body in (sent, structured):
+        assert post(edition, "/shape", body).json == {"result": True}
+    for wrong in ("Box", "Label(a, b)", {"Empty": 1}, "Box { w: 1,  inner: " * 999 + " }"):
+        assert post(edition, "/shape", {"shape": wrong}).status == 422
+
+
+def test_a_program_that_compares_a_sum_type_with_strings_keeps_them():
+    text = 'cell type Plan { variants { Paid } } cell A { on f(plan: Plan) { plan == "Paid" } }'
+    assert Served(text).ask("GET", "/f/Paid").json == {"result": True}
+
+
+@EDITIONS
+def test_every_error_has_its_path_and_their_number_is_bounded(edition):
+    fields = post(edition, "/many", [{"title": "", "status": 1}, {"x": 1}]).json["fields"]
+    assert [one["field"] for one in fields] == [
+        "items.0.title",
+        "items.0.status",
+        "items.1.x",
+        "items.1.title",
+    ]
+    assert len(post(edition, "/many", [{}] * 5000).json["fields"]) == MAX_PROBLEMS
+    error = post(edition, "/parse", {"text": '[{"title": "a"}, {}]'}).json["error"]
+    assert error == "from_json: [1].title: expected String, got nothing"
+    assert "line 2" in post(edition, "/parse", {"text": "[\nx]"}).json["error"]
+
+
+@EDITIONS
+def test_a_patch_tells_absent_from_null(edition):
+    for change in ({}, {"note": None}, {"status": "open"}):
+        assert post(edition, "/patch", change).json == change
+    assert post(edition, "/patch", {"title": None}).status == 422
+    assert served(edition).ask("POST", "/patch", "note=x").json == {"note": "x"}
+
+
+@EDITIONS
+def test_only_2028_has_strict_json(edition):
+    for body in ({"title": 7}, {"title": "t", "_type": "Profile"}):
+        assert post(edition, "/put", body).status == (422 if edition == "2028" else 200)
+
+
+@EDITIONS
+def test_a_response_has_only_declared_fields(edition):
+    user = {"name": "a", "hash": "h", "error": "h", "friends": [{"name": "b", "hash": "h"}]}
+    for answer in (
+        post(edition, "/reply", {"status": 201, "body": user}),
+        post(edition, "/batches", {"body": user}),
+    ):
+        assert answer.json["friends"][0]["name"] == "b"
+        assert '"h"' not in answer.body
+    for other in ([user], json.dumps(user), {"friends": [], "hash": "h"}):
+        assert "hash" not in post(edition, "/reply", {"status": 200, "body": other}).body
+    assert post(edition, "/reply", {"status": 404, "body": {"why": 1}}).json == {"why": 1}
+
+
+def test_a_wrong_result_is_rolled_back_only_in_2028():
+    body, strict = {"status": 200, "body": {"error": "no"}}, Served(PROGRAM, edition="2028")
+    assert strict.ask("POST", "/reply", json.dumps(body)).status == 500
+    assert strict.ask("GET", "/count").json == {"result": 0}
+    assert post("2027", "/reply", body).json == {"error": "no"}
+
+
+@EDITIONS
+def test_endpoints_by_name_and_replays_are_restricted_too(edition):
+    ask = Served("cell type P { a: Int } cell A { on f(x: Any) -> P { x } }", edition=edition).ask
+    for headers in ({}, *[{"Idempotency-Key": "k"}] * 2):
+        assert ask("POST", "/f", '{"a": 1, "b": 2}', headers).json == {"a": 1}
+
+
+@EDITIONS
+def test_forms_and_queries(edition):
+    ask = served(edition).ask
+    for target in ("/login", "/token"):
+        assert ask("POST", target, "username=u&password=p&grant_type=password&aud=x").status == 200
+        assert ask("POST", target, "username=u&password=p&pasword=q").status == 422
+    heads = ['name="title"', *['name="files"; filename="a"'] * 2]
+    form = "".join(f"--b\r\nContent-Disposition: form-data; {one}\r\n\r\nx\r\n" for one in heads)
+    multipart = {"Content-Type": "multipart/form-data; boundary=b"}
+    assert ask("POST", "/upload", form + "--b--\r\n", multipart).json == ["x", 2]
+    assert ask("POST", "/post", "title=x").json == ["x", None]
+    for tag in ("[bug]", "[true]", "["):
+        assert ask("GET", f"/search?tag={tag}").json == [tag]
+
+
+@EDITIONS
+def test_typed_csv(edition):
+    def read(text):
+        return served(edition).ask("POST", "/lines", text, {"Content-Type": "text/csv"}).json
+
+    assert read("Unit Price;count\n1.250;\n0.5;2\n")[0] == {
+        "unit_price": "1.250",
+        "count": 1,
+        "status": "open",
+    }
+    for ambiguous in ("count;x\n2.000;a\n", "unit_price;x\n1.250;a\n", "count\n2.000\n"):
+        assert "line 2: column" in (error := read(ambiguous)["error"])
+        assert '{ decimal: "," }' in error
+    error = read("count,status\nx,open\n1,Nonsense\n")["error"]
+    assert 'line 2: column "count"' in error
+    assert 'line 3: column "status"' in error
+
+
+KEYED = """
+cell type Size { variants { Small = "s", Big = "b" [was Large] } }
+cell type Visit { id: UUID, days: List<Date>, at: DateTime }
+cell A {
+    memory { ids: Map<UUID, Int>  sizes: Map<Size, Int>  both: Map<(UUID, Size), Int> }
+    on put(id: Any, size: Any) {
+        ids.set(id, 1)  sizes.set(size, 2)  both.set((id, size), 3)
+        return [ids.keys, sizes.keys, both.keys, ids.get(id), sizes.get(size), both.get((id, size))]
+    }
+    on echo(visit: Visit) -> Visit { visit }
+    on third(amount: Decimal = 10) { amount / 4 }
+    on enqueue(count: Any) { later work(count) }
+    on work(count: Int [ge(1)]) { count }
+}
+"""
+
+
+def test_keys_jobs_and_python_objects():
+    with open_app(Served(KEYED, edition="2028").spec, None) as app:
+        big = Variant("Size", "Big")
+        assert app.A.put(ID.upper(), big) == [[ID], [big], [[ID, big]], 1, 2, 3]
+        for wrong in (("7", big), (ID, "Huge")):
+            with pytest.raises(SomaError, match=r"expected (UUID|Size)"):
+                app.A.put(*wrong)
+        visit = {
+            "id": UUID(ID),
+            "days": [date(2028, 2, 29)],
+            "at": datetime(2028, 1, 1, tzinfo=UTC),
+        }
+        assert app.A.echo(visit) == visit
+        with pytest.raises(SomaError, match="without a time zone"):
+            app.A.echo({**visit, "at": datetime(2028, 1, 1)})
+        assert repr(app.A.third()) == repr(Decimal("2.5"))
+        with pytest.raises(SomaError, match="expected Int >= 1, got 0"):
+            app.A.enqueue(0)
+
+
+def test_a_float_that_json_lacks_is_not_sent_as_null():
+    text = "cell A { on f(x: Float) -> List<Float> { [x * x] } }"
+    ask = Served(text, edition="2028").ask
+    assert (ask("GET", "/f/2").json, ask("GET", "/f/1e200").status) == ([4.0], 500)
+
+
+def test_openapi_lists_the_fields_of_an_inferred_result():
+    text = 'cell A { on f(id: Int) [POST "/f"] { response(201, { id, tags: ["a"] }) } }'
+    paths = Served(text, edition="2028").ask("GET", "/openapi.json").json["paths"]
+    schema = paths["/f"]["post"]["responses"]["201"]["content"]["application/json"]["schema"]
+    assert schema["required"] == ["id", "tags"]
+    assert schema["properties"]["tags"] == {"type": "array", "items": {"type": "string"}}
