@@ -262,6 +262,14 @@ class App:
             cell, _, handler = info.was.rpartition(".")
         return cell, handler, self.job_arguments.stored(info, args)
 
+    def sought_calls(
+        self, cell: str, handler: str, args: list[Value]
+    ) -> list[tuple[str, str, list[Value]]]:
+        """Return each form in which a job may be stored, by this version or an earlier one."""
+        info = self.cells[cell].soma_handlers[handler]
+        cell, handler, _ = self.stored_call(cell, handler, [])
+        return [(cell, handler, form) for form in self.job_arguments.sought(info, args)]
+
     def _declare_counters(self, cell: Cell) -> None:
         if any(kind.soma_slots or kind.soma_machines for kind in self.spec.all_cells):
             own = {cell.soma_path: self.is_persistent(cell)}

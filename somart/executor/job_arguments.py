@@ -6,7 +6,7 @@ from ..model.program_spec import HandlerInfo
 from ..model.stored_types import parse_type
 from ..txn.translation import Translator
 from ..validation.codecs import Codecs
-from ..values import Value
+from ..values import Value, Variant, debug
 
 
 class JobArguments:
@@ -24,6 +24,22 @@ class JobArguments:
     def stored(self, info: HandlerInfo, args: list[Value]) -> list[Value]:
         """Return a handler's arguments as they are stored."""
         return _translated(self._storing, info, self._codecs.arguments(info, args))
+
+    def sought(self, info: HandlerInfo, args: list[Value]) -> list[list[Value]]:
+        """Return the forms that `cancel` looks for. Version 0.2.0 stored arguments unconverted."""
+        stored = self.stored(info, args)
+        forms = (_translated(self._storing, info, one) for one in (args, _as_received(args)))
+        same = [form for form in forms if self.read(info, form) == self.read(info, stored)]
+        return list({debug(form): form for form in (*same, stored)}.values())
+
+
+def _as_received(value: Value) -> Value:
+    """Return a value with the Strings that requests gave to version 0.2.0 in place of variants."""
+    if type(value) is list:
+        return list(map(_as_received, value))
+    if type(value) is dict:
+        return {key: _as_received(item) for key, item in value.items()}
+    return value.name if type(value) is Variant and not value.payload else value
 
 
 def _translated(translator: Translator, info: HandlerInfo, args: list[Value]) -> list[Value]:

@@ -192,6 +192,10 @@ class CellHost(StorageHost, TransactionHost, Protocol):
         self, cell: str, handler: str, args: list[Value]
     ) -> tuple[str, str, list[Value]]: ...
 
+    def sought_calls(
+        self, cell: str, handler: str, args: list[Value]
+    ) -> list[tuple[str, str, list[Value]]]: ...
+
     async def publish_progress(self, cell: Cell, stream: Value, value: Value) -> None: ...
 
 
@@ -397,9 +401,9 @@ class Cell:
 
     def soma_cancel(self, cell: str, handler: str, *args: Value) -> None:
         """Cancel the jobs with this handler and these arguments, whichever cell enqueued them."""
-        call = self.app.stored_call(cell, handler, [storable(arg) for arg in args])
         for table in self.app.outboxes.values():
-            cancel(CURRENT.get(), table, call, self.app.calls_running)
+            for call in self.app.sought_calls(cell, handler, [storable(arg) for arg in args]):
+                cancel(CURRENT.get(), table, call, self.app.calls_running)
 
     async def soma_cancel_async(self, cell: str, handler: str, *args: Value) -> None:
         await fetched(self.soma_cancel, cell, handler, *args)  # cancelling twice is harmless

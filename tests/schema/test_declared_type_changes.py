@@ -126,3 +126,20 @@ def test_rows_that_were_never_checked_are_examined_for_2028(tmp_path):
         started(tmp_path, program(), "2028"),
     ):
         pass
+
+
+def test_cancel_finds_a_job_whose_variant_is_stored_as_a_string(tmp_path):
+    text = """cell type Plan { variants { Free, Paid } }
+    cell A {
+        memory { rows: Map<String, Int> [persistent] }
+        on enqueue(plan: Any) { later remind(plan) [in 1h] }
+        on withdraw(plan: Any) { cancel remind(plan) }
+        on remind(plan: TYPE) { plan }
+    }"""
+    with started(tmp_path, text.replace("TYPE", "String")) as app:
+        for plan in ("Free", "Paid"):
+            app.call("A", "enqueue", [plan])
+    with started(tmp_path, text.replace("TYPE", "Plan")) as app:
+        app.call("A", "withdraw", [app.codecs.of("Plan").read("Paid")])
+        jobs = [entry.value for _, entry in app.hints().scan(app.outboxes[app.A])]
+        assert [job["args"] for job in jobs if not job["cancelled"]] == [["Free"]]

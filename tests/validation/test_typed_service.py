@@ -94,8 +94,9 @@ def test_a_remembered_token_gives_only_its_own_rights_until_it_expires(node):
 
 def test_an_asgi_response_has_only_declared_fields(node, client, tmp_path, monkeypatch):
     monkeypatch.setenv("SECRET", SECRET)
+    monkeypatch.chdir(tmp_path)
     app = importlib.import_module("nodes._somart.asgi").AsgiApp(
-        importlib.import_module("nodes.program").PROGRAM, tmp_path
+        importlib.import_module("nodes.program").PROGRAM
     )
     draft = {"date": "2028-02-29", "at": None, "price": "1.50", "status": "done"}
     target, headers = f"http://localhost/t/{UUID(int=1)}", {"Authorization": f"Bearer {token()}"}
