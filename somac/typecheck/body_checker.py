@@ -74,7 +74,7 @@ class BodyChecker:
             self._discard(body.root)
         self.infer(body.root)
         if not isinstance(body.root, n.Block):
-            context.condition(body.root)
+            context.condition(body.root, by_truthiness=False)
         self._check_result(body.root)
         if context.declarations.result_ref(body) is None:
             return t.detached(t.join_all(self._results))
@@ -307,7 +307,7 @@ class BodyChecker:
     def _constraint(self, node: n.Node) -> None:
         """Type the condition of a `require`, which is compared with `true`."""
         found = self.infer(node)
-        self.context.condition(node)
+        self.context.condition(node, by_truthiness=found.kind == "Bool")
         if not self._strict and found.declared and all(one.kind != "Bool" for one in found.options):
             fix = "compare the value, as in `x != ()`"
             self.context.reject(node, f"`require` takes a Bool, got {found}", fix)
@@ -541,7 +541,8 @@ class BodyChecker:
         return t.tuple_of(items) if is_tuple else found
 
     def _not(self, node: n.Not) -> Type:
-        self._test(node.operand)
+        self.infer(node.operand)
+        self.context.condition(node.operand, by_truthiness=False)
         return t.BOOL
 
     def _string(self, node: n.Str) -> Type:
@@ -563,8 +564,12 @@ _PATHS = (n.Field, n.Method, n.Call, n.Pipe)
 _RULES: dict[type[n.Node], Callable[..., Type]] = {
     n.Binary: operators.binary,
     n.Unary: operators.unary,
-    n.AllOf: lambda context, node: operators.logical(context, node.items, True),
-    n.AnyOf: lambda context, node: operators.logical(context, node.items, False),
+    n.AllOf: lambda context, node: operators.logical(
+        context, node.items, True, by_truthiness=False
+    ),
+    n.AnyOf: lambda context, node: operators.logical(
+        context, node.items, False, by_truthiness=False
+    ),
     n.Field: members.member,
     n.Method: members.member,
     n.Call: calls.call,

@@ -44,13 +44,23 @@ class BodyContext:
         """Return the type that has been inferred for `node`."""
         return self.facts.types.get(id(node), t.ANY)
 
-    def trap(self, code: str, node: n.Node, found: Type, message: str = "", fix: str = "") -> None:
-        self.facts.traps.setdefault(id(node), {})[code] = Trap(code, node, found, message, fix)
+    def trap(
+        self,
+        code: str,
+        node: n.Node,
+        found: Type,
+        message: str = "",
+        fix: str = "",
+        by_truthiness: bool = False,
+    ) -> None:
+        self.facts.traps.setdefault(id(node), {})[code] = Trap(
+            code, node, found, message, fix, by_truthiness
+        )
 
     def convert(self, node: n.Node, action: Action, wanted: Type = t.ANY) -> None:
         self.facts.conversions[id(node)] = Conversion(action, wanted)
 
-    def condition(self, node: n.Node) -> None:
+    def condition(self, node: n.Node, by_truthiness: bool = True) -> None:
         """Require a Bool of a value that has been typed."""
         for leaf, found in self.results(node):
             if found.kind == "Bool" and not found.absence:
@@ -62,7 +72,7 @@ class BodyContext:
                 continue
             message = f"a condition must be a Bool, but `{quoted(leaf)}` is {found}"
             test = (truth_test(found) or "{} != ()").format(quoted(leaf))
-            self.trap(CONDITION, leaf, found, message, f"write `{test}`")
+            self.trap(CONDITION, leaf, found, message, f"write `{test}`", by_truthiness)
 
     def note_deletion(self, slot: str) -> None:
         """Forget which keys a slot has, here and after every call of this body."""

@@ -37,6 +37,7 @@ class Trap(NamedTuple):
     type: Type
     message: str = ""
     fix: str = ""
+    by_truthiness: bool = False  # whether older editions read this condition as `if` does
 
 
 @dataclass(eq=False, repr=False)

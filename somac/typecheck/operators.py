@@ -33,7 +33,9 @@ def binary(context: BodyContext, node: n.Binary) -> Type:
     return arithmetic(context, node, node.op, *operands)
 
 
-def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) -> Type:
+def logical(
+    context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool, by_truthiness: bool = True
+) -> Type:
     """Type the operands of `&&` or `||`, each with what the earlier ones have shown."""
     context.infer(items[0])
     mark = context.flow.mark()
@@ -41,16 +43,16 @@ def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) 
         context.narrowing.assume(before, proceeds_if)
         context.infer(item)
     for item in items:
-        context.condition(item)
+        context.condition(item, by_truthiness)
     context.flow.merge([{}, context.flow.undo(mark)])
     return t.BOOL
 
 
 def unary(context: BodyContext, node: n.Unary) -> Type:
     """Return the type of `!x` or `-x`."""
-    context.infer(node.operand)
+    given = context.infer(node.operand)
     if node.op == "!":
-        context.condition(node.operand)
+        context.condition(node.operand, by_truthiness=given.kind == "Int" and not given.absence)
         if context.strict:
             return t.BOOL
     found = context.present(node.operand, f"`{node.op}`")

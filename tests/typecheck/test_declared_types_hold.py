@@ -221,6 +221,13 @@ def test_spreading_an_input_record_suggests_a_patch(edition):
     assert findings("{ id: 1, ...change }", edition, "(change: Note)") == []
 
 
+@pytest.mark.parametrize(
+    "body", ['!flags["a"]', "require 5 else no", "0 } state m { initial: a  a -> b { guard { 5 } }"]
+)
+def test_a_condition_that_failed_before_needs_a_decision(body):
+    assert [(one.code, one.edits) for one in findings(body, "2027")] == [("A440", ())]
+
+
 def test_stored_lambdas_work_whether_or_not_they_wait():
     text = """cell A { on f() [GET "/f"] {
         let slow = x => { sleep(1)  x }

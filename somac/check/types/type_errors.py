@@ -49,7 +49,7 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
 
 def _diagnostic(trap: Trap) -> Diagnostic:
     found = advice(trap.code, trap.message, trap.node, trap.fix)
-    test = truth_test(trap.type) if trap.code == CONDITION else None
+    test = truth_test(trap.type) if trap.by_truthiness else None
     if test is None or not isinstance(trap.node, n.Expr):
         return found
     span = trap.node.span
@@ -65,7 +65,7 @@ def _diagnostic(trap: Trap) -> Diagnostic:
 
 def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield where edition 2028 treats some dynamic values differently, for `soma fix`."""
-    for code, node, _, message, _fix in context.types.traps:
+    for code, node, _, message, *_more in context.types.traps:
         if code == CONDITION and not message:
             text = quoted(node)
             fix = f"write `{text} == true` or `{text} != ()`, or declare its type"
