@@ -161,7 +161,7 @@ def _checked(
             return CallRejection(
                 f"{wanted}, but the argument is not valid JSON: {word}", (str(error),)
             )
-    if _needs_codecs(spec, info) or not _has_untyped_arguments(program, entry, handler):
+    if needs_codecs(spec, info) or not _has_untyped_arguments(program, entry, handler):
         try:
             args = contract.values(args)
         except ValidationError as invalid:
@@ -181,7 +181,7 @@ def _argument(word: str, declared: str, kind: Type) -> Value:
     return parse_argument(word, "Int" if kind.strict and declared == "BigInt" else declared)
 
 
-def _needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
+def needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
     """Return whether the spelling of a word cannot give an argument of its declared type."""
     types = spec.types
     parts = (one for declared in info.types for one in types.reachable(parse_type(declared)))

@@ -12,7 +12,7 @@ import os
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stdout
+from contextlib import contextmanager, redirect_stdout, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -27,6 +27,7 @@ from .terminal import print_error, print_stderr, print_stdout
 if TYPE_CHECKING:
     from somart.executor.app import App
     from somart.executor.command_line_arguments import EntryCall
+    from somart.model.wire_form import WireForm
     from somart.txn.replay_recording import Recording, Taken
     from somart.values import Value
 
@@ -50,7 +51,9 @@ class RecordedCall:
     names: tuple[str, ...]
 
 
-def append_entry(log: Path, entry: EntryCall, result: Value, tape: Recording) -> int:
+def append_entry(
+    log: Path, entry: EntryCall, result: Value, tape: Recording, to_wire: WireForm
+) -> int:
     """Append a call to the log and return the exit code."""
     from somart.base.atomic_files import private_opener
     from somart.values.json_codec import to_json
@@ -69,7 +72,7 @@ def append_entry(log: Path, entry: EntryCall, result: Value, tape: Recording) ->
         with open(
             log, "a", encoding="utf-8", errors="backslashreplace", opener=private_opener
         ) as file:
-            file.write(to_json(line) + "\n")
+            file.write(to_json(to_wire(line)) + "\n")
     except OSError as error:
         print_error(f"cannot write '{log}': {os_message(error)}")
         return 1
@@ -173,9 +176,23 @@ def _result(app: App, call: RecordedCall) -> str:
     from somart.values.json_codec import to_json
 
     try:
-        return json.dumps(json.loads(to_json(call_at(app, call.cell, call.handler, call.args))))
+        result = call_at(app, call.cell, call.handler, _arguments(app, call))
+        return json.dumps(json.loads(to_json(app.spec.to_wire(result))))
     except SomaError as error:
         return f"error: {error}"
+
+
+def _arguments(app: App, call: RecordedCall) -> list[Value]:
+    """Restore the variants and Decimals in JSON arguments, if the handler still accepts them."""
+    from somart.validation.handler_signature import HandlerContract, ValidationError
+
+    from .handler_selection import needs_codecs
+
+    with suppress(StopIteration, KeyError, ValidationError):
+        info = app.spec.cell_at(call.cell).soma_handlers[call.handler]
+        if needs_codecs(app.spec, info):
+            return HandlerContract(info, app.codecs).values(call.args)
+    return call.args
 
 
 def _format_args(args: list[Any]) -> str:

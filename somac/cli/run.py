@@ -179,7 +179,7 @@ def _call(program: Program, spec: ProgramSpec, entry: EntryCall, log: Path | Non
         return 0
     from .replay import append_entry
 
-    return append_entry(log, entry, result, tape)
+    return append_entry(log, entry, result, tape, app.spec.to_wire)
 
 
 def _each_progress(app: App) -> str:

@@ -176,15 +176,15 @@ class StoredTypes:
         """Return whether a sum type's variants are sent as they print, such as `"Circle(1.0)"`."""
         return not self.strict and all(one.wire is None for one in self.sums[name].variants)
 
-    def is_translated(self, declared: TypeName) -> bool:
-        """Return whether a type involves a former name or a default."""
+    def is_translated(self, declared: TypeName, reads: bool = True) -> bool:
+        """Return whether a type involves a former name or, for `reads`, a default."""
         for one in self.reachable(declared):
             parts = self.parts(one.name)
             fields = [member for part in parts for member in part.fields]
             if (
                 (one.name in self.sums and self.sums[one.name].stored != one.name)
                 or any(part.stored != part.name for part in parts)
-                or any(member.stored != member.name or member.default for member in fields)
+                or any(each.stored != each.name or (reads and each.default) for each in fields)
             ):
                 return True
         return False

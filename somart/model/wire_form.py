@@ -29,6 +29,8 @@ class WireForm:
         if kind is dict:
             return {key: convert(x) if type(x) in _NESTED else x for key, x in value.items()}
         if kind is list:
+            if _NESTED.isdisjoint(map(type, value)):
+                return value
             return [convert(x) if type(x) in _NESTED else x for x in value]
         if (
             kind is not Variant

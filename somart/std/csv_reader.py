@@ -18,7 +18,7 @@ from .csv_writer import MAX_EMPTY_CELLS, unescape_formula
 _DECLARED_SEPARATOR = re.compile(r'sep=([^"\r\n])(?:\r\n?|\n)', re.IGNORECASE)
 """The first line of files that tell Excel their separator."""
 _LINE_END = re.compile(r"\r\n?|\n")
-_TITLE_HINT = 'if there are title rows above the column names, pass map("skip", NUMBER_OF_LINES)'
+TITLE_HINT = 'if there are title rows above the column names, pass map("skip", NUMBER_OF_LINES)'
 
 _LONGEST_NUMBER = 64
 _INTEGER = re.compile(r"0|-?[1-9][0-9]*+")
@@ -129,7 +129,7 @@ def _fit_to_header(record: Record, header: Record) -> int:
             raise CSVError(
                 record.line,
                 f"{len(fields)} fields, but line {header.line} names {width}, so {lost} would be "
-                f"lost. Quote fields that contain the separator; {_TITLE_HINT}",
+                f"lost. Quote fields that contain the separator; {TITLE_HINT}",
             )
         del fields[width:]
     return max(missing, 0)
@@ -149,7 +149,7 @@ def _named_columns(
             columns[name] = column
         elif any(column):
             if unnamed_has_data:
-                raise CSVError(line, f"column {number} has data but no name; {_TITLE_HINT}")
+                raise CSVError(line, f"column {number} has data but no name; {TITLE_HINT}")
             columns[name], unnamed_has_data = column, True
     return columns
 

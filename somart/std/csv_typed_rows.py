@@ -18,7 +18,7 @@ from ..validation.mismatch import TypeMismatch, mismatch
 from ..values.json_codec import keeping_digits
 from ..values.string_format import excerpt
 from ..values.value_types import Value
-from .csv_reader import CSVOptions, plain_amount, read_records
+from .csv_reader import TITLE_HINT, CSVOptions, plain_amount, read_records
 from .csv_records import CSVError, Record
 from .csv_writer import unescape_formula
 
@@ -28,6 +28,7 @@ MAX_ERRORS = 20
 _NUMBERS = IntType | FloatType | DecimalType
 _THOUSANDS = re.compile(r"[+-]?[1-9][0-9]{0,2}\.[0-9]{3}")
 _FRACTION = re.compile(r"[+-]?[0-9]*+\.[0-9]++")
+_PLAIN_NUMBER = re.compile(r"[+-]?[0-9]*+\.?[0-9]*+")
 _SQL_TIME = re.compile(r"(\S++) ([0-9:.]++)(?:(Z|[+-]\d\d:\d\d)|([+-]\d\d))")
 _SQL_TRUTH = {"t": "true", "f": "false"}
 _NOT_IN_NAMES = re.compile(r"[\s_-]")
@@ -79,7 +80,9 @@ def _columns(header: Record, row_type: RecordType) -> list[_Column]:
             problems.append(f"{count} the name {excerpt(field)}")
         columns.append(_Column(field, kind, found[0] if found else None))
     if problems:
-        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}")
+        is_title = problems[1:] and all(column.position is None for column in columns)
+        hint = f"; {TITLE_HINT}" if is_title else ""
+        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}{hint}")
     return columns
 
 
@@ -131,6 +134,10 @@ def _amount(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool)
         if is_ambiguous and _THOUSANDS.fullmatch(cell):
             options = '{ decimal: "," } if points group thousands, or else { decimal: "." }'
             raise mismatch(f"an unambiguous {kind.base.name} (pass {options})", cell)
+        if not _PLAIN_NUMBER.fullmatch(cell) and any(plain_amount(cell, sign) for sign in ".,"):
+            raise mismatch(
+                f'{kind.base.name} (or pass {{ decimal: "," }} or "." for amounts)', cell
+            )
         return cell
     if (amount := plain_amount(cell, decimal_sign)) is None:
         raise mismatch(f"{kind.name} with the decimal sign {excerpt(decimal_sign)}", cell)

@@ -111,7 +111,7 @@ class Slot:
             self._translation, self.view = found, found.view
             indexes = tuple(map(found.columns, indexes))
             self._unique = [unique.translated(found) for unique in self._unique]
-        self._stores_unchanged = not (self.rules.encrypted or types.is_translated(row))
+        self._stores_unchanged = not (self.rules.encrypted or types.is_translated(row, reads=False))
         if indexes:
             self._engine.index(self._table, indexes, states, initial)
             self._queries = SlotQueries(self._table, states, initial)

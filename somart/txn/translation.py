@@ -47,7 +47,7 @@ class Translator:
         return self._known[declared]
 
     def _build(self, declared: TypeName) -> Convert:
-        if not self._types.is_translated(declared):
+        if not self._types.is_translated(declared, self._reads):
             return unchanged
         if declared.name in self._types.records:
             return self._record(self._types.records[declared.name])

@@ -312,7 +312,7 @@ class ListType(Type):
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not list:
             raise mismatch(self.name, value)
-        if _all_exact(self.item, value, direction):
+        if not value or _all_exact(self.item, value, direction):
             return value
         return convert_each(enumerate(value), self.item.convert, direction)
 

@@ -151,12 +151,16 @@ def test_rows_literals_and_input_get_the_defaults_of_missing_fields(tmp_path):
         assert user["lang"] == "en"
 
 
-def test_only_a_slot_completes_an_unnamed_literal():
+def test_an_unnamed_literal_may_omit_only_a_field_with_a_default():
     text = """cell type Row { id: Int, lang: String = "en" }
     cell A { memory { rows: Map<String, Row> } on keep(row: Row) { 1 } on run() { CALL } }"""
-    for call, count in (('rows.set("a", { id: 1 })', 0), ("keep({ id: 1 })", 1)):
+    for call, count in (
+        ('rows.set("a", { id: 1 })', 0),
+        ("keep({ id: 1 })", 0),
+        ('keep({ lang: "fr" })', 1),
+    ):
         found = check(load_text(text.replace("CALL", call)).program, Manifest())
-        assert sum("'lang' of 'Row' is missing" in one.message for one in found) == count
+        assert sum("of 'Row' is missing" in one.message for one in found) == count
 
 
 def test_the_old_version_can_write_back_a_row_with_a_newer_field(tmp_path):

@@ -1,6 +1,8 @@
 """Enums, constraints, patches and results at each boundary, in each edition."""
 
 import json
+import subprocess
+import sys
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from functools import cache
@@ -176,7 +178,12 @@ def test_typed_csv(edition):
         "count": 1,
         "status": "open",
     }
-    for ambiguous in ("count;x\n2.000;a\n", "unit_price;x\n1.250;a\n", "count\n2.000\n"):
+    for ambiguous in (
+        "count;x\n2.000;a\n",
+        "unit_price;x\n1.250;a\n",
+        "count\n2.000\n",
+        "unit_price;x\n1,5;a\n",
+    ):
         assert "line 2: column" in (error := read(ambiguous)["error"])
         assert '{ decimal: "," }' in error
     error = read("count,status\nx,open\n1,Nonsense\n")["error"]
@@ -233,3 +240,17 @@ def test_openapi_lists_the_fields_of_an_inferred_result():
     schema = paths["/f"]["post"]["responses"]["201"]["content"]["application/json"]["schema"]
     assert schema["required"] == ["id", "tags"]
     assert schema["properties"]["tags"] == {"type": "array", "items": {"type": "string"}}
+
+
+@pytest.mark.slow
+def test_a_recorded_call_replays_with_its_variants(tmp_path):
+    (tmp_path / "app.cell").write_text(
+        'cell type Size { variants { Big = "b" } }'
+        " cell A { on run(size: Size) [record] { return [size, size == Big] } }"
+    )
+    for words, said in (
+        (["run", "app.cell", "Big"], "[Big, true]"),
+        (["replay", "app.cell"], '("b") ok'),
+    ):
+        command = [sys.executable, "-m", "somac", *words]
+        assert said in subprocess.check_output(command, cwd=tmp_path, text=True)

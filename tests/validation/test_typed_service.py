@@ -13,6 +13,8 @@ import jwt
 import pytest
 from processes import Cluster, build, until
 
+from somac.cli import run_command
+
 pytestmark = pytest.mark.slow
 
 SECRET = "s" * 40
@@ -75,6 +77,14 @@ def test_the_client_sends_and_receives_python_objects(node, client):
         with pytest.raises(client.ServiceError) as rejected:
             service.change(UUID(int=2), {})
         assert (rejected.value.status, rejected.value.body) == (404, {"detail": "none"})
+
+
+def test_an_export_has_wire_names(node, tmp_path):
+    draft = {"date": "2028-02-29", "price": 1, "status": "done"}
+    node.request("PUT", f"/t/{UUID(int=3)}", draft, Authorization=f"Bearer {token()}")
+    words = ["export", node.bus, "--format", "jsonl", "-o", str(tmp_path / "rows")]
+    assert run_command(words) == 0
+    assert '"status": "done"' in (tmp_path / "rows").read_text()
 
 
 def test_a_remembered_token_gives_only_its_own_rights_until_it_expires(node):
