@@ -11,7 +11,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..frontend.printer import type_text
 from ..frontend.program import Program, handlers_of
 from ..manifest import VERIFY_KEYS
 from .compile_pipeline import compile_for_models, read_runnable
@@ -197,8 +196,10 @@ def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
     """Return the handlers that clients may call, with their declared parameter types."""
     from somart.sim.random_clients import entry_points_of
 
+    from ..codegen.type_facts import runtime_type
+
     types = {
-        (cell.name, name): [type_text(param.type) for param in handler.params]
+        (cell.name, name): [runtime_type(param.type) for param in handler.params]
         for cell in program.live
         for name, handler in handlers_of(cell).items()
     }

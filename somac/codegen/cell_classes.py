@@ -11,8 +11,9 @@ from somart.values.string_format import float_text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtin_types import has_int_keys
 from ..frontend.operators import COMPARISONS
-from ..frontend.printer import expr_text, params_text, type_text
+from ..frontend.printer import expr_text, params_text
 from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
 from ..resolve.access_control import enforced_access
@@ -30,10 +31,10 @@ from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
 from .migrations import Migration, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
-from .parameters import declared_text
 from .py_expr import RETURN
 from .routines import Routine
 from .scenario_lowering import ScenarioLowering
+from .type_facts import declared_param, runtime_type
 from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 
@@ -56,6 +57,7 @@ class Slot(NamedTuple):
     indexes: Sequence[Sequence[str]]
     unique: Sequence[Sequence[str]]
     tuple_key: Sequence[str]
+    int_keys: bool
     table: str | None  # if it has a former name
     fully_listed: bool
     any_key: bool
@@ -313,12 +315,13 @@ class CellLowering:
                     slot.span,
                     self._names.slots[slot.name],
                     slot.name,
-                    type_text(slot.type),
+                    runtime_type(slot.type),
                     [*map(_property, slot.properties), *implied],
                     shared,
                     with_unique(analyze_queries(program).indexes(slot), unique),
                     unique,
                     tuple_key(slot),
+                    has_int_keys(self._routines.program, slot.type),
                     self._former(slot),
                     slot.name in self._module.fully_listed,
                     slot.name in self._module.any_key,
@@ -368,6 +371,7 @@ class CellLowering:
         out = CodeWriter(span)
         lowering = RoutineLowering(module, routine, out)
         lowering.begin()
+        lowering.convert_parameters()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)
         else:
@@ -383,20 +387,26 @@ class CellLowering:
     def _handler(self, name: str, handler: n.Handler) -> Handler:
         routine = self._routines.of(handler.body)
         public = self._names.handlers[name]
-        params = self._module.parameters.of(routine)
+        params = self._module.parameters.of(routine, self._module.use)
+        result = self._module.parameters.types.result(routine)
+        self._module.annotations.update(
+            self._module.parameters.annotations(routine).values(), [result]
+        )
         native = specialized = None
         if routine.native:
             native = NativeLowering(self._module, routine, CodeWriter(handler.span)).lower(public)
             method = Method(public, params, [])
         else:
-            method = self._method(public, params, routine, handler.span)
+            method = self._method(public, params, routine, handler.span)._replace(result=result)
             specialized = self._specialization(public, routine, handler.span)
         self._note_loops(method, routine)
         return Handler(
             span=handler.span,
             name=name,
             title=f"{name}({params_text(handler.params)})",
-            declared_params=[declared_text(param) for param in handler.params],
+            declared_params=[
+                declared_param(param, self._routines.program) for param in handler.params
+            ],
             options=self._handler_options(handler, routine),
             read_only=not ("record" in handler.annotations or routine.changes),
             outside=is_outside(routine.source),
@@ -416,7 +426,9 @@ class CellLowering:
             "status": status_of(handler),
             "embed": route and EMBED in handler.annotations,
             "error_handler": ERROR_HANDLER in handler.annotations,
-            "returns": None if returns is None else type_text(returns),
+            "returns": None if returns is None else runtime_type(returns),
+            "shape": self._module.responses.shape(routine),
+            "inferred": self._module.responses.is_inferred(routine),
             "answers": self._module.responses.of(routine),
             "user": access and access.user,
             "requests": self._routines.program.requests(handler),
@@ -437,7 +449,8 @@ class CellLowering:
         types = {routine.names.of(v): PYTHON_TYPES[kind] for v, kind in special.assumed.items()}
         params = [f"{name}: {annotation}" for name, annotation in types.items()]
         body = self._body(routine, span, special)
-        method = Method(specialized_method(public), params, body, routine.is_async)
+        result = self._module.parameters.types.result(routine)
+        method = Method(specialized_method(public), params, body, routine.is_async, result)
         return Specialization(method, types)
 
     def _invariants(self) -> Iterator[Invariant]:

@@ -12,6 +12,7 @@ from ..resolve.copied_fields import copied_fields
 from ..resolve.scale_settings import consistency_of
 from .literals import value_of
 from .routines import Routines
+from .type_facts import runtime_type
 
 
 class Conversion(NamedTuple):
@@ -73,7 +74,7 @@ def _conversion(
         step.target,
         routines.names.of(cell).handlers[handler.name],
         type_text(handler.params[0].type),
-        "Any" if handler.returns is None else type_text(handler.returns),
+        "Any" if handler.returns is None else runtime_type(handler.returns),
         sorted(copied_fields(routines.program, cell, handler)) if is_own else [],
         len(handler.params) > 1,
     )

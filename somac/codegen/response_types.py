@@ -14,6 +14,7 @@ from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
 from ..resolve.name_resolution import BuiltinCall
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
+from .inferred_results import inferred_shape, inferred_type
 from .routines import Routine
 from .type_inference import TypeInference
 
@@ -41,14 +42,32 @@ class ResponseAnalysis:
         """Return a handler's result type, or None if it is unknown.
 
         The type comes from the handler's or the face's declaration, or from type inference. If they
-        conflict, the inferred type wins.
+        conflict, the inferred type wins, except where results are checked.
         """
         proven = _NAMED.get(routine.result, "")
         declared = _declared(routine)
+        if declared is not None and self._routines.program.since("2028"):
+            return declared
+        if declared is None and self._routines.shows_types:
+            inferred = inferred_type(self._routines.program, routine.source)
+            if inferred is not None:
+                return inferred
         known = declared is None or declared.name in _NAMED.values()
         if proven and known and (declared is None or declared.name != proven):
             return n.TypeRef(proven)
         return declared
+
+    def is_inferred(self, routine: Routine) -> bool:
+        """Return whether `value` gives a type that the program does not declare."""
+        return self.value(routine) is not _declared(routine)
+
+    def shape(self, routine: Routine) -> object:
+        """Return the `inferred_shape` of an undeclared result that a client may receive."""
+        routines = self._routines
+        is_hidden = id(routine.body) in routines.inner or routine.name.startswith("_")
+        if is_hidden or _declared(routine) is not None or not routines.shows_types:
+            return None
+        return inferred_shape(routines.program, routine.source)
 
     def of(self, routine: Routine) -> tuple[str, ...]:
         """Return the responses that a handler may send instead of its value.

@@ -228,16 +228,19 @@ FEATURES = (
         error="this package cannot use bearer tokens because its soma.toml configures none",
     ),
     Feature(
-        markers=("former_names", "field_defaults", "stored_states", "soma_migrations"),
+        markers=(
+            *("former_names", "field_defaults", "stored_states", "soma_migrations"),
+            *("soma_stores", "decimals", "strict_types", "sum_types"),
+        ),
         boundary={
             "txn.translation": ("RowTranslation", "Translator"),
         },
         error="this package cannot translate rows because its types have no `was` or default",
     ),
     Feature(
-        markers=("slot_types", "soma_migrations"),
-        boundary={"validation.slot_types": ("SlotTypes",)},
-        error="this package cannot check writes to slots because its program needs no such check",
+        markers=("pattern_constraint",),
+        boundary={"validation.patterns": ("pattern_test",)},
+        error="this package cannot match patterns because no type of its program has one",
     ),
     Feature(
         markers=("every", "after"),
@@ -279,6 +282,11 @@ FEATURES = (
             "backends.tables.index_read": ("IndexRead", "read_page"),
         },
         error="this package has no indexes because no query of its program uses one",
+    ),
+    Feature(
+        markers=("int_keys",),
+        boundary={"txn.int_slot": ("IntSlot",)},
+        error="this package has no Int keys because its program uses none",
     ),
     Feature(
         markers=("keys_among", "first_keys", "tuple_key"),
@@ -414,6 +422,10 @@ def _identifiers(source: str) -> Iterator[str]:
         match node:
             case ast.Attribute(value=ast.Name(id="std"), attr=name):
                 yield f"std.{name}"
+            case ast.keyword(arg="variants", value=ast.Dict(keys=[_, *_])):
+                yield "sum_types"
+            case ast.Constant(value=str(declared)) if 'pattern("' in declared:
+                yield "pattern_constraint"
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
                 yield name
             case ast.Call(func=ast.Name(id="Prop"), args=[ast.Constant(value=str(name)), *_]):

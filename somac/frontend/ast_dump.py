@@ -6,7 +6,7 @@ from dataclasses import fields
 
 from .nodes import Node
 
-_UNSHOWN = frozenset(("span", "name_span", "error", "digits", "is_tuple", "names_record"))
+_UNSHOWN = frozenset(("span", "name_span", "error", "digits", "is_tuple"))
 
 
 def dump(node: Node) -> str:
@@ -23,7 +23,7 @@ def _node(node: Node, label: str, depth: int, lines: list[str]) -> None:
         value = getattr(node, attribute.name)
         if attribute.name in _UNSHOWN or value is None or value == ():
             continue
-        if attribute.name in ("optional", "partial") and not value:
+        if attribute.name in ("optional", "partial", "sugar") and not value:
             continue
         if _holds_node(value):
             nested.append((attribute.name, value))

@@ -11,7 +11,15 @@ from dataclasses import dataclass
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, HIGHER_ORDER, IN_TESTS, NATIVE, NATIVE_SHARED, Builtin
+from ..frontend.builtins import (
+    BUILTINS,
+    HIGHER_ORDER,
+    IN_TESTS,
+    NATIVE,
+    NATIVE_SHARED,
+    ROUND_PLACES,
+    Builtin,
+)
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, VariantInfo, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies
@@ -238,6 +246,8 @@ class Resolution:
         The name is left to handlers if there are too few arguments, or if the builtin needs a
         lambda and gets none. Unsupported and late builtins do not shadow handlers.
         """
+        if name == "round" and len(args) > 1 and self.program.edition is not None:
+            return ROUND_PLACES
         found = BUILTINS.get(name)
         if found is None or len(args) < found.min_args:
             return None
@@ -284,6 +294,14 @@ class Resolution:
         if sections(cell, n.Machine):
             return cell
         return self._machine_owners[0] if len(self._machine_owners) == 1 else None
+
+    def named_machine(self, cell: n.Cell, args: Sequence[n.Node]) -> n.Machine | None:
+        """Return the machine that `get_status(id, "name")` or `valid_transitions` names, if any."""
+        owner = self.machine_cell(cell)
+        if owner is None or len(args) != 2:
+            return None
+        name = literal_string(args[1])
+        return next((one for one in sections(owner, n.Machine) if one.name == name), None)
 
     def peers(self, cell: n.Cell) -> tuple[n.Cell, ...]:
         """Return the cells in the signal scope of `cell`: its interior block or the top level."""

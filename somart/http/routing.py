@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import no_handler, wrong_arity
-from ..validation.declared_types import Records, is_bytes, is_string
+from ..validation.codecs import NO_TYPES, Codecs
+from ..validation.declared_types import is_bytes, is_string
 from ..validation.handler_signature import (
     CATCH_ALL,
     Form,
     HandlerContract,
     HandlerLike,
+    ScalarBody,
     last_values,
     takes_maps,
 )
@@ -98,7 +100,7 @@ Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
 class Router:
     """The routing table of a served cell, for the handlers that the `Dispatcher` publishes.
 
-    * `records`: the program's record types.
+    * `codecs`: those of the program's types.
     * `loose`: whether to skip validation of declared types.
     * `others`: the handlers of other cells with their cells' names. They are served at
       `/Cell/handler`, as the served cell's handlers also are.
@@ -112,7 +114,7 @@ class Router:
         self,
         cell: str,
         handlers: Iterable[HandlerLike],
-        records: Records | None = None,
+        codecs: Codecs = NO_TYPES,
         loose: bool = False,
         others: Iterable[tuple[str, HandlerLike]] = (),
         guarded: Mapping[tuple[str, str], bool] | None = None,
@@ -127,7 +129,7 @@ class Router:
         by_name = {info.name: info for info in handlers}
         self._request = by_name.get(CATCH_ALL)
         self._handlers = {
-            name: HandlerContract(info, records or {}, loose) for name, info in by_name.items()
+            name: HandlerContract(info, codecs, loose) for name, info in by_name.items()
         }
         self.public = list(self._handlers)
         paths = {f"/{name}": self._handlers[name] for name in self.public}
@@ -136,9 +138,7 @@ class Router:
         self._below = {(cell, name): self._handlers[name] for name in self.public}
         for other, info in others:
             if other != cell:
-                self._below.setdefault(
-                    (other, info.name), HandlerContract(info, records or {}, loose)
-                )
+                self._below.setdefault((other, info.name), HandlerContract(info, codecs, loose))
 
     @property
     def paths(self) -> dict[str, tuple[str, str]]:
@@ -212,16 +212,21 @@ class Router:
         if (cell, handler.name) in self._signed:
             _reject_unsigned(_own_query(handler, request))
             request = _signed_part(request)
-        query = _own_query(handler, request)
-        in_url = {name for name, _ in query if handler.types[handler.params.index(name)].plain}
-        left = handler.body_params({*found.variables, *in_url})
+        is_small = len(request.body) + len(request.target) < _SMALL_BODY
+        if found.takes_record and is_small and not request.query:  # the commonest kind of write
+            with handler.reading():
+                if args := handler.record_arguments(found.variables, content_of(request)):
+                    return HandlerCall(handler.name, args, cell)
+        query = _own_query(handler, request) if request.query else []
+        in_url = [name for name, _ in query if handler.types[handler.params.index(name)].plain]
+        left = handler.body_params([*found.variables, *in_url])
         content: Value | Form | None = None
         with handler.reading():
             if left and request.method in _WITH_CONTENT:
                 content = _content(handler, () if route.embed else left, request)
                 if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
                     content = _without_files(handler, content)
-            with _bounded_validation():
+            with nullcontext() if is_small else _bounded_validation():
                 args = handler.route_arguments(found.variables, query, content, route.embed)
         return HandlerCall(handler.name, args, cell)
 
@@ -414,7 +419,10 @@ def _content(
         # This is how a browser submits a form whose checkboxes are all unticked.
         return Form() if handler.has_checkboxes and media_type(request) == FORM else None
     raw = _raw_argument(handler, left, request) if left else None
-    return content_of(request) if raw is None else raw
+    content = content_of(request) if raw is None else raw
+    if handler.exact_json and not isinstance(content, dict | list):
+        return ScalarBody(content, is_json(media_type(request)))
+    return content
 
 
 def _raw_argument(handler: HandlerContract, left: Sequence[str], request: Request) -> Value:

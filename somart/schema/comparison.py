@@ -13,8 +13,10 @@ from ..model.stored_types import TypeName, parse_type
 from ..storage.rows import Key
 from ..values import Value, Variant
 from ..values.json_codec import looks_like_json
+from ..values.slot_keys import unescaped
+from ..values.tuple_keys import decode_key
 from .model import JOBS, MACHINE, SLOT, Schema, Table
-from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, shape_of
+from .type_changes import EVERY_VALUE, MISREADS, ORPHANS, TypeChange, TypeChanges, retyped, shape_of
 
 REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
 
@@ -27,7 +29,7 @@ class Difference:
 
     `line` is the source line that settles it, and `advice` the way out if there is no such line.
     `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
-    that concerns only rows of version 0.1.
+    that concerns only rows which earlier versions of Soma or older editions could store.
     """
 
     table: str
@@ -63,7 +65,10 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         yield Difference(name, ORPHANS, f"{after} would no longer be stored", advice=advice)
         return
     if before.kind == SLOT:
-        yield from _of_slot(TypeChanges(old.types, new.types), name, before, after)
+        changes = TypeChanges(old.types, new.types)
+        yield from _of_slot(changes, name, before, after)
+        if new.types.strict and not old.types.strict:
+            yield from _of_unchecked_rows(changes, old, name, after)
         # Otherwise the fence of the cell keeps the program from abandoning the migration.
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
             text = f"{after} would have rows of an unfinished migration of '{before.cell_name}'"
@@ -133,22 +138,26 @@ def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
 
 
 def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> Iterator[Difference]:
-    old, new = parse_type(before.type), parse_type(after.type)
-    whole = TypeChange(f"{before.type} is {after.type} now")
+    old, new = (parse_type(one.constrained or one.type) for one in (before, after))
+    whole = retyped("", old, new)
     old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
     advice = f"convert the rows by `{conversion_line(after.name, old_row)}`"
     copy = "give the new type to a slot with another name, and copy the rows"
     advice = copy if new.name == "List" else advice  # appended records cannot be converted
-    if _layout(old) != _layout(new):
+    if _layout(old) != _layout(new) and not changes.checks_keys(old, new):
         fits = partial(_has_other_key, _layout(old), _layout(new))
         yield Difference(name, MISREADS, f"{after}: {whole.text}", advice=copy, affects=fits)
+    for change in changes.of_keys(old.key, new.key, whole):
+        text, fits = f"{after}: {change.text}", partial(_has_invalid_key, changes, old.key, new.key)
+        yield Difference(name, MISREADS, text, "", copy, fits, change.is_legacy)
 
+    by_shape = changes.depend_only_on_shapes(new.row)
     known: dict[Hashable, list[str]] = {}
 
     def affects(change: TypeChange, _key: Key, value: Value) -> bool:
         if type(value) is str and old.row.name != "String" != new.row.name:
             value = looks_like_json(value)  # as `get` does
-        if (shape := shape_of(value)) not in known:
+        if (shape := shape_of(value)) not in known or not by_shape:
             if len(known) >= limits.SCHEMA_SHAPES:
                 known.clear()
             known[shape] = [one.text for one in changes.between(old.row, new.row, whole, value)]
@@ -156,7 +165,31 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
 
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         text = f"{after}: {change.text}"
-        yield Difference(name, change.harm, text, change.line, advice, partial(affects, change))
+        test = partial(affects, change)
+        yield Difference(name, change.harm, text, change.line, advice, test, change.is_legacy)
+
+
+def _of_unchecked_rows(
+    changes: TypeChanges, old: Schema, name: str, after: Table
+) -> Iterator[Difference]:
+    """Strict code trusts its rows, so look for those that were stored without a check."""
+    was, row = (
+        parse_type(old.tables[name].type).row,
+        parse_type(after.constrained or after.type).row,
+    )
+    has_sums = any(one.name in old.types.sums for one in old.types.reachable(was))
+    if "Any" in (was.name, row.name) or not (old.edition is None or has_sums):
+        return
+
+    def affects(key: Key, value: Value) -> bool:
+        seen = looks_like_json(value) if type(value) is str and row.name != "String" else value
+        if _is_stamped(key, value) or changes.fits(row, seen):
+            return False
+        return not changes.between(was, row, TypeChange(""), seen)  # else it is reported already
+
+    advice = f"correct them with the previous version, or `{conversion_line(after.name, 'Any')}`"
+    text = f"{after}: rows that are not {row} are invalid now"
+    yield Difference(name, MISREADS, text, "", advice, affects, is_legacy=True)
 
 
 def _is_stamped(_key: Key, value: Value) -> bool:
@@ -169,6 +202,20 @@ def _layout(declared: TypeName) -> str:
     if declared.name == "List":
         return declared.name
     return str(declared.args[0]) if declared.args[1:] else "String"
+
+
+def _has_invalid_key(
+    changes: TypeChanges, old: TypeName, new: TypeName, key: Key, _value: Value
+) -> bool:
+    """Return whether a stored key is not the canonical text of a key of the type `new`."""
+    parts = decode_key(str(key)) if old.args else [unescaped(str(key))]
+    kinds = new.args or (new,)
+    if parts is None or len(parts) != len(kinds):
+        return True
+    is_retyped = any(
+        (a.name == "Int") != (b.name == "Int") for a, b in zip(old.args, new.args, strict=False)
+    )
+    return is_retyped or not all(map(changes.fits_key, kinds, map(str, parts)))
 
 
 def _has_other_key(old: str, new: str, key: Key, _value: Value) -> bool:

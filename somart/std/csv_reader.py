@@ -18,7 +18,7 @@ from .csv_writer import MAX_EMPTY_CELLS, unescape_formula
 _DECLARED_SEPARATOR = re.compile(r'sep=([^"\r\n])(?:\r\n?|\n)', re.IGNORECASE)
 """The first line of files that tell Excel their separator."""
 _LINE_END = re.compile(r"\r\n?|\n")
-_TITLE_HINT = 'if there are title rows above the column names, pass map("skip", NUMBER_OF_LINES)'
+TITLE_HINT = 'if there are title rows above the column names, pass map("skip", NUMBER_OF_LINES)'
 
 _LONGEST_NUMBER = 64
 _INTEGER = re.compile(r"0|-?[1-9][0-9]*+")
@@ -84,7 +84,7 @@ def decode_csv(data: bytes, encoding: str | None = None) -> str:
 
 def read_rows(content: str, options: CSVOptions) -> list[Value]:
     """Return the rows of CSV text. Raises CSVError."""
-    header, found = read_records(content, options)
+    header, found, _ = read_records(content, options)
     if header is None:
         return []
     names = [unescape_formula(name) for name in header.fields]
@@ -93,8 +93,8 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
     return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
 
 
-def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list[Record]]:
-    """Return the header, and the other records with as many fields. Raises CSVError."""
+def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list[Record], str]:
+    """Return the header, the records with as many fields, and the separator. Raises CSVError."""
     content, line, separator = content.removeprefix("\ufeff"), 1, options.separator
     if declared := _DECLARED_SEPARATOR.match(content):
         content, line, separator = content[declared.end() :], 2, separator or declared[1]
@@ -103,17 +103,18 @@ def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list
         if len(skipped) < options.skip:
             raise CSVError(line + len(skipped), f"the text ends within the {options.skip} to skip")
         line += options.skip
-    found = records(content, separator or detect_separator(content), line)
+    separator = separator or detect_separator(content)
+    found = records(content, separator, line)
     header = next(found, None)
     if header is None:
-        return None, []
+        return None, [], separator
     table, missing = [], 0
     for record in found:
         missing += _fit_to_header(record, header)
         if missing > MAX_EMPTY_CELLS:
             raise CSVError(record.line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
         table.append(record)
-    return header, table
+    return header, table, separator
 
 
 def _fit_to_header(record: Record, header: Record) -> int:
@@ -128,7 +129,7 @@ def _fit_to_header(record: Record, header: Record) -> int:
             raise CSVError(
                 record.line,
                 f"{len(fields)} fields, but line {header.line} names {width}, so {lost} would be "
-                f"lost. Quote fields that contain the separator; {_TITLE_HINT}",
+                f"lost. Quote fields that contain the separator; {TITLE_HINT}",
             )
         del fields[width:]
     return max(missing, 0)
@@ -148,7 +149,7 @@ def _named_columns(
             columns[name] = column
         elif any(column):
             if unnamed_has_data:
-                raise CSVError(line, f"column {number} has data but no name; {_TITLE_HINT}")
+                raise CSVError(line, f"column {number} has data but no name; {TITLE_HINT}")
             columns[name], unnamed_has_data = column, True
     return columns
 

@@ -81,6 +81,8 @@ class Slot:
         self._translation: RowTranslation | None = None
         self.view: Callable[[], Transaction] = CURRENT.get
         """Returns the current transaction, with this slot's rows as the program sees them."""
+        self._stores_unchanged = False
+        """Whether a write can bypass `view`."""
         self._queries: SlotQueries | None = None
         self._parses = not _holds_strings(decl.type_text)
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
@@ -100,11 +102,12 @@ class Slot:
 
     def index(self, machine: Machine | None) -> None:
         """Set up the slot's indexes and its translation. `machine` supplies state columns."""
-        types = self._spec.is_translated and self._spec.types
-        if types and types.is_translated(parse_type(self._type)):
+        types, row = self._spec.types, parse_type(self._type).row
+        self._stores_unchanged = not (self.rules.encrypted or types.is_translated(row, reads=False))
+        if types.is_translated(row) or types.has_older_forms(row):
             from .translation import RowTranslation
 
-            found = RowTranslation(self._spec.types, parse_type(self._type).row)
+            found = RowTranslation(types, row)
             self._translation, self.view = found, found.view
         self._machine = machine
         if self._indexes:
@@ -303,7 +306,9 @@ class Slot:
             key = key_for_write(key, value)
         if ESCAPE <= key < AFTER_ESCAPED:
             key = self._key_to_write(key)
-        if self._free:
+        if self._free and self._stores_unchanged:
+            CURRENT.get().write(self._table, key, TableEntry(storable(value)))
+        elif self._free:
             self.view().write(self._table, key, TableEntry(storable(value)))
         else:
             self._put(key, storable(value), TableEntry)

@@ -124,7 +124,9 @@ class SlotQueries:
         if (conditions := evaluated(filters)) is None:
             raise IndexUnusable
         shape = [one[:2] for one in conditions]
-        columns = index_columns_for(shape, order) if order else best_declared_index(shape, self._declared)
+        columns = (
+            index_columns_for(shape, order) if order else best_declared_index(shape, self._declared)
+        )
         equal: list[Value] = []
         bounds: list[Comparison] = []
         for name in _state_first(columns):

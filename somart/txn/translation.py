@@ -5,24 +5,17 @@ Rows keep their stored names, so indexes, backups and older nodes are unaffected
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any, cast
 
 from ..model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, Column, Step
-from ..model.stored_types import ANY, StoredRecord, StoredTypes, TypeName, parse_type
+from ..model.normalizer import Convert, Normalizer, unchanged
+from ..model.stored_types import ANY, RECORD_MARK, StoredRecord, StoredTypes, TypeName, parse_type
 from ..storage.interface import ALL, KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import decode, encode
 from ..values import Value, Variant
 from .transaction import CURRENT, Transaction
-
-Convert = Callable[[Value], Value]
-
-_RECORD_MARK = "_type"
-
-
-def _unchanged(value: Value) -> Value:
-    return value
 
 
 class Translator:
@@ -34,10 +27,18 @@ class Translator:
     def __init__(self, types: StoredTypes, reads: bool) -> None:
         self._types = types
         self._reads = reads
+        self._normalizer = Normalizer(types)
         self._known: dict[TypeName, Convert] = {}
 
     def of(self, declared: TypeName) -> Convert:
         """Return the conversion for a type."""
+        rename = self._renaming(declared)
+        normalize = self._normalizer.of(declared) if self._reads else unchanged
+        if rename is unchanged or normalize is unchanged:
+            return normalize if rename is unchanged else rename
+        return lambda value: normalize(rename(value))
+
+    def _renaming(self, declared: TypeName) -> Convert:
         if declared not in self._known:
             # A recursive type refers to its conversion before that exists.
             self._known[declared] = lambda value: self._known[declared](value)
@@ -45,13 +46,13 @@ class Translator:
         return self._known[declared]
 
     def _build(self, declared: TypeName) -> Convert:
-        if not self._types.is_translated(declared):
-            return _unchanged
+        if not self._types.is_translated(declared, self._reads):
+            return unchanged
         if declared.name in self._types.records:
             return self._record(self._types.records[declared.name])
         if declared.name in self._types.sums:
             return self._sum(declared.name)
-        convert = self.of(declared.item)
+        convert = self._renaming(declared.item)
 
         def collection(value: Value) -> Value:
             if type(value) is dict:
@@ -67,9 +68,9 @@ class Translator:
         fields: dict[str, tuple[str, Convert]] = {}
         for one in record.fields:
             source, target = self._direction(one.name, one.stored)
-            fields[source] = target, self.of(parse_type(one.type))
+            fields[source] = target, self._renaming(parse_type(one.type))
         before, after = self._direction(record.name, record.stored)
-        fields[_RECORD_MARK] = _RECORD_MARK, lambda mark: after if mark == before else mark
+        fields[RECORD_MARK] = RECORD_MARK, lambda mark: after if mark == before else mark
         defaults = [
             (one.name, decode(*one.default), parse_type(one.type).optional)
             for one in record.fields
@@ -98,7 +99,9 @@ class Translator:
         variants: dict[str, tuple[str, dict[str, Convert]]] = {}
         for one in declared.variants:
             source, target = self._direction(one.name, one.stored)
-            variants[source] = target, {f.name: self.of(parse_type(f.type)) for f in one.fields}
+            variants[source] = target, {
+                f.name: self._renaming(parse_type(f.type)) for f in one.fields
+            }
 
         def convert(value: Value) -> Value:
             if type(value) is not Variant or value.type_name != before:
@@ -106,9 +109,9 @@ class Translator:
             target, parts = variants.get(value.name) or (value.name, {})
             items, fields = value.items, value.fields
             if items is not None:
-                items = tuple(parts.get(str(at), _unchanged)(x) for at, x in enumerate(items))
+                items = tuple(parts.get(str(at), unchanged)(x) for at, x in enumerate(items))
             if fields is not None:
-                fields = {key: parts.get(key, _unchanged)(x) for key, x in fields.items()}
+                fields = {key: parts.get(key, unchanged)(x) for key, x in fields.items()}
             return Variant(after, target, items, fields)
 
         return convert
@@ -149,7 +152,7 @@ class RowTranslation:
         """Return the steps that read a field of a stored record, and the field's type."""
         field = next((one for one in record.fields if one.name == name), None)
         if field is None:
-            marks = [("rename", record.stored, record.name)] if name == _RECORD_MARK else []
+            marks = [("rename", record.stored, record.name)] if name == RECORD_MARK else []
             return [(access, name), *marks], ANY
         declared = parse_type(field.type)
         if field.default is None:
@@ -160,7 +163,10 @@ class RowTranslation:
     def _renaming(self, declared: TypeName) -> list[Step]:
         """Return the step that gives stored variants their current names, if one is needed."""
         found = self._types.sums.get(declared.name)
-        names = {} if found is None else {one.stored: one.name for one in found.variants}
+        if found is None:
+            return []
+        names = {string: one.name for string, one in found.by_string.items()}
+        names |= {one.stored: one.name for one in found.variants}
         pairs = [name for pair in sorted(names.items()) if pair[0] != pair[1] for name in pair]
         return [("rename", *pairs)] if pairs else []
 

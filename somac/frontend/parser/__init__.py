@@ -36,7 +36,9 @@ class ParseResult(Frozen):
     diagnostics: tuple[Diagnostic, ...]
 
 
-def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
+def parse(
+    source: Source, scanned: ScanResult | None = None, edition: str | None = None
+) -> ParseResult:
     """Parse a source, reusing the lexer output `scanned` if it is given.
 
     Invalid input never raises. The first diagnostic is the one that a parser without error recovery
@@ -46,8 +48,8 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
         message = f"source file is longer than {limits.FILE_CHARACTERS} characters"
         problem = SyntaxProblem("E021", message, 0, 0)
         return ParseResult(None, (diagnostic(source, problem),))
-    with _raised_recursion_limit():
-        parser = _Parser(source, scanned)
+    with raised_recursion_limit():
+        parser = _Parser(source, scanned, legacy=(edition or "") < "2028")
         parser.run()
         if parser.problems:
             errors = explain_syntax_errors([diagnostic(source, p) for p in parser.problems])
@@ -79,7 +81,7 @@ def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
 
 
 @contextmanager
-def _raised_recursion_limit() -> Iterator[None]:
+def raised_recursion_limit() -> Iterator[None]:
     """Raise the recursion limit to fit the deepest permitted nesting, and pause the collector.
 
     This is safe because calls between Python functions do not use the C stack.
@@ -94,7 +96,7 @@ def _raised_recursion_limit() -> Iterator[None]:
 
 
 class _Parser:
-    def __init__(self, source: Source, scanned: ScanResult | None = None) -> None:
+    def __init__(self, source: Source, scanned: ScanResult | None, legacy: bool) -> None:
         self.source = source
         self.uses: list[n.Use] = []
         self.items: list[n.Cell | n.Protocol | n.Const | n.Test] = []
@@ -102,7 +104,7 @@ class _Parser:
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
         self.tokens = token_stream(self.scan)
-        self.builder = AstBuilder(source, self.clean)
+        self.builder = AstBuilder(source, self.clean, legacy=legacy)
         self.failures = 0  # failures, including those whose diagnostic was suppressed
         self._brackets: Brackets | None = None
 
@@ -238,7 +240,7 @@ class _Parser:
 
         try:
             tree = packrat.match(rule, text, start)
-            AstBuilder(self.source, text).build(tree)
+            AstBuilder(self.source, text, legacy=self.builder.legacy).build(tree)
         except RuleMismatch as mismatch:
             if mismatch.position >= len(text.rstrip()):
                 return None
