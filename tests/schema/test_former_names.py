@@ -98,10 +98,13 @@ def test_renamed_fields_keep_their_indexes_and_their_cluster(monkeypatch):
     old, new = compiled(OLD), compiled(NEW)
     assert digests_of(old) == digests_of(new)
     declared = []
-    monkeypatch.setattr(StandaloneEngine, "index", lambda _, *args: declared.append(set(args[1])))
+    monkeypatch.setattr(StandaloneEngine, "index", lambda _, *args: declared[-1].update(args[1]))
     for spec in (old, new):
+        declared.append(set())
         spec.app_class(spec).close()
-    assert declared[0] == declared[2] >= {("bio",), ("mail",), ("state of mail",)}
+    assert declared[0] == declared[1]
+    columns = {(*index.fields, bool(index.machine)) for index in declared[0]}
+    assert columns >= {("bio", False), ("mail", False), ("mail", True)}
 
 
 def test_each_reads_translated_rows_again(tmp_path):
