@@ -25,7 +25,16 @@ BY_HAND = "by hand"
 class CallContext:
     """An external call. `by` is the user, else the client's address or a constant above."""
 
-    __slots__ = ("began", "by", "cell", "handler", "has_secrets", "in_batches")
+    __slots__ = (
+        "began",
+        "by",
+        "cell",
+        "handler",
+        "has_secrets",
+        "in_batches",
+        "round_trips",
+        "rows_read",
+    )
 
     def __init__(self, cell: str, handler: str, by: str = "") -> None:
         self.cell = cell
@@ -36,6 +45,8 @@ class CallContext:
         """True during the call's `each` steps, after all of which it is counted once."""
         self.has_secrets = False
         """Whether the call has used an `encrypted` slot."""
+        self.rows_read = self.round_trips = 0
+        """The sums over all its transactions and their reruns."""
 
 
 CAUSE: ContextVar[CallContext | None] = ContextVar("somart_cause", default=None)

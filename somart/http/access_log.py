@@ -16,7 +16,7 @@ from ..base.log_escaping import SECRET_NAME as SECRET_NAME
 from ..base.log_escaping import printable as printable
 from ..base.url_credentials import without_secret_parameters
 from ..context import trace_context
-from ..context.call_context import CAUSE, ENTITY
+from ..context.call_context import CAUSE, ENTITY, CallContext
 from ..txn.transaction import CURRENT
 from .log_format import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, split_level
 
@@ -141,8 +141,9 @@ class ServerLog:
         seconds: float,
         error: str | None,
         fields: Fields | None = None,
+        call: CallContext | None = None,
     ) -> None:
-        """Log `{METHOD} {url} → {status} {ms}ms`, with the error message for status 500."""
+        """Log `{METHOD} {url} → {status} {ms}ms`, the error for status 500, and any reads."""
         if not self.requests:
             return
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
@@ -150,6 +151,8 @@ class ServerLog:
         text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
         level = ERROR if status >= 500 else INFO
         if not self.structured:
+            if call is not None and (call.rows_read or call.round_trips):
+                text += f" rows_read={call.rows_read} round_trips={call.round_trips}"
             self.record(level, text)
             return
         shown = {"method": method, "path": target, "status": status, "ms": round(seconds * 1e3, 3)}

@@ -481,7 +481,7 @@ class Site:
         token = self.gate.session_token(request, sender)
         previous = CURRENT_SESSION.set(token and token.session)
         try:
-            with call_scope(owner.soma_path, info.name, by):
+            with call_scope(owner.soma_path, info.name, by) as request.call:
                 transaction, value = await self._run_to_completion(
                     owner, is_async, body, call, request
                 )
@@ -624,7 +624,7 @@ class Site:
         local: bool = False,
     ) -> Response:
         """Return the response to a call started by `attempt`. `failure` is its commit error."""
-        request.entity = ended[0].entity
+        request.entity, request.call = ended[0].entity, ended[0].cause
         try:
             if failure is not None:
                 self.app.call_metrics.count(ended[0].cause, as_soma_error(failure))

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from .request_head_cache import FastPath
 
 if TYPE_CHECKING:
+    from ..context.call_context import CallContext
     from ..context.trace_context import TraceContext, TraceSpan
     from .asgi_adapter import Application
     from .event_access import EventFilter
@@ -58,6 +59,7 @@ class Request:
     __slots__ = (
         "bearer",
         "body",
+        "call",
         "entity",
         "fast_path",
         "headers",
@@ -93,6 +95,7 @@ class Request:
         self.route: object = None
         self.trace: TraceContext | None = None
         self.span: TraceSpan | None = None
+        self.call: CallContext | None = None
         self.entity: str | None = None
         self.revoked = True
         self.bearer: TokenIdentity | None = None
@@ -110,7 +113,7 @@ class Request:
         new.body = body
         new.keep_alive = self.keep_alive
         new.http10 = self.http10
-        new.route = new.trace = new.span = new.entity = new.bearer = new.secured = None
+        new.route = new.trace = new.span = new.entity = new.bearer = new.secured = new.call = None
         new.revoked = True
         new.fast_path = self.fast_path
         return new

@@ -94,6 +94,10 @@ def _calls(app: App) -> Iterator[MetricFamily]:
             for sample in _histogram(labels, tally.buckets, tally.seconds)
         ],
     )
+    rows = [MetricSample(tally.rows_read, labels, "_total") for labels, tally in named]
+    yield MetricFamily("soma_rows_read", COUNTER, "Rows, keys and counts read by calls.", rows)
+    trips = [MetricSample(tally.round_trips, labels, "_total") for labels, tally in named]
+    yield MetricFamily("soma_round_trips", COUNTER, "Waits of calls for remote reads.", trips)
 
 
 def _contention(app: App) -> Iterator[MetricFamily]:

@@ -67,7 +67,9 @@ class HttpServer:
             seconds = time.perf_counter() - started
             fields = self._fields(request, response) if log.structured else None
             status, error = response.status, response.error
-            log.request(request.method, request.target, status, seconds, error, fields)
+            log.request(
+                request.method, request.target, status, seconds, error, fields, request.call
+            )
             if response.location is not None and not log.structured:
                 log.location(response.location, status)
         if log.verbose:
@@ -95,6 +97,8 @@ class HttpServer:
         return {
             "handler": self.site.handler_of(request),
             "entity": request.entity,
+            "rows_read": request.call and request.call.rows_read,
+            "round_trips": request.call and request.call.round_trips,
             "trace": None if request.trace is None else request.trace.id,
             "place": response.location,
         }

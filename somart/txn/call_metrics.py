@@ -1,4 +1,4 @@
-"""Call counts, latencies and errors for each handler. Calls are counted only here.
+"""Call counts, latencies, reads and errors for each handler. Calls are counted only here.
 
 The dashboard, the metrics endpoint and `soma top` read this data. Its size is bounded: the set of
 handlers is fixed, latencies go into a few buckets, and errors are grouped by source location.
@@ -53,7 +53,18 @@ class HandlerMetrics:
     `refused` counts rejections and `failed` counts failures. `calls` includes both.
     """
 
-    __slots__ = ("_buckets", "_seconds", "failed", "ill", "last", "latencies", "refused", "since")
+    __slots__ = (
+        "_buckets",
+        "_seconds",
+        "failed",
+        "ill",
+        "last",
+        "latencies",
+        "refused",
+        "round_trips",
+        "rows_read",
+        "since",
+    )
 
     def __init__(self, since: int) -> None:
         self.since = since
@@ -61,7 +72,7 @@ class HandlerMetrics:
         """The time when the last call ended, by `time.perf_counter`."""
         self.ill = False
         """Whether the last call failed or was rejected."""
-        self.refused = self.failed = 0
+        self.refused = self.failed = self.rows_read = self.round_trips = 0
         self.latencies: list[float] = []
         """Latencies that are not yet in buckets. Sorting them in batches is faster."""
         self._seconds = 0.0
@@ -130,13 +141,15 @@ class RecentMetrics(NamedTuple):
     p99: float
     refused: int
     failed: int
+    rows_read: int
+    round_trips: int
 
 
 class _MetricsSnapshot(NamedTuple):
     """The cumulative counts at one point in time."""
 
     at: float
-    call_metrics: dict[HandlerName, tuple[int, int, int, list[int]]]
+    call_metrics: dict[HandlerName, tuple[int, int, int, list[int], int, int]]
 
 
 class CallMetrics:
@@ -168,6 +181,8 @@ class CallMetrics:
         tally.latencies.append(now - cause.began)
         if len(tally.latencies) >= _SORTED_AT_ONCE:
             tally.sort()
+        tally.rows_read += cause.rows_read
+        tally.round_trips += cause.round_trips
         tally.ill = error is not None
         if error is not None:
             if cause.has_secrets:  # every call's final error passes here, also that of an `each`
@@ -220,7 +235,8 @@ class CallMetrics:
             return
         self._next_mark = now + limits.MARK_SECONDS
         counted = {
-            n: (t.calls, t.refused, t.failed, t.buckets[:]) for n, t in self.handlers.items()
+            n: (t.calls, t.refused, t.failed, t.buckets[:], t.rows_read, t.round_trips)
+            for n, t in self.handlers.items()
         }
         self._marks.append(_MetricsSnapshot(now, counted))
         while len(self._marks) > 1 and now - self._marks[1].at >= limits.RECENT_SECONDS:
@@ -233,7 +249,7 @@ class CallMetrics:
         seconds = max(perf_counter() - before.at, 1.0)
         found = {}
         for name, tally in self.handlers.items():
-            old = before.call_metrics.get(name, (0, 0, 0, [0] * len(tally.buckets)))
+            old = before.call_metrics.get(name, (0, 0, 0, [0] * len(tally.buckets), 0, 0))
             buckets = [now - then for now, then in zip(tally.buckets, old[3], strict=True)]
             calls = tally.calls - old[0]
             found[name] = RecentMetrics(
@@ -243,6 +259,8 @@ class CallMetrics:
                 quantile(buckets, 0.99),
                 tally.refused - old[1],
                 tally.failed - old[2],
+                tally.rows_read - old[4],
+                tally.round_trips - old[5],
             )
         return found
 

@@ -221,10 +221,12 @@ function lifecycle(life) {
 function call(one) {
   const paused = isPaused(one.cell, "timer", one.handler);
   const steps = one.timer ? [" ", brake(one.cell, "timer", one.handler)] : "";
+  const mean = total => number(one.calls ? Number((total / one.calls).toPrecision(2)) : 0);
   const failed = one.failed ? h("span", { class: "tag bad" }, `${SIGNS.bad} ${number(one.failed)}`) : "0";
   return h("tr", null, h("td", null, code(`${one.cell}.${title(one.handler)}`), paused ? " paused" : "", steps),
     h("td", { class: "n" }, Number(one.rate.toPrecision(2))),
     h("td", { class: "n" }, latency(one.p50)), h("td", { class: "n" }, latency(one.p99)),
+    h("td", { class: "n hide" }, mean(one.rows_read)), h("td", { class: "n hide" }, mean(one.round_trips)),
     h("td", { class: "n hide" }, number(one.refused)), h("td", { class: "n" }, failed));
 }
 
@@ -289,10 +291,10 @@ function draw() {
   state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
   put("migrations", state.migrations.map(migration));
   put("lives", state.lifecycles.map(lifecycle));
-  const columns = ["handler", "per s", "p50", "p99", "rejected", "failed"];
+  const columns = ["handler", "per s", "p50", "p99", "rows/call", "trips/call", "rejected", "failed"];
   put("calls", h("h2", null, "Calls, last 5 min", state.nodes.length > 1 ? dim(` on ${state.node}`) : ""), h("div", { class: "wide", tabindex: 0, role: "region",
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
-    h("th", { class: at === 4 ? "n hide" : at ? "n" : null }, word)))),
+    h("th", { class: at >= 4 && at <= 6 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.rate - a.rate).map(call)))),
   state.calls.filter(one => one.reruns).sort((a, b) => b.reruns - a.reruns).map(contention),
   state.queues.map(one => h("p", { class: "row" }, "Jobs of ", code(one.what),
