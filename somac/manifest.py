@@ -101,6 +101,7 @@ class ServeSection(Frozen):
     * `docs`: whether `/openapi.json` and `/docs` are served.
     * `proxies`: the addresses and networks in `trusted_proxies`.
     * `log_format`: "text" or "json".
+    * `max_rows_read`: the rows that one transaction of a call may read.
     """
 
     cors: Strings = ()
@@ -114,6 +115,7 @@ class ServeSection(Frozen):
     docs: bool = True
     proxies: Annotated[Strings, Must("a list of addresses and networks", _are_networks)] = ()
     log_format: Annotated[str | None, _one_of("text", "json")] = None
+    max_rows_read: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
 
 
 class AuthSection(Frozen):

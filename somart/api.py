@@ -41,7 +41,7 @@ from .model.program_spec import (
 )
 from .ops import fail, failed, succeeded
 from .std import native
-from .txn import preempt
+from .txn import preempt, read_ahead
 from .txn.async_slot import SharedSlot
 from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_block, test_property
 from .txn.entity_state_machine import Machine, MachineDecl
@@ -104,6 +104,7 @@ __all__ = [
     "no_handler",
     "ops",
     "preempt",
+    "read_ahead",
     "require_failed",
     "stack_overflow",
     "std",

@@ -35,12 +35,15 @@ STORAGE = "StorageError"
 TOO_LARGE = "TooLarge"
 """The transaction is too large to replicate. Nothing was committed, and a retry cannot succeed."""
 
+READ_LIMIT = "ReadLimit"
+"""The transaction would read more rows than `[serve] max_rows_read` allows."""
+
 FINAL = "Final"
 """A call that must leave no effects attempted an irreversible action, which was not performed."""
 
 CONCEALED = "the call failed while it used encrypted data; the details are in the log"
 
-_HARMLESS = frozenset({CONFLICT, NO_QUORUM, DEPOSED, UNAVAILABLE, TOO_LARGE})
+_HARMLESS = frozenset({CONFLICT, NO_QUORUM, DEPOSED, UNAVAILABLE, TOO_LARGE, READ_LIMIT})
 
 
 class SomaError(Exception):

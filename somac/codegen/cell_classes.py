@@ -187,6 +187,7 @@ class CellClass(NamedTuple):
     continuations: dict[str, Method]  # of the `each` loops in timers, by digest
     transition_hooks: list[TransitionHook]
     tests: list[Assertion | PropertyTest | BlockTest]
+    key_methods: dict[str, Method]
 
     def runtime_names(self) -> set[str]:
         """Return the names that the template needs from the runtime, apart from method bodies."""
@@ -263,6 +264,7 @@ class CellLowering:
             continuations=self._continuations,
             transition_hooks=list(self._transition_hooks()),
             tests=list(self._tests()) if cell.kind == "test" else [],
+            key_methods=self._module.key_methods.get(id(cell), {}),
         )
 
     # --- declarations ---
@@ -372,6 +374,7 @@ class CellLowering:
         lowering = RoutineLowering(module, routine, out)
         lowering.begin()
         lowering.convert_parameters()
+        lowering.key_methods.begin_handler()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)
         else:

@@ -44,6 +44,7 @@ from .continuations import Continuation, continuation_of
 from .counter_increments import Increment, increments_of
 from .effect_analysis import EffectAnalysis
 from .escape_analysis import EscapeAnalysis
+from .key_methods import KeyMethods
 from .literals import float_literal, format_text, integer, string
 from .name_mangling import NameAllocator
 from .parameters import ParameterWriter
@@ -86,6 +87,7 @@ class ModuleContext:
     fully_listed: frozenset[str] = frozenset()  # slots that reject reserved keys
     any_key: frozenset[str] = frozenset()  # slots that have none
     annotations: set[str] = field(default_factory=set)  # of the handlers so far
+    key_methods: dict[int, dict[str, Method]] = field(default_factory=dict)  # by id of the cell
 
     def use(self, name: str) -> str:
         """Record that the module must import this runtime name, and return the name."""
@@ -168,6 +170,10 @@ class RoutineLowering:
     @cached_property
     def each_sources(self) -> EachSources:
         return EachSources(self.routines.graph, self.routine.source)
+
+    @cached_property
+    def key_methods(self) -> KeyMethods:
+        return KeyMethods(self, self.module.key_methods.setdefault(id(self.routine.cell), {}))
 
     # --- names ---
 
@@ -516,6 +522,7 @@ class RoutineLowering:
         var = self.routine.scopes.var(node)
         name = self.py(var) if var is not None and var.reads else "_"
         self._loop_type(var, source)
+        source = self.key_methods.loop_items(node, source)
         result = self._loop_result(node, dest)
         with self.out.suite(f"for {name} in {source}:"):
             self.loops += 1
@@ -1785,7 +1792,8 @@ class RoutineLowering:
             word = "async def" if waits else "def"
             with self.out.suite(f"{word} {name}({', '.join(typed)}) -> Value:"):
                 self._lambda_body(node.body)
-            ex = PyExpr(f"{head}{name})", k.LAMBDA)
+            options = self.key_methods.lambda_options(node) if waits else ""
+            ex = PyExpr(f"{head}{name}{options})", k.LAMBDA)
         self.function, self.loops = outer, loops
         return ex
 

@@ -16,6 +16,21 @@ CONFLICT_PAUSE_SECONDS = 0.05
 FETCH_RESTARTS = 1_000
 """Restarts of a run that needs remote data in code that cannot wait, one for each read."""
 
+READ_BATCH_ITEMS = 1_000
+"""The lookups of batched lambdas, or the iterations of a loop, that share a round trip."""
+
+FIRST_READ_BATCHES = (16, 128)
+"""The sizes of the first batches of a search, which may not need the later items."""
+
+RANGE_READ_WEIGHT = 10
+"""The lookups that a long range, or a read that needs its own request, counts as in a batch."""
+
+READ_AHEAD_ROWS = 10_000
+"""The most rows that one round trip fetches before they are needed."""
+
+READ_AHEAD_KEY_CHARS = 512
+"""A longer key is not fetched ahead of time, because the handler has not validated it yet."""
+
 GROUP_ROWS = 4_000
 GROUP_BYTES = 1024 * 1024
 """Maximum keys, and bytes, that the transactions of one merged proposal read and write."""
@@ -721,9 +736,6 @@ POSTGRES_UNUSED_INDEX_SECONDS = 3_600
 
 POSTGRES_BUFFERED_ROWS = 4_000
 """The rows of earlier pages that a transaction keeps for repeated reads."""
-
-POSTGRES_READ_AHEAD_ROWS = 256
-"""The most rows that are fetched together for a handler that gets the keys which it has listed."""
 
 POSTGRES_SNAPSHOT_ROWS = 1_000
 """Rows from which validating a read-only handler costs more than giving it a snapshot."""

@@ -12,7 +12,7 @@ import secrets
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 from weakref import WeakKeyDictionary
@@ -23,12 +23,13 @@ from ..base.loop_health import LoopHealth
 from ..context.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..errors import SomaError, no_handler
 from ..migrations.coordinator import Migrations
-from ..model.program_spec import HandlerInfo
+from ..model.program_spec import KEY_METHOD, HandlerInfo
 from ..model.slot_properties import SlotRules, rules_of
 from ..storage.interface import (
     DURABLE,
     AnyStore,
     Conflict,
+    RowKey,
     RunPlan,
     Store,
     TableHandle,
@@ -42,6 +43,7 @@ from ..txn.event_hub import EventHub
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OUTBOX_INDEXES, OWN_ATTEMPTS
 from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
+from ..txn.read_ahead import KeyMethod, rows_of
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
@@ -192,6 +194,7 @@ class App:
             self.migrations = Migrations(self, fenced)
             if self.migrations.guarded:
                 self.loop.attach(self.migrations)
+        self._bind_key_methods()
         self.engine.open()
         if self.migrations is not None:
             try:
@@ -199,6 +202,16 @@ class App:
             except SomaError:
                 self.close()
                 raise
+
+    def _bind_key_methods(self) -> None:
+        for path, cell in self.cells.items():
+            for info in cell.soma_handlers.values():
+                if method := getattr(cell, KEY_METHOD + info.method, None):
+                    self.loop.keys[path, info.name] = partial(self._rows_named, method)
+
+    def _rows_named(self, method: KeyMethod, args: Sequence[Value]) -> list[RowKey]:
+        rows = rows_of(method, (args,))
+        return rows if self.migrations is None else rows + self.migrations.fences_of(rows)
 
     def hints(self) -> TransactionReader:
         """Return `Store.hints` with rows in the form that the program declares."""
@@ -293,6 +306,7 @@ class App:
             if inline and not at_once:
                 self.loop.local_runs[method] = 0
             plan = RunPlan((owner.soma_path, info.name), atomic=True, read_only=not info.changes)
+            plan.keys = self.loop.keys.get(plan.name)
             found = self._resolved[cell, handler] = BoundHandler(owner, info, method, at_once, plan)
         return found
 

@@ -23,6 +23,7 @@ from ..storage.interface import (
     Conflict,
     NotFetched,
     Prefetching,
+    RowKey,
     RunPlan,
     TableHandle,
     Transactional,
@@ -97,6 +98,9 @@ class TransactionLoop:
         self._rows = RowQueues()
         self.local_runs: dict[Body, int] = {}
         """How often each handler has run, of those that have never needed remote data."""
+        self.keys: dict[Hashable, Callable[[Sequence[Value]], list[RowKey]]] = {}
+        """The `RunPlan.keys` of the handlers that have any."""
+        self._row_limit = app.spec.manifest.serve.max_rows_read or 0
         self.admission = store.admission
         self.prefetcher = self.admission if isinstance(self.admission, Prefetching) else None
         self._extensions: list[LoopExtension] = []
@@ -119,7 +123,7 @@ class TransactionLoop:
             extension.preempted(transaction, plan.name, args)
 
     def _note_wait(self, body: Body) -> None:
-        """Stop running a body inline: for good, or until the store has learned to prefetch."""
+        """Stop running a body inline: for good, or for a while if the store can prefetch."""
         if self.local_runs.pop(body, None) is not None and self.prefetcher is not None:
             self.local_runs[body] = 0
 
@@ -134,9 +138,15 @@ class TransactionLoop:
     ) -> Transaction:
         transaction = Transaction(self._app, self._store.begin(plan), caller, cause)
         transaction.no_wait = no_wait
+        self._configure_reads(transaction)
         for extension in self._extensions:
             extension.begin(transaction)
         return transaction
+
+    def _configure_reads(self, transaction: Transaction) -> None:
+        transaction.batches = not transaction.no_wait and self._store.has_remote_tables
+        if transaction.cause is not None:  # the runtime's own work is not limited
+            transaction.row_limit = self._row_limit
 
     async def _before_commit(self, transaction: Transaction) -> None:
         # Extensions read through the transaction, so the store validates their reads with the
@@ -206,6 +216,7 @@ class TransactionLoop:
             self._metrics.count_rerun(cause, conflict.table)
             return None
         finally:
+            _count_reads(transaction, plan)
             CURRENT.reset(token)
 
     @contextmanager
@@ -239,6 +250,7 @@ class TransactionLoop:
             return self._commit(transaction, result)
         finally:
             CURRENT.reset(token)
+            _count_reads(transaction, plan)
             self._calls.ended(transaction)
             if transaction.has_fetched:
                 self._note_wait(body)
@@ -264,6 +276,7 @@ class TransactionLoop:
                 return result
             except NotFetched as missing:
                 transaction.restart()
+                transaction.rows_read = 0  # the same rows are read again
                 self._metrics.count_rerun(transaction.cause)
                 wanted = missing.with_traceback(None)
         raise SomaError("too many restarts: the handler reads different remote data on each run")
@@ -286,6 +299,7 @@ class TransactionLoop:
             nested=self._calls.caller() is not None or is_lock_free(body),
         )
         plan.args, plan.memory_only, plan.sliced = args, quick, is_contained and is_long
+        plan.keys = self.keys.get(name) if info or args else None  # else it is not the handler
         return await self._run_planned(owner, body, args, plan)
 
     async def _run_planned(
@@ -369,6 +383,7 @@ class TransactionLoop:
         """Run an `[outside]` handler beside everything else: it holds no lock and never commits."""
         transaction, plan = ReadOnlyTransaction(self._app), RunPlan(name, atomic=False)
         plan.args, plan.memory_only = args, False
+        self._configure_reads(transaction)
         token = CURRENT.set(transaction)
         result = failure = None
         try:
@@ -377,6 +392,7 @@ class TransactionLoop:
             failure = as_soma_error(error)
         finally:
             CURRENT.reset(token)
+            _count_reads(transaction, plan)
             if transaction.publisher is not None:  # a job's progress precedes its callback's
                 await transaction.publisher.close()
         failure = self._without_commit(transaction) or failure
@@ -395,6 +411,14 @@ class TransactionLoop:
 
 
 _NOT_ENDED: Any = None
+
+
+def _count_reads(transaction: Transaction, plan: RunPlan) -> None:
+    """Add the reads of a finished run to those of its call."""
+    if (cause := transaction.cause) is not None:
+        cause.rows_read += transaction.rows_read
+        cause.round_trips += transaction.round_trips + plan.prefetches
+    plan.prefetches = 0
 
 
 def _callers(call: Transaction) -> Iterator[Transaction]:

@@ -7,7 +7,7 @@ from typing import Any
 
 from ..errors import UNAVAILABLE, SomaError
 from ..model.migration_spec import FENCE, WrongVersion
-from ..storage.interface import Reader, TableHandle, TransactionReader
+from ..storage.interface import Reader, RowKey, TableHandle, TransactionReader
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
 from ..txn.host import Host
@@ -54,6 +54,11 @@ class Migrations(LoopExtension):
         """Return a reader that shows the rows of `raw` in the form that the program declares."""
         self.transactions += validated
         return MigratingReader(raw, self.guarded, validated)
+
+    def fences_of(self, rows: Iterable[RowKey]) -> list[RowKey]:
+        """Return the remote fences that a transaction reads before some rows."""
+        cells = {self.guarded[table][0]: None for table, _ in rows if table in self.guarded}
+        return [(cell.table, FENCE) for cell in cells if cell.table.remote]
 
     def begin(self, transaction: Transaction) -> None:
         transaction.base = self.reader(transaction.base, validated=True)

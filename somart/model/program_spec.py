@@ -111,6 +111,9 @@ PYTHON_FOLDER = "python"
 IN_VALUES = "#values"
 """Follows a table's name in `StorageFacts.id_sources` if its values have the ids."""
 
+KEY_METHOD = "soma_keys_"
+"""The prefix of the method that names the rows which a handler will look up."""
+
 
 @dataclass(frozen=True, slots=True)
 class Prop:
@@ -452,6 +455,7 @@ class ServeSpec:
     * `docs`: whether `/openapi.json` and `/docs` are served.
     * `proxies`: the addresses and networks of proxies trusted to report a request's origin.
     * `log_format`: "text" or "json".
+    * `max_rows_read`: the rows that one transaction of a call may read.
     """
 
     max_body: int | None = None
@@ -463,6 +467,7 @@ class ServeSpec:
     docs: bool = True
     proxies: tuple[str, ...] = ()
     log_format: str | None = None
+    max_rows_read: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

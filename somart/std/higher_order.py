@@ -10,12 +10,14 @@ These are explicit loops because a lambda may recurse into its own handler. Pyth
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import islice
 from types import GeneratorType
 
 from ..errors import type_error, undefined_function
 from ..ops import truthy
+from ..txn import batching, read_ahead
 from ..txn.preempt import paced
-from ..values.value_types import Value
+from ..values.value_types import Lambda, Value
 from .argument_checks import Args, is_function, require_args
 from .maps import make_map
 
@@ -108,52 +110,60 @@ def _reduce_operands(args: Args, meant: str | None) -> tuple[Iterable[Value], Va
 # --- async variants, for lambdas that await -------------------------------------------------------
 
 
+def _async_operands(name: str, args: Args, meant: str | None) -> tuple[Iterable[Value], Lambda]:
+    _, f = _operands(name, args, meant)
+    return args[0], args[1] if type(args[1]) is Lambda else Lambda("", f)
+
+
+async def _search(xs: Iterable[Value], f: Lambda, test: batching.Test) -> list[Value]:
+    """Return the first item whose result passes `test` as a List of one, or an empty List."""
+    rest, sizes = iter(xs), read_ahead.batch_sizes(may_stop=True)
+    while batch := list(islice(rest, next(sizes))):
+        results = await batching.apply(f, batch, 1, test)
+        if test(results[-1]):
+            return [batch[len(results) - 1]]
+    return []
+
+
 async def map_async(*args: Value) -> Value:
     if not _is_mapping(args):
         return make_map(*args)
-    xs, f = _operands("map", args)
-    return [await f(x) for x in xs]
+    xs, f = _async_operands("map", args, None)
+    return await batching.apply(f, xs)
 
 
 async def filter_async(*args: Value, meant: str | None = None) -> list[Value]:
-    xs, f = _operands("filter", args, meant)
-    return [x for x in xs if truthy(await f(x))]
+    xs, f = _async_operands("filter", args, meant)
+    xs = list(xs)
+    return [x for x, result in zip(xs, await batching.apply(f, xs), strict=True) if truthy(result)]
 
 
 async def find_async(*args: Value, meant: str | None = None) -> Value:
-    xs, f = _operands("find", args, meant)
-    for x in xs:
-        if truthy(await f(x)):
-            return x
-    return None
+    found = await _search(*_async_operands("find", args, meant), truthy)
+    return found[0] if found else None
 
 
 async def any_async(*args: Value, meant: str | None = None) -> bool:
-    xs, f = _operands("any", args, meant)
-    for x in xs:
-        if truthy(await f(x)):
-            return True
-    return False
+    return bool(await _search(*_async_operands("any", args, meant), truthy))
 
 
 async def all_async(*args: Value, meant: str | None = None) -> bool:
-    xs, f = _operands("all", args, meant)
-    for x in xs:
-        if not truthy(await f(x)):
-            return False
-    return True
+    return not await _search(*_async_operands("all", args, meant), lambda x: not truthy(x))
 
 
 async def count_async(*args: Value, meant: str | None = None) -> int:
-    xs, f = _operands("count", args, meant)
-    hits = 0
-    for x in xs:
-        hits += truthy(await f(x))
-    return hits
+    xs, f = _async_operands("count", args, meant)
+    return sum(map(truthy, await batching.apply(f, xs)))
 
 
 async def reduce_async(*args: Value, meant: str | None = None) -> Value:
     xs, acc, f = _reduce_operands(args, meant)
+    if keys := getattr(args[2], "keys", ()):
+        xs = paced(read_ahead.items(args[0], _reducer_keys, keys))
     for x in xs:
         acc = await f({"acc": acc, "val": x})
     return acc
+
+
+def _reducer_keys(collector: read_ahead.KeyCollector, keys: list[Value], item: Value) -> None:
+    collector.call(*keys, {"acc": None, "val": item})

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
+from ..base import limits
 from ..errors import SomaError
 from .interface import NotFetched
 
@@ -16,7 +17,8 @@ Source = Callable[[list[Any]], Awaitable[None]]
 class Missing(NotFetched):
     """A read lacks `items`, which `source` can fetch together with those of other reads."""
 
-    def __init__(self, source: Source, items: list[Any]) -> None:
+    def __init__(self, source: Source, items: list[Any], weight: int = 1) -> None:
+        self.weight = weight
         self.fetch = partial(source, items)
         self.source = source
         self.items = items
@@ -24,7 +26,8 @@ class Missing(NotFetched):
 
 def combined(missing: Iterable[NotFetched]) -> NotFetched:
     """Return one exception for several, whose fetch takes one round trip to each database."""
-    return Missing(fetch_all, [one.with_traceback(None) for one in missing])
+    parts = [one.with_traceback(None) for one in missing]
+    return Missing(fetch_all, parts, sum(one.weight for one in parts))
 
 
 def gather(reads: Iterable[Callable[[], T]]) -> list[T]:
@@ -41,17 +44,18 @@ def gather(reads: Iterable[Callable[[], T]]) -> list[T]:
 
 
 def _by_source(missing: Sequence[NotFetched]) -> list[NotFetched]:
-    """Merge the exceptions that have the same source."""
+    """Merge the exceptions that have the same source, and drop the repeats of others."""
     items: dict[Source, list[Any]] = {}
-    todo, others = list(missing), []
+    todo, others = list(missing), dict[object, NotFetched]()
     for one in todo:
         if not isinstance(one, Missing):
-            others.append(one)
+            call = one.fetch
+            others[(call.func, call.args) if isinstance(call, partial) else call] = one
         elif one.source is fetch_all:
             todo += one.items
         else:
             items.setdefault(one.source, []).extend(one.items)
-    return [*others, *(Missing(*one) for one in items.items())]
+    return [*others.values(), *(Missing(*one) for one in items.items())]
 
 
 async def fetch_all(missing: Sequence[NotFetched]) -> None:
@@ -63,15 +67,17 @@ async def fetch_all(missing: Sequence[NotFetched]) -> None:
         await missing[0].fetch()
         return
     failures: list[BaseException] = []
+    waiting = iter(missing)
 
-    async def fetch(one: NotFetched) -> None:
+    async def work() -> None:
         try:
-            await one.fetch()
+            for one in waiting:
+                await one.fetch()
         except (SomaError, NotFetched) as failure:
             failures.append(failure)
 
     async with trio.open_nursery() as nursery:
-        for one in missing:
-            nursery.start_soon(fetch, one)
+        for _ in missing[: limits.READ_BATCH_ITEMS // limits.RANGE_READ_WEIGHT]:
+            nursery.start_soon(work)
     if failures:
         raise failures[0]

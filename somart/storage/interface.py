@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, runtime_checkable
 
+from ..base import limits
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
 from ..model.slot_properties import SlotRules
 from .rows import Event, Item, Key, TableEntry
@@ -66,8 +67,10 @@ class NotFetched(BaseException):
 
     `fetch` raises SomaError if the data cannot be obtained, or NotFetched to restart the handler.
     This is not an `Exception`, so that no error handling between the read and the code that waits
-    can swallow it.
+    can swallow it. `weight` is its share of `limits.READ_BATCH_ITEMS`.
     """
+
+    weight = limits.RANGE_READ_WEIGHT
 
     def __init__(self, fetch: Callable[[], Awaitable[None]]) -> None:
         self.fetch = fetch
@@ -189,11 +192,15 @@ class Commit(Protocol[T, R_co]):
     """Set by a store that delivers the events to the other nodes together with the writes."""
 
 
+RowKey = tuple[TableHandle, Key]
+
+
 class RunPlan:
     """What is known about a transaction before it runs. It is kept across the runs of one call.
 
     * `name`: identifies the handler, so that a store can learn which ones contend.
-    * `args`: the call's arguments, from which a store may predict its reads.
+    * `args`: the call's arguments. `keys` returns the rows that it will look up, given those.
+    * `prefetches`: the round trips that the store has made before its current run.
     * `atomic`: nothing else runs on this node between its start and its commit.
     * `memory_only`: it awaits nothing but memory, so it passes nothing on before its commit.
     * `sliced`: it would be `memory_only`, but computes for so long that others run meanwhile.
@@ -212,9 +219,11 @@ class RunPlan:
         "conflict",
         "conflicts",
         "exclusive",
+        "keys",
         "memory_only",
         "name",
         "nested",
+        "prefetches",
         "read_only",
         "runs",
         "sliced",
@@ -229,7 +238,8 @@ class RunPlan:
         self.read_only = read_only
         self.nested = nested
         self.exclusive = self.sliced = False
-        self.runs = self.conflicts = 0
+        self.keys: Callable[[Sequence[Any]], list[RowKey]] | None = None
+        self.runs = self.conflicts = self.prefetches = 0
         self.conflict: Conflict | None = None
         self.admission: Any = None
 
@@ -252,7 +262,7 @@ class Prefetching(AdmissionControl, Protocol):
     """Admission that can get a call's data ready, so that the call runs inline without waiting."""
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
-        """Fetch what a call is likely to read, or return False if there is nothing to fetch.
+        """Fetch the rows of `RunPlan.keys`, or return False if there is nothing to fetch.
 
         `then` is called afterwards, also if that has failed. A run that it begins has the data.
         """

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, cast
 
+from ..storage.fetching import gather
 from ..storage.index_ranges import IndexPage, IndexRange
 from ..storage.indexes import key_of
 from ..storage.interface import (
@@ -74,11 +76,13 @@ class SlotRows:
 
     async def values_async(self, keys: list[Value]) -> list[Value]:
         """Return the same as `values`, waiting for remote rows."""
-        return [value for key in keys for value in await fetched(self.values, [key])]
+        found = await fetched(gather, [partial(self.values, [key]) for key in keys])
+        return [value for values in found for value in values]
 
     async def keys_async(self, keys: list[Value]) -> list[Value]:
         """Return the same as `keys`, waiting for remote rows."""
-        return [key for key in keys if await fetched(self.keys, [key])]
+        found = await fetched(gather, [partial(self.keys, [key]) for key in keys])
+        return [key for existing in found for key in existing]
 
 
 class _RowRecorder:

@@ -6,17 +6,19 @@ transaction's own writes, and the store applies the writes atomically after the 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
 from functools import partial
-from types import CoroutineType
+from itertools import islice
+from types import CoroutineType, coroutine
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
+from ..base import limits
 from ..context.call_context import CAUSE, CallContext
-from ..errors import FINAL, SomaError, type_error
-from ..storage.fetching import gather
-from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle, TransactionReader
+from ..errors import FINAL, READ_LIMIT, SomaError, type_error
+from ..storage.fetching import combined, gather
+from ..storage.interface import ALL, KeyRange, NotFetched, RowKey, TableHandle, TransactionReader
 from ..storage.overlay import Overlay
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.table_writes import TableWrites
@@ -37,6 +39,7 @@ _NO_WRITES = (
 
 Mark = tuple[int, int]
 T = TypeVar("T")
+R = TypeVar("R", KeyRange, "IndexRange")
 
 
 class Slicer(Protocol):
@@ -86,6 +89,12 @@ async def fetch(missing: NotFetched) -> None:
     if transaction is not None:
         if transaction.no_wait:
             raise missing
+        if transaction.in_batch:
+            await _join_batch(transaction, missing)
+            return
+        if transaction.expected and (ahead := transaction.take_expected()):
+            await _fetch_ahead(transaction, missing, ahead)
+            return
         transaction.has_fetched = True
         transaction.round_trips += 1
     if transaction is None or transaction.final:  # a rerun would repeat its external effect
@@ -93,6 +102,27 @@ async def fetch(missing: NotFetched) -> None:
     else:
         async with transaction.app.unlocked():
             await missing.fetch()
+
+
+async def _fetch_ahead(
+    transaction: Transaction, missing: NotFetched, ahead: list[NotFetched]
+) -> None:
+    try:
+        await fetch(combined([missing, *ahead]))
+    except SomaError:
+        if transaction.is_lost:
+            raise
+        await fetch(missing)  # the failure may concern a row that is never used
+
+
+@coroutine
+def _join_batch(transaction: Transaction, missing: NotFetched) -> Generator[NotFetched, None, None]:
+    """Suspend an item of a batch until `batching.py` has fetched its data."""
+    transaction.suspended += missing.weight
+    try:
+        yield missing
+    finally:
+        transaction.suspended -= missing.weight
 
 
 def drive(result: Any, what: str = "an invariant") -> Any:
@@ -144,6 +174,10 @@ class Transaction(Overlay[TableHandle]):
     * `no_wait`: a read of remote data raises `NotFetched`, for an enclosing operation to handle.
     * `has_fetched`: it has waited for remote data. `round_trips` counts the waits.
     * `rows_read`: the lookups, and the rows, keys and counts that ranges have returned.
+      A read beyond `row_limit` fails, unless that is 0.
+    * `batches`: it has remote tables, whose reads are worth combining.
+    * `in_batch`: an item of a batch is running. `suspended` is the weight of all waiting items.
+    * `expected`: the functions that name rows for its next round trip (see `read_ahead.py`).
     * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
     * `trial`: it is a dry run, and will be rolled back. `unchecked`: enforced rules do not apply.
     * `final`: it has done something irrevocable.
@@ -156,6 +190,7 @@ class Transaction(Overlay[TableHandle]):
 
     __slots__ = (
         "app",
+        "batches",
         "caller",
         "cause",
         "cursors",
@@ -163,8 +198,10 @@ class Transaction(Overlay[TableHandle]):
         "epoch",
         "events",
         "events_replicated",
+        "expected",
         "final",
         "has_fetched",
+        "in_batch",
         "inline",
         "journal",
         "journaling",
@@ -174,8 +211,10 @@ class Transaction(Overlay[TableHandle]):
         "printed",
         "retryable",
         "round_trips",
+        "row_limit",
         "rows_read",
         "session",
+        "suspended",
         "token",
         "trial",
         "unchecked",
@@ -197,6 +236,9 @@ class Transaction(Overlay[TableHandle]):
         self.journal: list[tuple[TableWrites, Key, Any]] = []
         self.journaling = self.marked = False
         self.epoch = self.printed = self.round_trips = self.rows_read = 0
+        self.row_limit = self.suspended = 0
+        self.batches = self.in_batch = False
+        self.expected: dict[Callable[[], list[RowKey]], None] = {}
         self.events: list[Event] = []
         self.events_replicated = False
         self.cursors: dict[TableHandle, EvictionCursor] | None = None
@@ -215,6 +257,29 @@ class Transaction(Overlay[TableHandle]):
         """Whether it has any writes or events."""
         return bool(self.events) or self.has_writes
 
+    @property
+    def may_batch(self) -> bool:
+        """Whether reads can share a round trip at this point."""
+        return self.batches and not self.no_wait
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether an outage of the store has ruled out its commit."""
+        return getattr(self.base, "outage", None) is not None
+
+    def expect(self, rows: Callable[[], list[RowKey]]) -> None:
+        """Have the next round trip fetch some rows as well."""
+        if len(self.expected) >= limits.READ_AHEAD_ROWS:  # it has long found everything cached
+            self.expected.clear()
+        self.expected[rows] = None
+
+    def take_expected(self) -> list[NotFetched]:
+        """Return the fetches of the expected rows, if the reader has the optional `lacking`."""
+        expected, self.expected = self.expected, {}
+        lacking = getattr(self.base, "lacking", None)
+        rows = (row for source in expected for row in source())
+        return lacking(dict.fromkeys(islice(rows, limits.READ_AHEAD_ROWS))) if lacking else []
+
     def may_retry(self) -> bool:
         """Return whether others may run meanwhile: it can be retried, or has recorded no reads."""
         return (self.retryable and not self.final) or not self.base.has_reads
@@ -225,28 +290,50 @@ class Transaction(Overlay[TableHandle]):
         if entry is _MISSING:
             entry = self.base.get(table, key)
         self.rows_read += 1
+        if self.row_limit:
+            self._check_row_limit(table)
         return entry
 
     def keys(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Key]:
-        return self._counted(super().keys(table, wanted))
+        return self._counted(table, super().keys(table, self._limited(wanted)))
 
     def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
-        return self._counted(super().scan(table, wanted))
+        return self._counted(table, super().scan(table, self._limited(wanted)))
 
     def stream(self, table: TableHandle) -> Iterable[Item]:
+        if self.row_limit and table.remote:  # it would be fetched whole
+            return self.scan(table)
         rows = super().stream(table)
         if isinstance(rows, list):
-            return self._counted(rows)
-        return (self._counted([row])[0] for row in rows)
+            return self._counted(table, rows)
+        return (self._counted(table, [row])[0] for row in rows)
 
     def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        page = super().read_index(table, wanted)
-        self._counted(page.matches)
+        is_count = wanted.form == "count"
+        page = super().read_index(table, wanted if is_count else self._limited(wanted))
+        self._counted(table, page.matches)
         return page
 
-    def _counted(self, found: list[T]) -> list[T]:
+    def _limited(self, wanted: R) -> R:
+        """Shorten a range to what exceeds the row limit, so that the rest is never loaded."""
+        if self.row_limit and (wanted.limit is None or wanted.limit > self.row_limit):
+            return wanted._replace(limit=self.row_limit + 1)
+        return wanted
+
+    def _counted(self, table: TableHandle, found: list[T]) -> list[T]:
         self.rows_read += len(found)
+        if self.row_limit:
+            self._check_row_limit(table)
         return found
+
+    def _check_row_limit(self, table: TableHandle) -> None:
+        if self.rows_read > self.row_limit:
+            raise SomaError(
+                f"the call has read more than {self.row_limit} rows, the last of them from"
+                f" '{table.name}': narrow the query (see `soma explain`), or raise"
+                " `[serve] max_rows_read`",
+                READ_LIMIT,
+            )
 
     def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         """Buffer a write, or a deletion if `entry` is None."""

@@ -13,13 +13,21 @@ Variant.
 
 
 class Lambda:
-    """A lambda `param => body`. `fn` takes the argument and returns the value or an awaitable."""
+    """A lambda `param => body`. `fn` takes the argument and returns the value or an awaitable.
 
-    __slots__ = ("fn", "param")
+    If it is `batched`, it has no effects. `keys` is its key method, if any, followed by the first
+    arguments of that. See `txn/batching.py` and `txn/read_ahead.py`.
+    """
 
-    def __init__(self, param: str, fn: Callable[[Value], Value]) -> None:
+    __slots__ = ("batched", "fn", "keys", "param")
+
+    def __init__(
+        self, param: str, fn: Callable[[Value], Value], batched: bool = False, keys: Value = ()
+    ) -> None:
         self.param = param
         self.fn = fn
+        self.batched = batched
+        self.keys = keys
 
     def __call__(self, argument: Value) -> Value:
         return self.fn(argument)

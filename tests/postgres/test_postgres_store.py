@@ -299,11 +299,11 @@ def test_listed_rows_are_read_ahead_and_a_long_handler_uses_the_cache(database_u
             await writer("fill", 300)
             fetches = counted(monkeypatch, PostgresReader, "fetch")
             assert await one("total") == sum(range(300))
-            assert len(fetches) == 5  # the keys, and then 1, 8, 64 and 227 rows
+            assert len(fetches) == 2  # the keys, and then all rows
             one.app.enable_time_slicing(always=True)
             one.app.slicer.long["Shop", "total"] = one.app.slicer.long["Shop", ""] = (), 0
             assert await one("total") == sum(range(300))
-            assert len(fetches) == 6
+            assert len(fetches) == 3
 
     run(test)
 
@@ -314,11 +314,11 @@ def test_rows_that_arguments_name_are_fetched_together(database_url, monkeypatch
         async with node(database_url, BANK) as one:
             fetches = counted(monkeypatch, PostgresReader, "fetch")
             await one("move", "a", "b")
-            assert len(fetches) == 2
+            assert len(fetches) == 1
             await one("move", "c", "d")
-            assert len(fetches) == 3
+            assert len(fetches) == 2
             await one("move", "a", "d")
-            assert len(fetches) == 3
+            assert len(fetches) == 2
             assert [await one("get", key) for key in "abcd"] == [-2, 1, -1, 2]
 
     run(test)

@@ -17,6 +17,7 @@ from ...protocols.wire.messages import Write
 from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ...storage.interface import ALL, KeyRange, NotFetched
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
+from ...txn.transaction import CURRENT
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader, read_range
 from ..tables.table import Table
@@ -93,6 +94,16 @@ class ShardedReader(TableReader):
             if not remote.settled(table.name, key):
                 raise NotFetched(partial(self._fetch_key, remote, table, key))
         return super().get(table, key)
+
+    def lacking(self, rows: Iterable[tuple[Table, Key]]) -> list[NotFetched]:
+        """Return the fetches of those rows for which `get` would wait."""
+        if (remote := self._fetcher.remote) is None:
+            return []
+        return [
+            NotFetched(partial(self._fetch_key, remote, table, key))
+            for table, key in rows
+            if (table, key) not in self._entries and not remote.settled(table.name, key)
+        ]
 
     async def _fetch_key(self, remote: RemoteReader, table: Table, key: Key) -> None:
         def request(on_result: GotOne) -> None:
@@ -182,7 +193,8 @@ class ShardedReader(TableReader):
             raise IndexUnusable
         name = table, query, after
         if name not in self._searches:
-            if self._unused:  # its bounds change with each attempt, like the time
+            # Outside a batch, this means that its bounds change with each attempt, like the time.
+            if self._unused and not ((running := CURRENT.get(None)) and running.in_batch):
                 self._unused.clear()
                 raise IndexUnusable
             raise NotFetched(partial(self._fetch_rows, remote, name, limit))

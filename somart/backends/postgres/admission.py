@@ -5,17 +5,16 @@
   call that keeps losing at all gets a turn of its own.
 * A handler that only reads gets a snapshot if it has lost or has read much (`snapshots.py`).
 * A rerun gets what the last run read in one round trip, so it leaves little time for conflicts.
-  A first run gets the rows that its arguments are likely to name (`Predictions`).
+  A first run gets the rows that its arguments name (`RunPlan.keys`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...base import limits
-from ...model.migration_spec import FENCE, MIGRATIONS
 from ...storage.interface import Busy, Prefetching, RunPlan
 from .cache import RISK, RowId
 from .fetcher import Fetch
@@ -36,52 +35,6 @@ if TYPE_CHECKING:
 _LOSSES_BEFORE_TURNS = 2
 _RUNS_BEFORE_OWN_TURN = 4
 _SOURCES_OF_SHORT_RUN = 4
-_MOST = 8
-"""The predictions of one handler."""
-_FENCE = -1
-"""The position that stands for the key of a fence, which no argument has."""
-
-
-class Predictions:
-    """Remembers, for each handler, which of its arguments have been keys of which tables.
-
-    A wrong prediction costs only the fetch of a row that is not used.
-    """
-
-    def __init__(self) -> None:
-        self._known: dict[Hashable, set[tuple[PostgresTable, int]]] = {}
-
-    def learn(self, plan: RunPlan, reads: Iterable[RowId]) -> None:
-        """Take note of the rows that a call has read."""
-        known, positions = self._known.setdefault(plan.name, set()), keys_of(plan)
-        for table, key in reads:
-            if key == FENCE and table.name.endswith(MIGRATIONS):
-                known.add((table, _FENCE))
-            elif len(known) < _MOST:
-                known.update((table, position) for position in positions.get(key, ()))
-
-    def rows_of(self, name: Hashable, args: Sequence[object]) -> list[RowId]:
-        """Return the rows that a call is likely to read."""
-        return [
-            (table, FENCE if position == _FENCE else str(args[position]))
-            for table, position in self._known.get(name, ())
-            if position == _FENCE or (position < len(args) and _is_key(args[position]))
-        ]
-
-
-def _is_key(value: object) -> bool:
-    if type(value) is str:
-        return len(value) <= 256
-    return type(value) is int and value.bit_length() <= 64
-
-
-def keys_of(plan: RunPlan) -> dict[str, list[int]]:
-    """Return the positions of a call's arguments, by the key that each would be."""
-    found: dict[str, list[int]] = {}
-    for position, value in enumerate(plan.args):
-        if _is_key(value):
-            found.setdefault(str(value), []).append(position)
-    return found
 
 
 class DatabaseServices(Protocol):
@@ -136,7 +89,6 @@ class Admission(Prefetching):
         """The handlers that take turns: until when, and on which tables."""
         self._slow: set[Hashable] = set()
         """The handlers whose last first run waited for many reads. Only their reruns take turns."""
-        self._predictions = Predictions()
         self._prefetched: tuple[Fetch, int, int] | None = None
         """For the inline run that is about to begin: its rows, and from before their fetch the tick
         and the number of local commits.
@@ -197,6 +149,7 @@ class Admission(Prefetching):
             await reader.prefetch(last)
         elif plan.memory_only and (rows := self._to_fetch(plan, plan.args)):
             await reader.fetch(rows)
+        plan.prefetches += bool(reader.sources) and not grant.reruns_at_once
         grant.reader, grant.reruns_at_once = reader, False
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
@@ -216,10 +169,11 @@ class Admission(Prefetching):
         return True
 
     def _to_fetch(self, plan: RunPlan, args: Sequence[Any]) -> list[RowId]:
-        """Return the predicted rows that a first run would not take from the cache."""
-        rows = self._predictions.rows_of(plan.name, args)
-        cached, risk = self._cache.rows, RISK / (len(rows) or 1)
-        return [row for row in rows if row[0].staleness >= risk or row not in cached]
+        """Return the rows of `RunPlan.keys` that a first run would not take from the cache."""
+        if plan.keys is None:
+            return []
+        rows = [(self._tables[table.name], key) for table, key in plan.keys(args)]
+        return self._cache.untrusted(rows, RISK)
 
     async def recover(self, plan: RunPlan) -> None:
         """Learn from the last run's conflict, and wait for what it cannot get past."""
@@ -283,6 +237,7 @@ class Admission(Prefetching):
                 request, reader.since, reader.local_commits = self._prefetched
                 self._prefetched = None
                 reader.receive(request)
+                plan.prefetches += 1
             reader.risk = RISK if plan.conflicts < _LOSSES_BEFORE_TURNS else 0.0
             is_alone = grant is not None and grant.is_alone
             reader.speculates = not (plan.read_only or plan.sliced or is_alone)
@@ -301,8 +256,6 @@ class Admission(Prefetching):
         if grant.reader is not None and not plan.runs:
             is_slow = len(grant.reader.sources) > _SOURCES_OF_SHORT_RUN
             (self._slow.add if is_slow else self._slow.discard)(plan.name)
-            if grant.reader.has_missed:
-                self._predictions.learn(plan, grant.reader.reads)
         if grant.snapshot is not None:
             grant.snapshot.release()
             grant.snapshot = None

@@ -54,6 +54,11 @@ class Cache:
         self._tick += 1
         return self._tick
 
+    def untrusted(self, rows: list[RowId], risk: float) -> list[RowId]:
+        """Return those of a run's rows that it cannot take from here within a `risk`."""
+        share = risk / (len(rows) or 1)
+        return [row for row in rows if row[0].staleness >= share or row not in self.rows]
+
     def put(
         self, row: RowId, entry: TableEntry | None, tick: int, kind: str = "", content: bytes = b""
     ) -> None:

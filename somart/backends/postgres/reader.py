@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
@@ -36,8 +35,17 @@ Ranges = dict[Hashable, RangeRead]
 
 _MISSING: Any = object()
 _REPEATED_READS = 100
+_SHORT_PAGE = 100
 _NEXT_PAGES = 8
 """The factor by which a page grows when it has too few acceptable rows."""
+
+
+def _weight(read: RangeRead) -> int:
+    """Return a range's share of a batch, which bounds the rows of one round trip."""
+    if not isinstance(read, PageRead) or read.request.form == "count":
+        return 1
+    is_short = read.request.limit is not None and read.request.limit <= _SHORT_PAGE
+    return 1 if is_short else limits.RANGE_READ_WEIGHT
 
 
 class PostgresReader:
@@ -45,7 +53,7 @@ class PostgresReader:
 
     With a `cache`, it uses the rows that were cached after the tick `since`, and older ones as
     long as the chances that they are outdated add up to less than `risk`. If it `speculates`, it
-    reads the writes that this node is still committing. `has_missed`: a `get` has had to wait.
+    reads the writes that this node is still committing.
 
     `sources` has what its reads have come from: a fetch, the `cache`, `PENDING` or an `EARLIER`
     run. `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
@@ -65,7 +73,7 @@ class PostgresReader:
         self.cache: Cache | None = None
         self.since = 0
         self.risk = 0.0
-        self.speculates = self.has_missed = False
+        self.speculates = False
         self.plan: RunPlan | None = None
         self.local_commits = local_commits
         self.outage: SomaError | None = None
@@ -76,8 +84,6 @@ class PostgresReader:
         self.uses: list[RowId] = []
         self.ids: dict[PostgresTable, list[int]] = {}
         self._fetched: dict[RowId, TableEntry | None] = {}
-        self._listed: dict[PostgresTable, tuple[Sequence[Key], int]] = {}
-        """Each table's last listed keys, and how many of their rows the next miss fetches."""
         self._now = self._buffered = 0
         self._pages: deque[RangeRead] = deque()
         self._paged: set[Hashable] = set()
@@ -197,19 +203,17 @@ class PostgresReader:
                     observe(table, False)  # the validation corrects this if it is wrong
                 return known.entry
         if fetched is _MISSING:
-            self.has_missed = True
-            raise Missing(self._fetch_items, self._with_next_listed(row))
+            raise Missing(self._fetch_items, [row])
         return fetched
 
-    def _with_next_listed(self, row: RowId) -> list[RowId]:
-        """Return a row, and if its key has been listed the next ones: more with each miss."""
-        table, key = row
-        keys, size = self._listed.get(table, ((), 0))
-        start = bisect_left(keys, key)
-        if self.plan is None or key not in keys[start : start + 1]:  # hints are not validated
-            return [row]
-        self._listed[table] = keys, min(size * _NEXT_PAGES, limits.POSTGRES_READ_AHEAD_ROWS)
-        return [(table, one) for one in keys[start : start + size]]
+    def lacking(self, rows: Iterable[RowId]) -> list[NotFetched]:
+        """Return the fetch of those rows for which `get` would wait, without recording a read."""
+        if self.plan is None:  # nothing would notice that they are outdated when they are used
+            return []
+        rows = [row for row in rows if row not in self.reads and row not in self._fetched]
+        if self.cache is not None:
+            rows = self.cache.untrusted(rows, self.risk)
+        return [Missing(self._fetch_items, rows)] if rows else []
 
     # --- ranges -----------------------------------------------------------------------------------
 
@@ -222,7 +226,7 @@ class PostgresReader:
         found = self.fetched_ranges.get(name)
         if found is None:
             (found := make()).name = name
-            raise Missing(self._fetch_items, [found])
+            raise Missing(self._fetch_items, [found], _weight(found))
         return cast("R", found)
 
     def record(self, read: R) -> R:
@@ -250,10 +254,7 @@ class PostgresReader:
     def key_read(self, table: PostgresTable, wanted: KeyRange, values: bool) -> KeyRead:
         """Return a read of a key range that is not recorded yet."""
         make = partial(KeyRead, table, wanted, values, self._time())
-        read = self._range((table, wanted, values), make)
-        if not values:
-            self._listed[table] = read.keys, self._listed.get(table, ((), 1))[1]
-        return read
+        return self._range((table, wanted, values), make)
 
     def keys(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Key]:
         if not isinstance(table, PostgresTable):

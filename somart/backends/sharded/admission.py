@@ -1,20 +1,19 @@
 """Admits a run to the databases that it is likely to use. Each has its own `Admission`.
 
-A first run is expected in the database of the argument that has always been the handler's shard
-key, and a rerun in those of the last run. A wrong guess costs only time.
+A first run is expected in the database of the first sharded key that its arguments name, and a
+rerun in those of the last run. A wrong guess costs only time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ...storage.interface import Prefetching, RunPlan
-from ..postgres.admission import keys_of
 from ..postgres.catalog import PLACEMENT
 from ..postgres.local_writes import LocalBusy
 from ..postgres.reader import PostgresReader
-from .layout import Names, in_order, shard_key
+from .layout import Names, in_order
 from .reader import ShardedReader
 
 if TYPE_CHECKING:
@@ -27,18 +26,17 @@ class ShardedAdmission(Prefetching):
     def __init__(self, databases: Databases) -> None:
         self._databases = databases
         self._node = databases.node
-        self._positions: dict[Hashable, set[int]] = {}
-        """By handler, the arguments that have been the shard key of each of its calls."""
         self._prefetched = ""
         """The database of the inline run that is about to begin."""
 
-    def _guess(self, name: Hashable, args: Sequence[Any]) -> str:
+    def _guess(self, plan: RunPlan, args: Sequence[Any]) -> str:
         """Return the available database that a call will probably use, or ""."""
-        position = min(self._positions.get(name, ()), default=len(args))
-        if position >= len(args) or type(args[position]) not in (str, int):
-            return ""
-        owner = self._databases.placement.final.owner(str(args[position]))
-        return owner if self._databases.available([owner]) else ""
+        placement = self._databases.placement
+        for table, key in plan.keys(args) if plan.keys and args else ():
+            if placement.is_sharded(table.name):
+                owner = placement.sources(table.name, key)[0]
+                return owner if self._databases.available([owner]) else ""
+        return ""
 
     def admits(self, plan: RunPlan) -> bool:
         """See `AdmissionControl.admits`."""
@@ -46,7 +44,7 @@ class ShardedAdmission(Prefetching):
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
         """See `Prefetching.prefetch`."""
-        if not (name := self._guess(plan.name, args)):
+        if not (name := self._guess(plan, args)):
             return False
 
         def done() -> None:
@@ -84,7 +82,7 @@ class ShardedAdmission(Prefetching):
                 snapshot.release()
 
     def _first_names(self, plan: RunPlan) -> Names:
-        if name := self._guess(plan.name, plan.args):
+        if name := self._guess(plan, plan.args):
             return (name,)
         databases = self._databases
         names = databases.available(databases.placement.members) if plan.read_only else []
@@ -108,7 +106,7 @@ class ShardedAdmission(Prefetching):
         own = PostgresReader(databases.first.fetcher, self._node.local_writes.applied)
         own.local = self._node.local_reader()
         last = None if plan.admission is None else plan.admission.get(self)
-        home = next(iter(last.anchors), "") if last else self._guess(plan.name, plan.args)
+        home = next(iter(last.anchors), "") if last else self._guess(plan, plan.args)
         reader = ShardedReader(databases, own, plan, home or self._prefetched)
         if plan.admission is not None:
             plan.admission[self] = reader
@@ -122,9 +120,6 @@ class ShardedAdmission(Prefetching):
 
     def leave(self, plan: RunPlan) -> None:
         """See `AdmissionControl.leave`."""
-        for admission, reader in (plan.admission or {}).items():
+        for admission in plan.admission or ():
             if admission is not self:
                 admission.leave(plan)
-            elif reader.first_key is not None and not plan.runs:
-                found = set(keys_of(plan).get(shard_key(reader.first_key), ()))
-                self._positions[plan.name] = self._positions.get(plan.name, found) & found

@@ -39,7 +39,6 @@ class ShardedReader:
     * `own` serves the node's own tables and `next_id`.
     * `anchors` are the databases that it has needed. Reference tables are read in `home`, which is
       a guess if they come first.
-    * `first_key` is the first key that it has used in a sharded table.
     """
 
     def __init__(
@@ -53,7 +52,6 @@ class ShardedReader:
         self.parts: dict[str, PostgresReader] = {}
         self.anchors: dict[str, None] = {}
         self.home = home
-        self.first_key: str | None = None
         self._databases = databases
 
     @property
@@ -79,7 +77,7 @@ class ShardedReader:
             found = PostgresReader(shard.fetcher, guards=shard.guards)
         else:
             found = shard.admission.reader_for(plan)
-            if plan.admission is not None:  # for the next run, and for the predictions
+            if plan.admission is not None:  # for the next run
                 shard.admission.grant(plan).reader = found
         found.local, found.root = self.local, self
         self.parts[name] = found
@@ -95,15 +93,10 @@ class ShardedReader:
             if not (self.home in self.parts and self.home in placement.current.databases):
                 self.home = self._reference_source()
             return (self.home,)
-        self._note_key(table, key)
         names = placement.sources(table.name, key)
         for name in names[:1] if lazily else names:
             self.anchors[name] = None
         return names
-
-    def _note_key(self, table: ShardedTable, key: Key | None) -> None:
-        if self.first_key is None and key is not None and self.placement.is_sharded(table.name):
-            self.first_key = key
 
     def expect(self, table: ShardedNodeTable, where: Key | KeyRange) -> None:
         """Note the rows that will be used next, so that reference tables are read beside them."""
@@ -123,7 +116,6 @@ class ShardedReader:
         """Return the changes that each database makes for the writes to a table."""
         placement, found = self.placement, dict[str, Changes]()
         for key, entry in pending.data.items():
-            self._note_key(table, key)
             names = placement.destinations(table.name, key)
             for name in names:
                 found.setdefault(name, []).append((key, entry))
@@ -146,7 +138,9 @@ class ShardedReader:
         except NotFetched as absent:
             if self.plan is not None:
                 raise
-            raise Missing(self._fetch_hints, [(names, absent.with_traceback(None))]) from None
+            raise Missing(
+                self._fetch_hints, [(names, absent.with_traceback(None))], absent.weight
+            ) from None
 
     async def _fetch_hints(self, items: list[tuple[Names, NotFetched]]) -> None:
         names, missing = in_order(*(one[0] for one in items)), [one[1] for one in items]
@@ -204,6 +198,17 @@ class ShardedReader:
             if (entry := self.part(name).get(table.parts[name], key)) is not None:
                 return entry
         return None
+
+    def lacking(self, rows: Iterable[tuple[ShardedTable, Key]]) -> list[NotFetched]:
+        """See `PostgresReader.lacking`. It leaves out the databases that are unavailable."""
+        placement, found = self.placement, dict[str, list[tuple[PostgresTable, Key]]]()
+        for table, key in rows if self.plan is not None else ():
+            is_reference = placement.is_reference(table.name)
+            for name in (self.home,) if is_reference else placement.sources(table.name, key):
+                if name:
+                    found.setdefault(name, []).append((table.parts[name], key))
+        names = self._databases.available(list(found))
+        return [fetch for name in names for fetch in self.part(name).lacking(found[name])]
 
     def has(self, table: ShardedNodeTable, key: Key, local: bool = False) -> bool:
         if not isinstance(table, ShardedTable):

@@ -1,0 +1,162 @@
+"""Lowers key slices to methods, and hands them to `somart/txn/read_ahead.py` (decision 073)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from somart.model.program_spec import KEY_METHOD
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
+from ..resolve.batched_reads import KeyStep, batched_reads, may_stop
+from ..resolve.bodies import Body
+from ..resolve.scopes import Var
+from .code_writer import CodeWriter, Method
+from .py_expr import PyExpr
+from .routines import Routine, Routines
+from .unused_variables import mark_unused
+
+_KEYS = "soma_keys"
+
+
+class Lowering(Protocol):
+    """The part of `RoutineLowering` that key methods need."""
+
+    routines: Routines
+    routine: Routine
+    out: CodeWriter
+    statics: dict[Var, str]
+
+    def py(self, var: Var) -> str: ...
+
+    def use(self, name: str) -> str: ...
+
+    def expr(self, node: n.Node) -> PyExpr: ...
+
+    def truth(self, ex: PyExpr) -> PyExpr: ...
+
+    def cell_path(self, cell: n.Cell) -> str: ...
+
+    def cell_object(self) -> str: ...
+
+    def slot_path(self, cell: n.Cell, slot: n.Slot) -> str: ...
+
+
+class KeyMethods:
+    """The key methods of one routine. They are added to `methods`, by name."""
+
+    def __init__(self, lowering: Lowering, methods: dict[str, Method]) -> None:
+        self._lowering, self._methods = lowering, methods
+        self._routines, self._routine = lowering.routines, lowering.routine
+        self._reads = batched_reads(lowering.routines.program)
+
+    def begin_handler(self) -> None:
+        """Add a handler's key method. Where the runtime does not call it first, announce it."""
+        lowering, body = self._lowering, self._routine.source
+        if body.handler is None or not (steps := self._reads.key_slice(body).steps):
+            return
+        variables = self._routine.scopes.function.variables
+        params = [lowering.py(var) for var in variables if var.origin == "param"]
+        name = KEY_METHOD + self._stem(body)
+        self._add(name, [f"{param}: Value = None" for param in params], steps)
+        is_inner = self._routines.graph.callers(body) or id(body.root) in self._routines.inner
+        if is_inner and self._has_several_reads(body.root):
+            listed = ", ".join([f"self.{name}", *params])
+            lowering.out.add(f"{lowering.use('read_ahead')}.expect({listed})")
+
+    def loop_items(self, node: n.For, source: str) -> str:
+        """Return what a loop iterates over, with read-ahead if it has keys."""
+        if not (keys := self._of_part(node)):
+            return source
+        options = ", may_stop=True" if may_stop(node) else ""
+        return f"{self._lowering.use('read_ahead')}.items({source}, {keys}{options})"
+
+    def lambda_options(self, node: n.Lambda) -> str:
+        """Return the keyword arguments of an async `Lambda`."""
+        if not self._reads.is_batched(self._routine.source, node):
+            return _keys_option(self._of_part(node))
+        reductions = (c for c in self._routine.nodes if type(c) is n.Call and c.name == "reduce")
+        is_reducer = any(arg is node for call in reductions for arg in call.args)
+        has_keys = is_reducer or self._has_several_reads(node)
+        return ", batched=True" + _keys_option(self._of_part(node) if has_keys else "")
+
+    def _has_several_reads(self, root: n.Node) -> bool:
+        found = self._reads.effects.within(self._routine.source, walk(root))
+        graph, body = self._routines.graph, self._routine.source
+        called = sum(len(list(graph.edges_at(body, node))) for node in walk(root))
+        reads = sum(bool(one.effects & (Effect.READ_SLOT | Effect.STATE)) for one in found)
+        return max(reads, called) > 1
+
+    def _of_part(self, node: n.For | n.Lambda) -> str:
+        """Add the key method of a loop or lambda. Return it and its arguments, or "" for none."""
+        routine, py = self._routine, self._lowering.py
+        steps, inputs = self._reads.key_slice(routine.source, node)
+        item = routine.scopes.var(node)
+        if item is None or item not in inputs:
+            return ""
+        parts = [id(one) for one in routine.nodes if isinstance(one, n.For | n.Lambda)]
+        name = f"{KEY_METHOD}{parts.index(id(node)) + 1}_{self._stem(routine.source)}"
+        outer = [py(var) for var in inputs if var is not item]
+        self._add(name, [f"{param}: Value" for param in (*outer, py(item))], steps)
+        return ", ".join([f"self.{name}", *outer])
+
+    def _stem(self, body: Body) -> str:
+        if body.handler is not None:
+            return self._routines.names.of(body.cell).handlers[body.name]
+        return str([id(one.body) for one in self._routines].index(id(body.root)))
+
+    def _add(self, name: str, params: list[str], steps: Sequence[KeyStep]) -> None:
+        if name in self._methods:  # a specialization shares those of the general method
+            return
+        lowering = self._lowering
+        outer = lowering.out, lowering.statics
+        lowering.out = out = CodeWriter(steps[0].node.span)
+        lowering.statics = dict.fromkeys(self._routine.scopes.all_variables, lowering.use("Value"))
+        self._block(steps)
+        lowering.out, lowering.statics = outer
+        mark_unused(out.lines, self._routine)
+        collector = f"{_KEYS}: {lowering.use('read_ahead')}.KeyCollector"
+        self._methods[name] = Method(name, [collector, *params], out.lines, result="None")
+
+    def _block(self, steps: Sequence[KeyStep]) -> None:
+        lowering, out = self._lowering, self._lowering.out
+        written: set[str] = set()
+        for step in steps:
+            values = [lowering.expr(one) if one else PyExpr("None") for one in step.values]
+            texts, var = [value.text for value in values], self._routine.scopes.var(step.node)
+            if step.operation or step.callee:
+                if (line := self._request(step, texts)) not in written:
+                    written.add(line)
+                    out.add(line)
+            elif var is None:
+                self._branches(lowering.truth(values[0]).text, *step.blocks)
+            elif isinstance(step.node, n.Let):
+                out.add(f"{lowering.py(var)}: Value = {texts[0]}")
+            else:
+                function = "range" if len(texts) == 2 else f"{lowering.use('ops')}.iterate"
+                items = f"{_KEYS}.each({function}({', '.join(texts)}))"
+                with out.suite(f"for {lowering.py(var)} in {items}:"):
+                    self._block(step.blocks[0])
+
+    def _branches(self, condition: str, *blocks: Sequence[KeyStep]) -> None:
+        heads = (f"if {condition}:", "else:" if blocks[0] else f"if not ({condition}):")
+        for head, block in zip(heads, blocks, strict=True):
+            if block:
+                with self._lowering.out.suite(head):
+                    self._block(block)
+
+    def _request(self, step: KeyStep, values: list[str]) -> str:
+        lowering = self._lowering
+        if step.callee is not None:
+            method = f"{lowering.cell_path(step.callee.cell)}.{KEY_METHOD}{self._stem(step.callee)}"
+            return f"{_KEYS}.call({', '.join([method, *values])})"
+        assert step.operation is not None
+        if step.operation.slot is None:
+            return f"{_KEYS}.state({lowering.cell_object()}, {values[0]})"
+        return f"{_KEYS}.row({lowering.slot_path(*step.operation.slot)}, {values[0]})"
+
+
+def _keys_option(keys: str) -> str:
+    return f", keys=[{keys}]" if keys else ""

@@ -1,0 +1,276 @@
+"""Decides which reads share a round trip (decision 073).
+
+* A lambda without effects is *batched*: it runs for many items at once.
+* A *key slice* is the part of a handler, lambda or loop body that computes keys from what is known
+  at its start. The runtime fetches those rows ahead of time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.builtins import HIGHER_ORDER, Effect
+from ..frontend.program import Program, sections
+from .bodies import Body
+from .call_syntax import calls, pipe_parts
+from .effects import Operation, combined, effects_of
+from .name_resolution import BuiltinCall, FoundSlot, HandlerCall
+from .scale_settings import is_shared, is_shared_slot
+from .scopes import Var
+
+_BATCHABLE = Effect.REPEATABLE | Effect.READ_JOBS
+_LONG_WAITS = Effect.SLEEP | Effect.NETWORK | Effect.PYTHON
+"""Rows that were fetched before such a wait would be more likely to conflict."""
+_KEY_BUILTINS = frozenset(
+    {"abs", "concat", "idiv", "len", "lowercase", "max", "min", "nth", "slice", "split"}
+    | {"to_int", "to_string", "trim", "uppercase"}
+)
+"""A slice runs before the handler's own checks, so it may only call what is cheap for any input."""
+_KEY_NODES = (
+    *(n.Int, n.Float, n.Bool, n.Unit, n.Duration, n.Str, n.Hole, n.ListLit, n.Field, n.Method),
+    *(n.Binary, n.Unary, n.IfExpr, n.Block, n.ExprStmt),
+)
+
+
+class KeyStep(NamedTuple):
+    """A statement of a key slice.
+
+    * A lookup has the `operation`, and its key in `values`.
+    * A call has the `callee`, and in `values` what its slice needs, or None where that is unknown.
+    * Otherwise `node` is a `let`, `if` or `for`, with its expression and the steps of its `blocks`.
+    """
+
+    node: n.Node
+    values: tuple[n.Expr | None, ...]
+    operation: Operation | None = None
+    callee: Body | None = None
+    blocks: tuple[Sequence[KeyStep], ...] = ()
+
+
+class KeySlice(NamedTuple):
+    """The `steps` that compute keys, and the variables that they need from outside."""
+
+    steps: Sequence[KeyStep] = ()
+    inputs: Sequence[Var] = ()
+
+
+def batched_reads(program: Program) -> BatchedReads:
+    """Return the program's analysis, creating and caching it on first use."""
+    found = program.analyses.get(BatchedReads)
+    if not isinstance(found, BatchedReads):
+        found = program.analyses[BatchedReads] = BatchedReads(program)
+    return found
+
+
+class BatchedReads:
+    """The batched lambdas and the key slices of a program."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.effects = effects_of(program)
+        self.graph, self.resolution = self.effects.graph, self.effects.resolution
+        self._slices: dict[int, KeySlice] = {}
+        self._is_shared = any(is_shared(program, cell) for cell in program.all_cells)
+
+    def is_batched(self, body: Body, node: n.Lambda) -> bool:
+        """Return whether a lambda may run for several items at once, and for unneeded ones."""
+        return self._is_harmless(body, node, self._are_stored_lambdas_harmless)
+
+    def _is_harmless(self, body: Body, node: n.Lambda, may_call_lambdas: bool) -> bool:
+        nodes = list(walk(node))
+        callees = (edge.callee for one in nodes for edge in self.graph.edges_at(body, one))
+        reached = [nodes, *map(self.resolution.nodes, self.graph.reachable(callees))]
+        if any(isinstance(one, n.While) for some in reached for one in some):
+            return False  # it might not end for an item that would never have been evaluated
+        return all(_only_reads(one, may_call_lambdas) for one in self.effects.within(body, nodes))
+
+    @cached_property
+    def _are_stored_lambdas_harmless(self) -> bool:
+        """Whether every lambda that a variable could hold is free of effects."""
+        for body in self.graph.bodies:
+            nodes = self.resolution.nodes(body)
+            direct = {
+                id(arg)
+                for name, args, _ in calls(nodes)
+                if name in HIGHER_ORDER and args and not isinstance(args[0], n.Str)
+                for arg in args
+            }
+            direct.update(id(c) for one in nodes if isinstance(one, n.Each) for c in children(one))
+            stored = (one for one in nodes if isinstance(one, n.Lambda) and id(one) not in direct)
+            if not all(self._is_harmless(body, one, may_call_lambdas=True) for one in stored):
+                return False
+        return True
+
+    def key_slice(self, body: Body, part: n.For | n.Lambda | None = None) -> KeySlice:
+        """Return the slice of a handler or, with `part`, of one of its loops or lambdas."""
+        root = body.root if part is None else part.body
+        if id(root) not in self._slices:
+            self._slices[id(root)] = KeySlice()
+            if self._is_shared and body.kind != "test" and not body.native:
+                effects = combined(self.effects.within(body, walk(root)))
+                if effects and not effects & _LONG_WAITS:
+                    self._slices[id(root)] = _Slicer(self, body, root).slice()
+        return self._slices[id(root)]
+
+    def is_prefetched(self, body: Body, read: n.Node) -> bool:
+        """Return whether a lookup gets its rows for many iterations of its `for` loop at once."""
+        loops = (one for one in self.resolution.nodes(body) if isinstance(one, n.For))
+        steps = (step for loop in loops for step in flattened(self.key_slice(body, loop).steps))
+        return any(step.node is read and step.operation for step in steps)
+
+
+def _only_reads(operation: Operation, may_call_lambdas: bool) -> bool:
+    if operation.effects is Effect.INDIRECT_CALL:  # `map("key", value)` calls nothing
+        return may_call_lambdas or (
+            operation.name == "map" and isinstance(operation.args[0], n.Str)
+        )
+    if operation.slot and any(one.name == "evict" for one in operation.slot[1].properties):
+        return False  # a read changes the eviction order
+    return operation.effects in _BATCHABLE
+
+
+def flattened(steps: Iterable[KeyStep]) -> Iterator[KeyStep]:
+    """Yield steps together with those in their blocks."""
+    for step in steps:
+        yield step
+        for block in step.blocks:
+            yield from flattened(block)
+
+
+def may_stop(loop: n.For) -> bool:
+    """Return whether a loop may end before its last item without failing."""
+    nodes = walk(loop.body, lambda one: not isinstance(one, n.Lambda))
+    return any(isinstance(one, n.Break | n.Return) for one in nodes)
+
+
+class _Slicer:
+    """Builds the slice of `root`. `_unknown` are the variables that the slice cannot compute."""
+
+    def __init__(self, reads: BatchedReads, body: Body, root: n.Node) -> None:
+        self._reads, self._body, self._root = reads, body, root
+        self._scopes = reads.resolution.scopes(body)
+        binders = (n.Let, n.Assign, n.For, n.Binding, n.PrefixPattern)
+        self._bound = {self._scopes.var(one) for one in walk(root) if isinstance(one, binders)}
+        self._unknown = set(self._bound)
+
+    def slice(self) -> KeySlice:
+        needed: dict[Var, None] = {}
+        steps = self._pruned(list(self._steps(self._root)), needed)
+        return KeySlice(steps, [var for var in needed if var not in self._bound])
+
+    def _steps(self, node: n.Node | None) -> Iterator[KeyStep]:
+        if node is None or isinstance(node, n.Lambda) or not self._scopes.runs(node):
+            return
+        if isinstance(node, n.Let) and self._is_known(node.value) and self._learn(node):
+            yield KeyStep(node, (node.value,))
+        elif isinstance(node, n.If | n.IfExpr) and self._is_known(node.condition):
+            blocks = list(self._steps(node.then)), list(self._steps(node.otherwise))
+            yield KeyStep(node, (node.condition,), blocks=blocks)
+        elif isinstance(node, n.For) and (source := self._source(node)) and self._learn(node):
+            yield KeyStep(node, source, blocks=(list(self._steps(node.body)),))
+        else:
+            for child in children(node):
+                yield from self._steps(child)
+            if step := self._lookup(node) or self._call(node):
+                yield step
+
+    def _learn(self, binder: n.Let | n.For) -> bool:
+        var = self._scopes.var(binder)
+        if var is None or var.writes > 1:
+            return False
+        self._unknown.discard(var)
+        return True
+
+    def _source(self, loop: n.For) -> tuple[n.Expr, ...]:
+        """Return a loop's known items, or the two bounds of its `range`."""
+        target, args = self._target(loop.iterable)
+        is_range = isinstance(target, BuiltinCall) and target.builtin.name == "range"
+        source = args if is_range and len(args) == 2 else (loop.iterable,)
+        return source if all(map(self._is_known, source)) and not may_stop(loop) else ()
+
+    def _lookup(self, node: n.Node) -> KeyStep | None:
+        program, found = self._reads.program, self._reads.effects.at(self._body, node)
+        if found is None or not found.args or not self._is_known(found.args[0]):
+            return None
+        if found.slot is not None:
+            names = [one.name for one in found.slot[1].properties]
+            reads = is_shared_slot(program, found.slot[0], names) and (
+                found.name in ("get", "has", "delete")
+                or (found.name == "set" and _reads_before_writing(found.slot))
+            )
+        else:
+            owner = self._reads.resolution.machine_cell(self._body.cell)
+            reads = bool(found.effects & Effect.STATE and owner and is_shared(program, owner))
+        return KeyStep(node, found.args[:1], operation=found) if reads else None
+
+    def _call(self, node: n.Node) -> KeyStep | None:
+        target, args = self._target(node)
+        if not isinstance(target, HandlerCall) or self._is_recursive(target.body):
+            return None
+        callee = target.body
+        steps, inputs = self._reads.key_slice(callee)
+        needed, given = {var.name for var in inputs}, dict(zip(callee.params, args, strict=False))
+        known = {name for name in needed & given.keys() if self._is_known(given[name])}
+        values = tuple(given[name] if name in known else None for name in callee.params)
+        return KeyStep(node, values, callee=callee) if steps and (known or not needed) else None
+
+    def _is_recursive(self, callee: Body) -> bool:
+        return self._reads.graph.returns(callee, callee.root)
+
+    def _target(self, node: n.Node) -> tuple[object, tuple[n.Expr, ...]]:
+        """Return what a node calls, or None, and the arguments."""
+        parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
+        if isinstance(node, n.Call) and id(node) not in self._scopes.piped:
+            parts = node, node.name, node.args
+        return (self._reads.resolution.call(self._body, *parts), parts[2]) if parts else (None, ())
+
+    def _is_known(self, node: n.Node) -> bool:
+        """Return whether an expression can be evaluated early: cheaply, and without reads."""
+        if isinstance(node, n.Name):
+            if (var := self._scopes.var(node)) is None:
+                return node.name in self._reads.program.variants
+            return var not in self._unknown and var.origin != "assigned"  # that may be unbound
+        target, args = self._target(node)
+        if isinstance(target, BuiltinCall):
+            return target.builtin.name in _KEY_BUILTINS and all(map(self._is_known, args))
+        if isinstance(target, HandlerCall):
+            callee = target.body
+            if callee.native or not all(map(self._is_known, args)) or self._is_recursive(callee):
+                return False
+            return _Slicer(self._reads, callee, callee.root).is_formula()
+        if not isinstance(node, _KEY_NODES) or self._reads.effects.at(self._body, node):
+            return False
+        return not self._scopes.runs(node) or all(map(self._is_known, children(node)))
+
+    def is_formula(self) -> bool:
+        """Return whether a helper only computes its result from its arguments."""
+        return all(
+            isinstance(one, n.Let | n.Return | n.ExprStmt)
+            and self._is_known(one.value)
+            and (not isinstance(one, n.Let) or self._learn(one))
+            for one in self._body.block.statements
+        )
+
+    def _pruned(self, steps: Sequence[KeyStep], needed: dict[Var, None]) -> list[KeyStep]:
+        """Return the steps that lead to a key, and add the variables that they read to `needed`."""
+        kept = []
+        for step in reversed(steps):
+            blocks = tuple(self._pruned(block, needed) for block in step.blocks)
+            is_used = isinstance(step.node, n.Let) and self._scopes.var(step.node) in needed
+            if step.operation or step.callee or is_used or any(blocks):
+                kept.append(step._replace(blocks=blocks))
+                nodes = (one for value in step.values if value for one in walk(value))
+                needed.update((var, None) for one in nodes if (var := self._scopes.var(one)))
+        return kept[::-1]
+
+
+def _reads_before_writing(found: FoundSlot) -> bool:
+    """Return whether `set` needs the old row, to enforce a property or an invariant."""
+    cell, slot = found
+    if any(one.args or one.name in ("immutable", "versioned") for one in slot.properties):
+        return True
+    return any(memory.invariants and slot in memory.slots for memory in sections(cell, n.Memory))

@@ -1,0 +1,124 @@
+"""Fetches rows before they are needed, from the key methods of generated code (decision 073).
+
+A key method computes only the keys that a handler, a lambda or one iteration of a loop will use. It
+runs when the transaction has to wait anyway, and its rows join that round trip. Rows that are not
+used after all are not validated, so a wrong or missing key can only cost time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVar, cast
+
+from ..base import limits
+from ..storage.interface import RowKey, TableHandle
+from ..storage.rows import Key
+from ..values import Value
+from .transaction import CURRENT, Transaction
+
+T = TypeVar("T")
+KeyMethod = Callable[..., None]
+"""Takes a `KeyCollector`, the variables that it needs and, if it has one, the item."""
+
+
+class KeyCollector:
+    """Receives the keys of key methods. Errors are left for the real evaluation to report.
+
+    It stands in for the transaction, so that slots and state machines encode their own keys.
+    """
+
+    def __init__(self) -> None:
+        self.rows: dict[RowKey, None] = {}
+        self.entity: str | None = None
+        self._iterations = limits.READ_BATCH_ITEMS
+
+    def get(self, table: TableHandle, key: Key) -> None:
+        """Record a lookup, as if the row were missing."""
+        if table.remote and len(key) <= limits.READ_AHEAD_KEY_CHARS:
+            self.rows[table, key] = None
+
+    def row(self, slot: Any, key: Value) -> None:
+        """Note the key of a shared slot."""
+        if key is not None:
+            with suppress(Exception):
+                slot.local.has(key)
+
+    def state(self, cell: Any, entity: Value) -> None:
+        """Note an entity of a cell's state machines."""
+        for machine in cell.soma_bound or cell.app.only_machine:
+            machine.status(entity)
+
+    def call(self, method: KeyMethod, *args: Value) -> None:
+        """Run another key method."""
+        with suppress(Exception):
+            method(self, *args)
+
+    def each(self, items: Iterable[Value]) -> Iterator[Value]:
+        """Yield the items of a loop. All loops together are bounded."""
+        for item in items:
+            if not self._iterations:
+                return
+            self._iterations -= 1
+            yield item
+
+
+def rows_of(method: KeyMethod, calls: Iterable[Sequence[Value]]) -> list[RowKey]:
+    """Return the remote rows that a key method names for some lists of arguments."""
+    keys = KeyCollector()
+    token = CURRENT.set(cast("Transaction", keys))
+    try:
+        for args in calls:
+            keys.call(method, *args)
+    finally:
+        CURRENT.reset(token)
+    return list(keys.rows)
+
+
+def expect(method: KeyMethod, *args: Value) -> None:
+    """Add the rows of a key method to the transaction's next round trip, if it has one."""
+    transaction = CURRENT.get(None)
+    if transaction is not None and transaction.may_batch:
+        transaction.expect(partial(rows_of, method, (args,)))
+
+
+def items(
+    source: Iterable[T], method: KeyMethod, *args: Value, may_stop: bool = False
+) -> Iterable[T]:
+    """Return the items of a loop. When one has to wait, the next ones get their rows too."""
+    transaction = CURRENT.get(None)
+    if transaction is None or not transaction.may_batch or not isinstance(source, list | range):
+        return source
+    return _with_read_ahead(transaction, source, method, args, may_stop)
+
+
+def _with_read_ahead(
+    transaction: Transaction,
+    source: Sequence[Value],
+    method: KeyMethod,
+    args: Sequence[Value],
+    may_stop: bool,
+) -> Iterator[Value]:
+    position = covered = 0
+    sizes = batch_sizes(may_stop)
+
+    def next_rows() -> list[RowKey]:
+        nonlocal covered
+        covered = position + next(sizes)
+        return rows_of(method, ((*args, item) for item in source[position:covered]))
+
+    try:
+        for position, item in enumerate(source):
+            if position >= covered:
+                transaction.expect(next_rows)
+            yield item
+    finally:
+        transaction.expected.pop(next_rows, None)
+
+
+def batch_sizes(may_stop: bool) -> Iterator[int]:
+    """Yield the sizes of successive batches. A search starts small, because it may end early."""
+    yield from limits.FIRST_READ_BATCHES if may_stop else ()
+    while True:
+        yield limits.READ_BATCH_ITEMS
