@@ -45,6 +45,8 @@ FLAG_BITS = 16
 """The type flags of an index are an integer with this many bits for each column."""
 
 _HASH_BYTES = 16
+_EXACT_FLOATS = 2**53
+"""A larger Int in a Float field may be read as another number."""
 _TYPES = {
     "String": TEXT,
     "Int": keys.INT,
@@ -98,6 +100,7 @@ class IndexColumn:
         self.descending = spec.descending
         self.has_items = spec.has(ITEMS)
         self.declared = 0 if spec.type == UNTYPED else _TYPES[spec.type] | keys.UNIT
+        self._is_float = spec.type == "Float"
         is_field = [(step[0], len(step)) for step in spec.steps] == [(FIELD, 2)]
         self.field: str = spec.steps[0][1] if is_field else ""
 
@@ -123,7 +126,8 @@ class IndexColumn:
         """Return a value's part of an index key, and its type flags unless they are declared."""
         part, flags = encode_value(value)
         if flags & self.declared:
-            flags = 0
+            is_rounded = self._is_float and flags == keys.INT and abs(value) > _EXACT_FLOATS
+            flags = keys.OTHER if is_rounded else 0
         elif flags == TEXT and keys.is_numeral(value):
             flags |= keys.NUMERAL
         if len(part) > self.room:

@@ -105,13 +105,13 @@ def test_an_unknown_index_is_rejected(text):
         index_of(text)
 
 
-@pytest.mark.parametrize("misfit", [{"a": "1"}, {"a": [1]}, "no fields"])
+@pytest.mark.parametrize("misfit", [{"a": "1"}, {"a": [1]}, {"a": 2**53 + 1}, "no fields"])
 def test_a_row_outside_the_declared_type_requires_a_scan_while_it_exists(misfit):
-    (rows := Rows(".a:Int")).commit({"j": {"a": 1}, "k": misfit})
+    (rows := Rows(".a:Float")).commit({"j": {"a": 1}, "k": misfit})
     with pytest.raises(IndexUnusable):
-        count(rows.begin(), rows.table, select(index_of(".a:Int"), [1]))
+        count(rows.begin(), rows.table, select(index_of(".a:Float"), [1]))
     rows.commit({"k": None})
-    assert count(rows.begin(), rows.table, select(index_of(".a:Int"), [1])) == 1
+    assert count(rows.begin(), rows.table, select(index_of(".a:Float"), [1])) == 1
 
 
 LONG = "x" * limits.INDEX_VALUE_BYTES
