@@ -154,7 +154,8 @@ class KeyMethods:
             return f"{_KEYS}.call({', '.join([method, *values])})"
         assert step.operation is not None
         if step.operation.slot is None:
-            return f"{_KEYS}.state({lowering.cell_object()}, {values[0]})"
+            changes = ", changes=True" if step.operation.effects & Effect.WRITE_STATE else ""
+            return f"{_KEYS}.state({lowering.cell_object()}, {values[0]}{changes})"
         return f"{_KEYS}.row({lowering.slot_path(*step.operation.slot)}, {values[0]})"
 
 

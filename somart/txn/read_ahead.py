@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 from ..base import limits
 from ..storage.interface import RowKey, TableHandle
 from ..storage.rows import Key
-from ..values import Value
+from ..values import Value, text
 from .transaction import CURRENT, Transaction
 
 T = TypeVar("T")
@@ -31,7 +31,6 @@ class KeyCollector:
 
     def __init__(self) -> None:
         self.rows: dict[RowKey, None] = {}
-        self.entity: str | None = None
         self._iterations = limits.READ_BATCH_ITEMS
 
     def get(self, table: TableHandle, key: Key) -> None:
@@ -45,10 +44,13 @@ class KeyCollector:
             with suppress(Exception):
                 slot.local.has(key)
 
-    def state(self, cell: Any, entity: Value) -> None:
-        """Note an entity of a cell's state machines."""
+    def state(self, cell: Any, entity: Value, changes: bool = False) -> None:
+        """Note an entity of a cell's state machines and, if it `changes`, its history."""
         for machine in cell.soma_bound or cell.app.only_machine:
-            machine.status(entity)
+            key = machine.stored_key(self, text(entity))
+            self.get(machine.table, key)
+            if changes and machine.table.remote:
+                machine.entities.history(self, key)
 
     def call(self, method: KeyMethod, *args: Value) -> None:
         """Run another key method."""
