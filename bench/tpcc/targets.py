@@ -55,7 +55,7 @@ class Target:
         log = self.folder / f"{name}.log"
         self.servers.append(Server(name, [*map(str, command)], port, log, LIFETIME_SECONDS, user))
 
-    def start_database(self, name="postgres"):
+    def start_database(self, name="postgres", **overrides):
         """Start PostgreSQL, with the same settings for Soma and its opponent. Return its URL."""
         self.bin, data, user = _postgres_programs(), self.folder / name, None
         data.mkdir()
@@ -79,6 +79,7 @@ class Target:
             "max_prepared_transactions": 100,
             "log_min_error_statement": "fatal",
             "log_min_messages": "fatal",
+            **overrides,
         }
         flags = [f"--{name}={value}" for name, value in settings.items()]
         self.spawn(name, [self.bin / "postgres", "-D", data, *flags], port, user)

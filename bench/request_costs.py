@@ -1,0 +1,195 @@
+"""Starts servers and PostgreSQL, and measures what one request costs them. Requires Linux."""
+
+import http.client
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from contextlib import contextmanager
+from pathlib import Path
+from types import SimpleNamespace
+from typing import NamedTuple
+
+import psycopg
+
+sys.path.append(str(Path(__file__).resolve().parent / "tpcc"))
+
+from processes import wait_for
+from targets import START_SECONDS, Target
+
+SOMA = shlex.split(os.environ.get("SOMA", "")) or [sys.executable, "-m", "somac"]
+KEEP_ALIVE_SECONDS = 3
+MEASURED_SECONDS = 0.3
+
+
+class Usage(NamedTuple):
+    """The CPU seconds of a server and its database, and the statements and rows between them."""
+
+    node: float
+    database: float
+    statements: float
+    rows: float
+    seconds: float
+
+    @property
+    def ms(self):
+        return (self.node + self.database) * 1000
+
+
+def _cpu_seconds(pid):
+    """Read a process's CPU clock, which is more precise than the ticks in /proc."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+class Node:
+    """An HTTP server. `url` is that of its database, if it has one."""
+
+    def __init__(self, server, url):
+        self.server, self.url = server, url
+        self._threads = threading.local()
+
+    def call(self, path, body=None, headers=None):
+        """Send a request, a POST if it has a body, and return the result. Raises OSError."""
+        link, used = vars(self._threads).pop("link", (None, 0))
+        if link is None or time.monotonic() - used > KEEP_ALIVE_SECONDS:
+            link = http.client.HTTPConnection("127.0.0.1", self.server.port, timeout=600)
+        method, data = ("GET", None) if body is None else ("POST", json.dumps(body).encode())
+        link.request(method, path, data, {"Content-Type": "application/json", **(headers or {})})
+        response = link.getresponse()
+        text = response.read()
+        self._threads.link = link, time.monotonic()
+        if response.status >= 300:
+            raise OSError(f"{path}: {response.status} {text.decode()}")
+        value = json.loads(text or "null")
+        return value["result"] if isinstance(value, dict) and list(value) == ["result"] else value
+
+    def peak_mib(self):
+        status = Path(f"/proc/{self.server.pid}/status").read_text()
+        return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) // 1024
+
+
+class Rig(Target):
+    """One PostgreSQL server that counts statements, and the nodes that are started beside it."""
+
+    def start(self):
+        self.start_database(
+            shared_preload_libraries="pg_stat_statements",
+            fsync="off",
+            autovacuum="off",
+            enable_seqscan="on",
+            max_parallel_workers_per_gather=0,
+        )
+        self.admin = psycopg.connect(self.dsn, autocommit=True)
+        self.admin.execute("create extension pg_stat_statements")
+
+    def database(self, name):
+        """Create a database and return its URL."""
+        self.admin.execute(f"create database {name}")
+        return self.dsn.removesuffix("postgres") + name
+
+    def node(self, command, url=None):
+        """Start a server that takes its port as the last argument."""
+        name, port = f"node{len(self.servers)}", self.free_port()
+        self.spawn(name, [*command, port], port)
+        node = Node(self.servers[-1], url)
+        wait_for(lambda: node.call("/__soma/ready"), name, START_SECONDS)
+        return node
+
+    def serve(self, program, url=None):
+        """Start Soma, embedded or on a database."""
+        storage = ["--database", url] if url else ["--data", self.folder / "data"]
+        return self.node([*SOMA, "serve", program, *storage, "--quiet", "-p"], url)
+
+    def soma(self, *words):
+        subprocess.run([*SOMA, *words], cwd=self.folder, check=True, stdout=subprocess.DEVNULL)
+
+
+@contextmanager
+def running_rig(port):
+    """Run a `Rig` in a temporary folder. `port` is the first one to try."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    with tempfile.TemporaryDirectory(prefix="soma-bench-") as folder:
+        rig = Rig("rig", Path(folder), SimpleNamespace(port=port, cache="128MiB"))
+        try:
+            rig.start()
+            with rig.admin:
+                yield rig
+        finally:
+            rig.stop()
+
+
+class Meter:
+    """Measures a node's requests, less what the idle node and its database use in that time."""
+
+    def __init__(self, rig, node):
+        self._admin, self._node = rig.admin, node
+        self._background = []
+        wait_for(self._is_idle, "the indexes to be built", 600)
+        if node.url:
+            with psycopg.connect(node.url, autocommit=True) as link:
+                link.execute("vacuum analyze")
+            self._admin.execute("select pg_stat_statements_reset()")
+            time.sleep(3)
+            polls = "select queryid from pg_stat_statements where query !~ %s"
+            found = self._admin.execute(polls, ["soma[.](read|outdated|commit)[(]"])
+            self._background = [row[0] for row in found]
+
+    def _is_idle(self):
+        self._idle = self._during(lambda: time.sleep(2))
+        return self._idle.ms < 80 and self._idle.rows < 200
+
+    def _database_counters(self):
+        sessions = "select pid from pg_stat_activity where datname <> 'postgres'"
+        # A statement is counted only when the next one of its transaction begins.
+        wait_for(lambda: not self._admin.execute(f"{sessions} and state <> 'idle'").rowcount, "SQL")
+        counts = self._admin.execute(
+            "select sum(calls), sum(rows) from pg_stat_statements(false) s join pg_database d"
+            " on d.oid = s.dbid where datname <> 'postgres' and queryid <> all(%s::bigint[])",
+            [self._background],
+        ).fetchone()
+        seconds = sum(_cpu_seconds(pid) for (pid,) in self._admin.execute(sessions))
+        return [seconds, *(float(count or 0) for count in counts)]
+
+    def _counters(self):
+        database = self._database_counters() if self._node.url else [0, 0, 0]
+        return [_cpu_seconds(self._node.server.pid), *database, time.monotonic()]
+
+    def _during(self, action, times=1):
+        before = self._counters()
+        for _ in range(times):
+            action()
+        return Usage(*((b - a) / times for a, b in zip(before, self._counters(), strict=True)))
+
+    def measure(self, *request, repeat=True):
+        """Return the result of `Node.call` and its usage. With `repeat`, it warms up first."""
+        results = []
+
+        def call():
+            results.append(self._node.call(*request))
+
+        samples = [self._during(call)]
+        if repeat:
+            samples = [self._during(call)]
+            times = max(1, min(100, int(MEASURED_SECONDS * 1000 / samples[0].ms)))
+            samples.append(self._during(call, times))
+        last = samples[-1]
+        idle = last.seconds / self._idle.seconds
+        return results[0], last._replace(
+            node=max(0, last.node - self._idle.node * idle),
+            database=max(0, last.database - self._idle.database * idle),
+            statements=min(one.statements for one in samples),
+            rows=min(one.rows for one in samples),
+        )
+
+
+def print_row(*cells, header=False):
+    """Print a row of a Markdown table."""
+    print(f"| {' | '.join(map(str, cells))} |", flush=True)
+    if header:
+        print("|---" * len(cells) + "|")
