@@ -79,6 +79,8 @@ if TYPE_CHECKING:
 _PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})
 """The runtime's endpoints that are served without the dashboard."""
 
+_CALLS = (HandlerCall, GuardedRoute)
+
 JOIN_SECONDS = 5.0
 """How long requests, timers and `on init` wait for the node to join its cluster."""
 
@@ -312,7 +314,7 @@ class Site:
     def route_of(self, request: Request) -> HttpRoute | None:
         """Return the declared route that a request has matched, or None."""
         call = request.route
-        if self._routes is None or not isinstance(call, HandlerCall | GuardedRoute):
+        if self._routes is None or not isinstance(call, _CALLS):
             return None
         return self._handlers[call.cell or self.cell, call.handler].route
 

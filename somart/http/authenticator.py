@@ -34,6 +34,7 @@ _OWN_PAGES = frozenset({b"same-origin", b"none"})
 
 _BEARER = re.compile(r"bearer +(\S+)", re.IGNORECASE)
 _AUTHORIZATION = b"authorization"
+_BY_TOKEN = frozenset({_AUTHORIZATION})
 _KEY_HEADER = b"x-api-key"
 _UPGRADE = b"upgrade"
 """A WebSocket starts with a GET, but its messages may write."""
@@ -141,7 +142,7 @@ class Authenticator:
         """Return the user that a verified token, an API key or a session proves, or nobody."""
         bearer = request.bearer
         if bearer is not None and time.time() < bearer.expires:
-            return Caller(bearer.user, bearer.roles, frozenset({_AUTHORIZATION}))
+            return Caller(bearer.user, bearer.roles, _BY_TOKEN)
         sent = _key_of(request.headers)
         keys = self._credentials.keys
         if sent is not None and keys is not None:
@@ -216,7 +217,7 @@ class Authenticator:
         """Keep shared caches from storing a user's response, and renew a stale session cookie."""
         if caller.user is None:
             return response
-        given = {name.lower() for name, _ in response.headers}
+        given = response.headers and {name.lower() for name, _ in response.headers}
         token = caller.token
         # The session may have been revoked while the handler ran.
         if (

@@ -147,7 +147,7 @@ def _sorted(value: Value, depth: int) -> Value:
             key: _sorted(item, depth - 1) if type(item := value[key]) in _NESTED else item
             for key in sorted(value)
         }
-    if type(value) is list:
+    if type(value) is list and not _NESTED.isdisjoint(map(type, value)):
         return [_sorted(item, depth - 1) if type(item) in _NESTED else item for item in value]
     return value
 

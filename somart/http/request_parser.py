@@ -41,6 +41,7 @@ class RequestParser:
         "_in_head",
         "_known",
         "_limits",
+        "_misses",
         "_parser",
         "_size",
         "_target",
@@ -60,6 +61,7 @@ class RequestParser:
         self.receiving = False
         self.expects_continue = False
         self.upgrade = False
+        self._misses = 0
         self._known: dict[bytes, tuple[Request, int]] = {}
         self._clear()
 
@@ -93,7 +95,10 @@ class RequestParser:
             if self.receiving:
                 self._bound_unfinished(len(data))
             elif fresh and len(self.requests) == 1:
-                self._remember(data, self.requests[0])
+                # Heads with a request id never repeat, so after many misses cache only a sample.
+                self._misses += 1
+                if self._misses <= _KNOWN_HEADS or self._misses % _KNOWN_HEADS == 0:
+                    self._remember(data, self.requests[0])
 
     def unfinished(self) -> Request:
         """Return the headers that have arrived of a request that is being rejected."""
@@ -141,6 +146,7 @@ class RequestParser:
         if known is None or len(data) != end + known[1]:
             return False
         self.requests.append(known[0].again(data[end:]))
+        self._misses = 0
         return True
 
     def _remember(self, data: bytes, request: Request) -> None:

@@ -56,7 +56,7 @@ class RouteTable:
 
     def __init__(self, endpoints: Iterable[Endpoint]) -> None:
         self._root = _Node()
-        self._responses: Counter[tuple[HttpRoute, int]] = Counter()
+        self._responses: Counter[tuple[str, str, int]] = Counter()
         for endpoint in endpoints:
             node, route = self._root, endpoint.route
             segments = route.path.split("/")[1:]
@@ -103,15 +103,13 @@ class RouteTable:
 
     def count(self, route: HttpRoute, status: int) -> None:
         """Count a response, whether or not the handler has run."""
-        self._responses[route, status] += 1
+        self._responses[route.method, route.path, status] += 1
 
     def metrics(self) -> MetricFamily:
         """Return the number of responses by route and status."""
         samples = [
-            MetricSample(
-                count, {"method": route.method, "route": route.path, "status": str(code)}, "_total"
-            )
-            for (route, code), count in self._responses.items()
+            MetricSample(count, {"method": method, "route": path, "status": str(code)}, "_total")
+            for (method, path, code), count in self._responses.items()
         ]
         return MetricFamily("soma_http_requests", COUNTER, "Responses of each route.", samples)
 

@@ -53,6 +53,7 @@ class ConstrainedType(Type):
         self.constraints = constraints
         self.optional, self.plain = inner.optional, inner.plain
         self._rules = [_rule(inner.name, *constraint) for constraint in constraints]
+        self._tests = [rule.holds for rule in self._rules]
 
     @property
     def base(self) -> Type:
@@ -71,8 +72,8 @@ class ConstrainedType(Type):
         tested = value
         if type(value) is not self.inner.exact or type(value) is float:
             tested = plain(value := self.inner.convert(value, direction))
-        for rule in self._rules:
-            if not rule.holds(tested):
+        for holds in self._tests:
+            if not holds(tested):
                 raise self._violation(tested)
         return value
 

@@ -11,7 +11,7 @@ import re
 import sys
 from collections.abc import Callable, Container, Iterable, Sequence
 from decimal import Decimal
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any, Literal
 
 from ..model.stored_types import RECORD_MARK
@@ -46,6 +46,8 @@ OUT: Direction = "out"
 """A response: like RESULT, but records are completed, and keys have their wire names."""
 STORED: Direction = "stored"
 """A row of an earlier program: like WITHIN, but Strings must already be canonical."""
+
+_FieldStep = tuple[str, type | None, Callable[[Value, Direction], Value]]
 
 _INTEGER = re.compile(r"([+-]?[0-9]{1,4000}+)(?:\.0++)?")
 _NUMBER = re.compile(r"[+-]?(?:[0-9]++\.?+[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]{1,3})?")
@@ -421,26 +423,35 @@ class RecordType(Type):
         found, problems = {} if completes else value.copy(), []
         if direction != OUT and not value.keys() <= fields.keys():
             problems = self._remove_undeclared(value, found, direction)
-        for key, wanted in fields.items():
+        for key, exact, convert in self._steps[direction == OUT]:
             if key not in value:
                 if self.needs(key):
-                    problems.append(Problem(wanted.name, NOTHING, (key,)))
+                    problems.append(Problem(fields[key].name, NOTHING, (key,)))
                 elif key in self.defaults or (completes and not self.partial):
                     found[key] = self.defaults.get(key)
-            elif type(item := value[key]) is wanted.exact and (
-                direction != OUT or type(item) is not float
-            ):
+            elif type(item := value[key]) is exact or (item is None and fields[key].optional):
                 found[key] = item
-            elif len(problems) < MAX_PROBLEMS:
+            else:
                 work += 1
                 try:
-                    found[key] = wanted.convert(item, direction)
+                    found[key] = convert(item, direction)
                 except TypeMismatch as error:
                     problems += error.inside(key)
+                    if len(problems) >= MAX_PROBLEMS:
+                        break
         spend(work)
         if problems:
             raise TypeMismatch(*problems)
         return found
+
+    @cached_property
+    def _steps(self) -> tuple[list[_FieldStep], list[_FieldStep]]:
+        """The conversions of the fields, and those for OUT, where no Float passes untested."""
+        usual: list[_FieldStep] = [
+            (name, kind.exact, (kind.inner if isinstance(kind, OptionalType) else kind).convert)
+            for name, kind in self.fields.items()
+        ]
+        return usual, [(name, None if exact is float else exact, f) for name, exact, f in usual]
 
     def _remove_undeclared(
         self, value: dict[str, Value], found: dict[str, Value], direction: Direction
@@ -501,7 +512,7 @@ def _all_exact(wanted: Type, values: Iterable[Value], direction: Direction) -> b
     """Return whether all values pass unchanged, which takes no Python call for each."""
     if direction == OUT and wanted.exact is float:
         return False
-    return type(wanted) is Type or set(map(type, values)) <= {wanted.exact}
+    return type(wanted) is Type or {wanted.exact}.issuperset(map(type, values))
 
 
 def convert_each(
