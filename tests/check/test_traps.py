@@ -162,7 +162,8 @@ def test_an_error_of_2028_stops_every_command(soma, command):
         (r'["\u00e9\u{1f600}\ud83d\ude00\u007b1}\r"]', r'["é😀😀{1}\r"]'),
         (r'regex_test("AB12", "^\\p{Lu}{2}[0-9]{1,2}$")', "true"),
         (
-            f'{MACHINES} @ transition("1", "paid")  [get_status("1", "ticket"), get_status("1", "invoice")]',
+            f'{MACHINES} @ transition("1", "paid")'
+            '  [get_status("1", "ticket"), get_status("1", "invoice")]',
             '["open", "paid"]',
         ),
         ("match 3 { n if n > 5 -> 1  1 || 2 -> 2  0..5 -> 3  _ -> 4 }", "3"),
@@ -233,3 +234,20 @@ def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
     assert soma("run") == (0, "11")
     soma("fix --accept-changes")
     assert soma("run") == (0, "1")
+
+
+@pytest.mark.parametrize(
+    ("text", "change"),
+    [
+        ("[7, 7.5] |> map(x => type_of(x))", "converts an Int to a Float"),
+        ('User { name: "a" }', "without `_type`"),
+        ("on f(x: Any) { add(x, 1) } @ 1", "unless `x` is Int"),
+        ("on f(x: Any) { if x { 1 } } @ 1", "unless `x` is a Bool"),
+        ("on f(id: UUID) { id } @ 1", "only a valid UUID"),
+        ('on f() -> String [GET "/f"] { to_json([1]) } @ 1', "even if it is JSON"),
+        ("to_csv([{ a: () }])", "empty cell"),
+    ],
+)
+def test_fix_names_what_it_cannot_keep(soma, text, change):
+    assert change in soma("fix", text, "2027")[1]
+    assert '"2027"' in Path("soma.toml").read_text()

@@ -40,7 +40,7 @@ TRAPS = {
         "[3.5, 4.5]",
     ),
     "untyped division": (
-        handler('[7, 7.5] |> map(x => { x /= from_json("2")  x })'),
+        handler('from_json("[7, 7.5]") |> map(x => { x /= from_json("2")  x })'),
         "[3, 3.75]",
         "[3.5, 3.75]",
     ),

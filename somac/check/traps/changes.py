@@ -17,6 +17,7 @@ from ...frontend.shorthands import is_optional_access
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
 from ...typecheck import infer
+from ...typecheck.conversions import Action
 from ...typecheck.model import JSON_STRING, Type
 from ..context import CheckContext
 from ..types.type_errors import dynamic_traps
@@ -56,6 +57,14 @@ def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
             how = conversions.get(id(node))
             if how and _widens(context, context.types.of(node), how.wanted):
                 yield _change("converts an Int to a Float here", node)
+            elif how and how.action is Action.CHECK and _is_unchecked_input(context, body, node):
+                yield _change(f"fails here unless `{node.span.text}` is {how.wanted}", node)
+
+
+def _is_unchecked_input(context: CheckContext, body: Body, node: n.Node) -> bool:
+    is_parameter = isinstance(node, n.Name) and node.name in body.params
+    is_checked = id(node) in context.types.facts.conversions
+    return is_parameter and context.types.of(node).dynamic and not is_checked
 
 
 def _widens(context: CheckContext, given: Type, wanted: Type) -> bool:
@@ -67,7 +76,7 @@ def _widens(context: CheckContext, given: Type, wanted: Type) -> bool:
         )
     if given.item is not None:
         return _widens(context, given.item, wanted.element)
-    return wanted.kind == "Float" and any(one.kind == "Int" for one in given.options)
+    return wanted.kind == "Float" and (given.kind == "Int" or given.may_be_int)
 
 
 def _change(what: str, node: n.Node) -> Diagnostic:
