@@ -26,7 +26,7 @@ from .terminal import print_stderr, report_diagnostics
 Texts = dict[Path, str]
 
 _UNLOCATED = (
-    'note: edition 2028 rejects "5" for an Int in a JSON body, checks dynamic values against'
+    'note: edition 2028 rejects JSON input such as "5" for an Int, checks dynamic values against'
     " declared types, shares all cells on PostgreSQL, and requires a token for the dashboard"
 )
 
@@ -74,7 +74,7 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
     try:
         texts = {file: apply_fixes(read_source(file), fixes) for file, fixes in found.items()}
     except ValueError:
-        print_stderr("the edition was not set: two rewrites overlap; fix the warnings below first")
+        print_stderr("the edition was not set: two rewrites overlap; resolve the warnings first")
         return None
     # Before 2028, a program runs despite most errors, so those that it already has do not matter.
     known = {replace(d, span=None) for d in before if edition < "2028"}

@@ -54,7 +54,7 @@ def soma(tmp_path, monkeypatch, capsys):
 
 REJECTED = [
     ("A420", 'from_json("1") ?? "guest" == "admin"'),
-    ("A420", '"admin" == from_json("1") ?? "guest"'),
+    ("A420", '1 + from_json("1") ?? 0'),
     ("A420", "to_int(1) ?? 0 + 1"),
     ("A422", "let total = 0  for n in [1] { totl = total + n }  total"),
     ("A423", "let n = 0  [1] |> map(x => { n += x })"),

@@ -17,6 +17,7 @@ PAGES = (
     "guides/http.md",
     "tutorial/coming-from-other-languages.md",
 )
+LATEST_PAGES = (PAGES[0], PAGES[-1])
 EXAMPLE = re.compile(r"```soma\n(.*?)```\n```output\n(.*?)```", re.S)
 
 
@@ -32,7 +33,7 @@ def examples(page: str) -> list[tuple[str, str]]:
 
 
 EXAMPLES = [
-    pytest.param(*example, id=f"{page}-{number}")
+    pytest.param(*example, page in LATEST_PAGES, id=f"{page}-{number}")
     for page in PAGES
     for number, example in enumerate(examples(page), 1)
 ]
@@ -46,8 +47,10 @@ def test_every_soma_block_has_an_output(page: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("text", "expected"), EXAMPLES)
-def test_example(text: str, expected: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("text", "expected", "is_latest"), EXAMPLES)
+def test_example(text: str, expected: str, is_latest: bool, tmp_path: Path) -> None:
+    if is_latest:
+        (tmp_path / "soma.toml").write_text('[package]\nname = "page"\nedition = "2028"\n')
     (tmp_path / "page.cell").write_text(program(text), encoding="utf-8")
     done = subprocess.run(
         [sys.executable, "-m", "somac", "run", "page.cell"],

@@ -40,10 +40,10 @@ NEEDS_DECISIONS = {
 """The programs that stay in an older edition. All others must reach the latest one."""
 
 OTHER_RECORDING = {
+    "preview/12": "`soma check` does not count notes as warnings with an edition",
     "preview/26": "`soma verify` prints one report with an edition",
     "0.1.0/01": "a client sends a number for a String",
     "0.1.0/15": "the dashboard needs a token",
-    "0.2.0/10": "`soma eval` needs that token",
 }
 """The recordings that show a change outside the program. Results and rows are still compared."""
 
