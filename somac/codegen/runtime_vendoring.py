@@ -237,6 +237,14 @@ FEATURES = (
         error="this package cannot translate rows because its types have no `was` or default",
     ),
     Feature(
+        markers=("strict_types", "tuple_key", "constraint"),
+        boundary={
+            "txn.typed_key_slot": ("TypedKeySlot",),
+            "validation.constraints": ("ConstrainedType", "implies"),
+        },
+        error="this package has no constraints or typed keys because its program declares none",
+    ),
+    Feature(
         markers=("pattern_constraint",),
         boundary={"validation.patterns": ("pattern_test",)},
         error="this package cannot match patterns because no type of its program has one",
@@ -425,8 +433,9 @@ def _identifiers(source: str) -> Iterator[str]:
                 yield f"std.{name}"
             case ast.keyword(arg="variants", value=ast.Dict(keys=[_, *_])):
                 yield "sum_types"
-            case ast.Constant(value=str(declared)) if 'pattern("' in declared:
-                yield "pattern_constraint"
+            case ast.Constant(value=str(declared)) if " [" in declared:
+                yield "constraint"
+                yield from ["pattern_constraint"] * ('pattern("' in declared)
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
                 yield name
             case ast.Call(func=ast.Name(id="Prop"), args=[ast.Constant(value=str(name)), *_]):

@@ -112,8 +112,11 @@ def test_a_message_is_validated_against_its_type() -> None:
             assert await client.heard() == '[{"id": "7", "note": null}, 2]'
             await client.say('{"no": 7}')
             answer = json.loads(await client.heard())
-            assert answer["error"] == 'order.no: expected a field of Order (id, note), got "no"'
-            assert [field["field"] for field in answer["fields"]] == ["order.no"]
+            assert answer["error"].split("; ") == [
+                'order.no: expected a field of Order (id, note), got "no"',
+                "order.id: expected String, got nothing",
+            ]
+            assert [field["field"] for field in answer["fields"]] == ["order.no", "order.id"]
 
     run(test)
 
