@@ -24,6 +24,7 @@ from ..base.generated_modules import execute_module
 from ..base.log_escaping import printable
 from ..context.call_context import BY_HAND, call_scope
 from ..errors import SomaError
+from ..model.wire_form import WireForm
 from ..protocols.wire.messages import Command, Done, Status
 from ..storage.value_codec import decode, encode, storable
 from ..txn import preempt
@@ -107,7 +108,10 @@ async def _run(app: App, request: EvalRequest) -> dict[str, Any]:
         if rows > limits.EVAL_ROWS:
             raise SomaError(f"the code writes {rows} rows, and the limit is {limits.EVAL_ROWS}")
         ended = isinstance(value, list) and value[:1] == [end]
-        return {"rows": rows, **_shown(request, *(value[1:] if ended else (value, variables)))}
+        return {
+            "rows": rows,
+            **_shown(request, app.spec.to_wire, *(value[1:] if ended else (value, variables))),
+        }
 
     app.enable_time_slicing(always=True)
     clock.start()
@@ -116,8 +120,10 @@ async def _run(app: App, request: EvalRequest) -> dict[str, Any]:
     return response
 
 
-def _shown(request: EvalRequest, value: Value, variables: Value) -> dict[str, Any]:
-    shown = to_json(value) if request.json else None if value is None else text(value)
+def _shown(
+    request: EvalRequest, to_wire: WireForm, value: Value, variables: Value
+) -> dict[str, Any]:
+    shown = to_json(to_wire(value)) if request.json else None if value is None else text(value)
     encoded = None if request.variables is None else encode(storable(variables))
     if len(shown or "") + len(encoded[1] if encoded else "") > limits.EVAL_RESULT_CHARS:
         raise SomaError(
@@ -175,6 +181,7 @@ def _bind(app: App, python: str, clock: _Deadline) -> tuple[Cell, Callable[..., 
     """Return the running cell that the module adds a handler to, and that handler bound to it."""
     module = ModuleType("soma_eval")
     module.__file__ = "<soma eval>"
+    module.__package__ = app.spec.package  # it may import the program's types
     execute_module(module, python)
     namespace = vars(module)
     namespace["preempt"] = clock
