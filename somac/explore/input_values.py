@@ -9,9 +9,11 @@ from __future__ import annotations
 import itertools
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import TYPE_CHECKING
+from random import Random
+from typing import TYPE_CHECKING, Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -20,9 +22,12 @@ from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, sections
 from ..resolve import resolve
 from ..resolve.call_syntax import calls
+from .trace_step import nth_uuid
 
 if TYPE_CHECKING:
+    from somart.validation.constraints import ConstrainedType
     from somart.validation.declared_types import Type
+    from somart.validation.sum_types import SumType
 
 IDS = ("a", "b", "c", "d")
 TEXTS = ("x", "y")
@@ -53,6 +58,18 @@ FORMATTED = (
     *INSTANTS,
 )
 """Strings in common formats, of which those are tried that match a regular expression."""
+
+_OF_FORMAT = {
+    "UUID": tuple(map(nth_uuid, (1, 2, 3))),  # the first results of `uuid()` in a search
+    "Date": ("2040-01-31", "2040-02-01", "2020-02-29"),
+    "DateTime": (
+        "2040-01-31T12:00:00.000Z",
+        "2040-02-01T12:00:00.000Z",
+        "2020-02-29T12:00:00.000Z",
+    ),
+}
+_DRAWS = 50
+"""The random candidates for a type with constraints, enough to reach both of its bounds."""
 
 _PARSERS = {**dict.fromkeys(("to_int", "to_float", "decimal"), NUMERALS), "parse_time": INSTANTS}
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
@@ -281,24 +298,26 @@ class ValueGenerator:
     def of(self, name: str, kind: Type) -> list[object]:
         """Return the values to try that the type accepts, simplest first."""
         from somart.validation.declared_types import MapType
-        from somart.validation.mismatch import TypeMismatch
 
-        found: dict[str, object] = {}
-        for value in self._raw(name, kind, 0):
-            if not self._edges and found and _is_edge(value):
-                continue
-            try:
-                accepted = kind.accept(value)
-            except TypeMismatch:
-                continue
-            found.setdefault(repr(accepted), accepted)
+        found = _accepted(kind, self._raw(name, kind, 0))
+        if not self._edges:
+            found[1:] = itertools.filterfalse(_is_edge, found[1:])
         many = isinstance(kind, MapType) or name in self.hints.parsed
-        return list(found.values())[: (MAPS_MAX if many else VALUES_MAX) * self._room]
+        return found[: (MAPS_MAX if many else VALUES_MAX) * self._room]
 
     def _raw(self, name: str, kind: Type, depth: int) -> Iterable[object]:
         from somart.validation import declared_types as t
+        from somart.validation.constraints import ConstrainedType
+        from somart.validation.sum_types import SumType
 
         match kind:
+            case ConstrainedType():
+                plain = list(self._raw(name, kind.inner, depth))
+                return _accepted(kind, [*_at_bounds(kind, plain), *plain])
+            case t.FormattedType():
+                return _OF_FORMAT[kind.name]
+            case SumType():
+                return self._variants(kind, depth)
             case t.OptionalType():
                 return [*self._raw(name, kind.inner, depth), None]
             case t.StringType():
@@ -322,6 +341,17 @@ class ValueGenerator:
             case t.MapType():
                 return self._maps(sorted(self.hints.read.get(name, ())))
         return [self._small(name)]
+
+    def _variants(self, kind: SumType, depth: int) -> list[object]:
+        """Return each variant with its simplest fields, and then with others."""
+        from somart.values import Variant
+
+        groups: list[Iterable[Variant]] = []
+        for one in kind.variants.values():
+            empty = Variant(kind.name, one.name, () if one.is_tuple else None)
+            payloads: list[Any] = self._records(kind.payloads[one.name], depth)
+            groups.append(map(empty.with_payload, payloads) if one.fields else [empty])
+        return [one for row in itertools.zip_longest(*groups) for one in row if one is not None]
 
     def _string_values(self, name: str) -> list[str]:
         """Return the strings that `name` is compared with, and at least one other string."""
@@ -415,7 +445,35 @@ class ValueGenerator:
             for name, values in fields.items()
             for value in (values[1:] if self._wide else values[1:3] + _with_duplicate(values))
         ]
-        return [simple, *others]
+        absent = [{}, *({name: value} for name, value in simple.items())] if kind.partial else []
+        return [simple, *absent, *others]
+
+
+def _accepted(kind: Type, values: Iterable[object]) -> list[object]:
+    """Return the distinct values that a type accepts, as it converts them."""
+    from somart.validation.mismatch import TypeMismatch
+
+    found: dict[str, object] = {}
+    for value in values:
+        with suppress(TypeMismatch):
+            found.setdefault(repr(accepted := kind.accept(value)), accepted)
+    return list(found.values())
+
+
+def _at_bounds(kind: ConstrainedType, plain: list[object]) -> list[object]:
+    """Return the two simplest of `plain` that are valid, then candidates at the constraints."""
+    from somart.model.stored_types import TypeName
+    from somart.sim.constrained_values import constrained_scalar
+
+    simplest = _accepted(kind, plain)[:2]
+    if kind.name.startswith(("List", "Map")):
+        least = min(int(dict(kind.constraints).get("min_length", 0)), LENGTH_MAX)
+        return [*simplest, *(one[:1] * least for one in plain if isinstance(one, list))]
+    rng, declared = Random(0), TypeName(kind.name, constraints=tuple(kind.constraints))
+    drawn: list[Any] = _accepted(kind, (constrained_scalar(rng, declared) for _ in range(_DRAWS)))
+    if kind.name in ("String", "Bytes"):
+        return [*simplest, *drawn][:2]
+    return [*simplest, min(drawn), max(drawn)] if drawn else simplest
 
 
 def _with_duplicate(values: list[object]) -> list[object]:

@@ -141,6 +141,8 @@ class _CallReader:
                 for step in self._fields(name, declared, path)
                 if (value := self._value(name, declared, (*path, step))) is not None
             }
+        if kind == v.VARIANT and (info := self._program.variants.get(str(part("atom")))):
+            return info.decl.wire or info.decl.name
         label = {v.INT: "int", v.BOOL: "truth", v.STRING: "atom"}.get(kind)
         return None if label is None else part(label)
 

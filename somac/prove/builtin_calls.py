@@ -107,11 +107,14 @@ class Builtins:
         self, builtin: Builtin, args: list[Value], written: Sequence[n.Expr], node: n.Node
     ) -> Value:
         code, memory = self._code, self._memory
+        named = code.context.resolution.named_machine
         match builtin.name, args:
             case "transition", [entity, target]:
                 return memory.transition(entity, target, node)
             case "get_status", [entity]:
                 return memory.get_status(entity)
+            case "get_status", [entity, _] if machine := named(code.frame.body.cell, written):
+                return memory.get_status(entity, machine)
             case "forget", [entity]:
                 return memory.forget(entity, node)
             case "next_id", []:
@@ -205,6 +208,9 @@ class Builtins:
                 return queries.select("any", items, lambda one: ops.same(one, wanted, node), node)
             case "sum_by", [field] if field.literal is not None:
                 return queries.sum_by(items, field.literal, node)
+            case "sum", [] if set(items.item(t.variable("any")).cases) <= set(EXACT):
+                rows = queries.mapped(items, lambda item: v.of_map({"n": item}, t.ONE), node)
+                return queries.sum_by(rows, "n", node)
             case "pluck", [field] if (label := field.literal) is not None:
                 return queries.mapped(items, lambda row: self._cell(row, label, node), node)
             case "count_by", [field, wanted] if (column := field.literal) is not None:

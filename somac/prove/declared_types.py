@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ..frontend import nodes as n
+from ..frontend.builtin_types import formatted_types
 from ..frontend.decimals import has_decimals
 from ..frontend.program import Program
 from . import terms as t
@@ -35,10 +36,14 @@ def validated_types(program: Program, declared: n.TypeRef | None, path: Path) ->
     if declared.name in _PLAIN:
         inner = validated_types(program, declared.args[-1] if declared.args else None, path[1:])
         return inner if path[0] == ITEM or path[1:] else v.union(inner, (UNIT,))
+    if kind == v.VARIANT:
+        return ANY
     record = program.records.get(declared.name)
     field = next((f for f in (record.fields if record else ()) if f.name == path[0][1:]), None)
-    if field is None:
+    if record is None or field is None:
         return (UNIT,)
+    if record.partial:
+        return validated_types(program, replace(field.type, optional=True), path[1:])
     if field.default is None or n.SCALAR_LITERAL_TYPES.get(type(field.default)) == field.type.name:
         return validated_types(program, field.type, path[1:])
     return ANY
@@ -48,7 +53,36 @@ def _type_name(program: Program, declared: n.TypeRef) -> str | None:
     """Return the type of the values of a declared type, or None if it accepts anything."""
     if declared.name in _PLAIN or (declared.name == DECIMAL and has_decimals(program)):
         return declared.name
+    if declared.name in formatted_types(program):
+        return STRING
+    if declared.name in program.sums and program.since("2028"):
+        return v.VARIANT
     return MAP if declared.name in program.records else None
+
+
+def within_bounds(program: Program, declared: n.TypeRef, value: Value, depth: int = 2) -> Term:
+    """Return what a codec has checked of a value's exact numbers and of its variants' names."""
+    facts = []
+    for one in declared.constraints if declared.name in v.EXACT else ():
+        match one:
+            case n.Property("ge" | "gt" | "le" | "lt", (n.Int(bound) | n.Duration(bound),)):
+                sides = t.number(bound), value.number
+                compare = t.lt if one.name.endswith("t") else t.le
+                holds = compare(*(sides if one.name.startswith("g") else sides[::-1]))
+                facts.append(t.implies(value.is_(*v.EXACT), holds))
+    if _type_name(program, declared) == v.VARIANT:
+        names = (key for key, one in program.variants.items() if one.type_name == declared.name)
+        is_known = t.or_(*(t.eq(value.atom, t.string(name)) for name in names))
+        facts.append(t.implies(value.is_(v.VARIANT), is_known))
+    record = program.records.get(declared.name)
+    for field in record.fields if record and depth and value.may_be(MAP) else ():
+        kinds = program.records, program.sums
+        if field.default is None and (
+            field.type.constraints or any(field.type.name in k for k in kinds)
+        ):
+            inner = within_bounds(program, field.type, value.field(field.name), depth - 1)
+            facts.append(t.implies(value.is_(MAP), inner))
+    return t.and_(*facts)
 
 
 def scalar_types(program: Program, declared: n.TypeRef) -> Types | None:
@@ -56,7 +90,7 @@ def scalar_types(program: Program, declared: n.TypeRef) -> Types | None:
     kind = _type_name(program, declared)
     if kind is None or kind in (LIST, MAP):
         return None
-    also = {FLOAT: (INT,), DECIMAL: (INT,), STRING: (OTHER,)}.get(kind, ())
+    also = {FLOAT: (INT,), DECIMAL: (INT,), STRING: (OTHER,), v.VARIANT: (STRING,)}.get(kind, ())
     return v.union((kind, *also), (UNIT,) if declared.optional else ())
 
 
@@ -71,7 +105,7 @@ def as_read(run: Execution, program: Program, declared: n.TypeRef | None, value:
     fields = {}
     for field in record.fields:
         found = value.field(field.name)
-        is_recursive = declared.name in _reachable(program, field.type)
+        is_recursive = declared.name in reachable_types(program, field.type)
         found = run.unknown() if is_recursive else as_read(run, program, field.type, found)
         if field.default is not None or field.was is not None:
             found = v.choice(found.is_(UNIT), run.unknown(), found)
@@ -82,7 +116,7 @@ def as_read(run: Execution, program: Program, declared: n.TypeRef | None, value:
     return v.choice(value.is_(MAP), replace(filled, names=None), value)
 
 
-def _reachable(program: Program, declared: n.TypeRef) -> list[str]:
+def reachable_types(program: Program, declared: n.TypeRef) -> list[str]:
     """Return the names of the types that a value of this type may contain."""
     pending, found = [declared], list[str]()
     for one in pending:  # The list grows during iteration.
@@ -98,5 +132,5 @@ def _reachable(program: Program, declared: n.TypeRef) -> list[str]:
 
 
 def _is_translated(program: Program, declared: n.TypeRef) -> bool:
-    records = (program.records.get(name) for name in _reachable(program, declared))
+    records = (program.records.get(name) for name in reachable_types(program, declared))
     return any(f.default or f.was for record in records if record for f in record.fields)

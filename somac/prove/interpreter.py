@@ -7,13 +7,16 @@ from collections.abc import Callable, Sequence
 from fractions import Fraction
 
 from ..frontend import nodes as n
+from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ..typecheck import infer
 from . import terms as t
 from . import values as v
 from .builtin_calls import Builtins
 from .context import Context
+from .conversions import converted
 from .evaluator import Frame
 from .execution import Execution, Gap, Unmodelled
 from .limits import NODES_PER_STEP
@@ -38,6 +41,7 @@ class Interpreter:
         self._loops = Loops(self, self.memory)
         self._builtins = Builtins(self, self.memory, ListQueries(self, self._loops))
         self._resolution = context.resolution
+        self._types = infer(context.program)
         self._stack: list[Body] = []
         self._nodes = 0
 
@@ -56,6 +60,8 @@ class Interpreter:
         frame = Frame(body, scopes, {})
         omitted = body.handler.params[len(args) :] if body.handler else ()
         given = [*args, *(self.default(param) for param in omitted)]
+        if body.handler is not None:
+            given = list(map(self._converted, body.handler.params, given))
         parameters = [var for var in scopes.function.variables if var.origin == "param"]
         frame.variables.update(zip(parameters, given, strict=True))
         self._stack.append(body)
@@ -150,15 +156,21 @@ class Interpreter:
                 last = self.value(statement)
         return NOTHING if self.run.now.path is FALSE else last
 
-    def _match(self, subject: Value, arms: Sequence[n.Arm]) -> Value:
+    def _match(self, subject: Value, arms: Sequence[n.Arm], is_total: bool) -> Value:
+        if not arms and is_total and self.context.program.since("2028"):
+            self.run.fail()
+            return NOTHING
         if not arms:
+            self.run.may_fail(t.and_(t.boolean(is_total), t.not_(subject.is_(UNIT))))
             return NULL
         arm = arms[0]
         condition = matches(self, arm.patterns, subject)
         if (guard := arm.guard) is not None:
             condition = self._both(condition, lambda: self.ops.truthy(self.value(guard)))
         return self.branch(
-            condition, lambda: self.value(arm.body), lambda: self._match(subject, arms[1:])
+            condition,
+            lambda: self.value(arm.body),
+            lambda: self._match(subject, arms[1:], is_total),
         )
 
     def _try(self, node: n.Try) -> Value:
@@ -193,6 +205,13 @@ class Interpreter:
         self._nodes += 1
         if self._nodes > NODES_PER_STEP:
             raise Unmodelled(f"a step of more than {NODES_PER_STEP:,} operations", node)
+        value = self._unconverted(node)
+        return value if isinstance(node, n.Assign) else self._converted(node, value)
+
+    def _converted(self, node: n.Node, value: Value) -> Value:
+        return converted(self.run, self.context.program, node, value)
+
+    def _unconverted(self, node: n.Node) -> Value:
         match node:
             case n.Name():
                 return self._name(node)
@@ -221,7 +240,7 @@ class Interpreter:
             case n.Unary("-", operand):
                 return self.ops.arithmetic("-", v.of_int(0), self.value(operand), node)
             case n.Match(subject, arms):
-                return self._match(self.value(subject), arms)
+                return self._match(self.value(subject), arms, self._types.must_match(node))
             case n.Try():
                 return self._try(node)
             case n.Propagate(value):
@@ -272,7 +291,8 @@ class Interpreter:
         fields = {name: self.value(value) for name, value in node.fields}
         info = self.context.program.variants.get(node.name)
         if info is None or info.decl.shape != "struct":
-            fields = {"_type": v.of_string(node.name), **fields}
+            if not self.context.program.since("2028"):
+                fields = {"_type": v.of_string(node.name), **fields}
             return v.of_map(fields, t.number(len(fields)))
         if fields.keys() != dict(info.decl.fields).keys():
             raise Unmodelled("a variant with other fields than declared", node)
@@ -300,7 +320,13 @@ class Interpreter:
         if op in ("<", "<=", ">", ">="):
             low, high = (left, right) if op[0] == "<" else (right, left)
             return v.of_bool(ops.less(low, high, len(op) == 1, node))
-        return ops.arithmetic(op, left, right, node)
+        return self._arithmetic(node, left, right)
+
+    def _arithmetic(self, node: n.Binary | n.Assign, left: Value, right: Value) -> Value:
+        if function := self._types.time_function(node):
+            result = INT if function == "time_between" else STRING
+            return self.ops.opaque(TRUE, "arithmetic on times", node, (result,))
+        return self.ops.arithmetic(node.op[0], left, right, node)
 
     def _member(self, node: n.Method | n.Field) -> Value:
         slot = self._resolution.slot(self.frame.body, node.target)
@@ -308,7 +334,7 @@ class Interpreter:
             return self.memory.operation(slot, node)
         target = self.value(node.target)
         if isinstance(node, n.Field):
-            return self.ops.field(target, node.name, node)
+            return self._field(target, node)
         args = [self.value(arg) for arg in node.args]
         self.run.fail(target.is_(UNIT))
         target = target.only(*v.PRESENT)
@@ -326,6 +352,15 @@ class Interpreter:
             self.run.fail(t.or_(t.lt(at, t.ZERO), t.le(target.size, at)))
             return self.ops.item_at(target, at)
         return self.ops.opaque(TRUE, "this method", node, (BOOL,) if node.name == "has" else v.ANY)
+
+    def _field(self, target: Value, node: n.Field) -> Value:
+        """Read a field. In edition 2028, an entry such as `size` wins over the Map's property."""
+        found, access = self.ops.field(target, node.name, node), self._types.field_access(node)
+        if node.name not in HIDDEN_FIELDS or access == "property":
+            return found
+        if access == "entry":
+            return choice(target.is_(MAP), v.field_of(target, node.name), found)
+        return choice(target.is_(MAP, STRING), self.run.unknown(), found)
 
     # --- Statements -------------------------------------------------------------------------------
 
@@ -372,7 +407,8 @@ class Interpreter:
         elif node.op == "=":
             new = self.value(node.value)
         else:
-            new = self.ops.arithmetic(node.op[0], old, self.value(node.value), node)
+            new = self._arithmetic(node, old, self.value(node.value))
+        new = self._converted(node, new)
         previous = self.frame.variables.get(var, old)
         self.frame.variables[var] = choice(self.run.now.path, new, previous)
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ..frontend import nodes as n
+from ..frontend.builtin_types import has_int_keys
 from ..frontend.printer import type_text
 from ..frontend.program import sections
 from ..frontend.slot_operations import OPERATIONS
@@ -14,7 +15,8 @@ from ..resolve.name_resolution import FoundSlot
 from ..resolve.stored_names import stored_names
 from . import terms as t
 from . import values as v
-from .declared_types import as_read, scalar_types
+from .conversions import as_declared
+from .declared_types import as_read, scalar_types, within_bounds
 from .evaluator import Evaluator
 from .execution import Execution, Gap, Unmodelled, stored_row
 from .operators import is_json, parsed
@@ -62,6 +64,8 @@ class Memory:
                 return v.of_int(self._length(slot))
             case "keys" if _has_tuple_keys(slot):
                 return replace(self._run.unknown((v.LIST,)), size=self.values(slot).size)
+            case "keys" if has_int_keys(self._context.program, slot.type):
+                return _int_keys(self.values(slot))
             case "keys":
                 return replace(self.values(slot), item=v.of_string)
             case "values":
@@ -120,7 +124,12 @@ class Memory:
         return choice(self._run.has(table, key), row, NULL)
 
     def _parsed(self, slot: n.Slot, row: Value) -> Value:
-        return as_read(self._run, self._context.program, _row_type(slot), parsed(row.atom))
+        return self._read_back(_row_type(slot), parsed(row.atom), slot)
+
+    def _read_back(self, declared: n.TypeRef | None, value: Value, node: n.Node) -> Value:
+        """Return the value of `node` as it is read after being stored with a declared type."""
+        run, program = self._run, self._context.program
+        return as_read(run, program, declared, as_declared(run, program, declared, value, node))
 
     def _rows(self, table: Table) -> Value:
         """Return the rows of a table as a List, whose positions are their keys."""
@@ -145,7 +154,11 @@ class Memory:
         if checked is not None:
             run.fail(t.not_(value.is_(*checked)))
             value = value.only(*checked)
-        value = as_read(run, program, declared, value)
+        if declared is not None:
+            run.fail(t.not_(within_bounds(program, declared, value)))
+        value = self._read_back(
+            declared, value, node.args[-1] if isinstance(node, n.Method) else node
+        )
         if "immutable" in table.properties:
             run.fail(run.has(table, key))
         if "evict" in table.properties:
@@ -192,6 +205,8 @@ class Memory:
         block = next(m for m in sections(cell, n.Memory) if any(s is slot for s in m.slots))
         if _has_tuple_keys(slot):
             key = run.unknown()
+        elif has_int_keys(self._context.program, slot.type) and key.literal != "":
+            key = _int_key(key.atom)
         for invariant in block.invariants:
             uses_length = any(
                 node == n.Name("_slot_len") for node in self._context.resolution.written(invariant)
@@ -223,8 +238,8 @@ class Memory:
             raise Unmodelled("a state machine of another cell", self._code.frame.body.root)
         return machines
 
-    def get_status(self, entity: Value) -> Value:
-        table = self._tables.of("machine", self._machines()[0])
+    def get_status(self, entity: Value, machine: n.Machine | None = None) -> Value:
+        table = self._tables.of("machine", machine or self._machines()[0])
         return v.of_string(status(self._run, table, self._code.ops.text(entity)))
 
     def forget(self, entity: Value, node: n.Node) -> Value:
@@ -299,11 +314,7 @@ class Memory:
         if callee is None or callee.handler is None or isinstance(node, n.Cancel):
             return
         stored = [
-            (
-                as_read(run, self._context.program, param.type, args[at])
-                if args[at:]
-                else run.unknown()
-            )
+            (self._read_back(param.type, args[at], node.args[at]) if args[at:] else run.unknown())
             for at, param in enumerate(callee.handler.params)
         ]
         jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
@@ -344,6 +355,19 @@ def _transitions(
         if fits is not FALSE:
             yield transition, t.and_(fits, t.not_(earlier))
         earlier = t.or_(earlier, fits)
+
+
+def _int_key(key: Term) -> Value:
+    return v.of_int(key.args[0] if key.op == "text" else t.pure("key_number", "Int", key))
+
+
+def _int_keys(rows: Value) -> Value:
+    """Return the keys of a slot's rows as the Ints that they spell."""
+
+    def member(key: Term) -> Term:
+        return t.and_(rows.member(key), t.eq(t.text(_int_key(key).number), key))
+
+    return v.of_list(rows.size, member, _int_key)
 
 
 def _has_tuple_keys(slot: n.Slot) -> bool:

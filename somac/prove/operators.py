@@ -89,16 +89,16 @@ class Operators:
     def truthy(self, a: Value) -> Term:
         return t.or_(
             t.and_(a.is_(BOOL), a.truth),
-            t.and_(a.is_(INT), t.not_(t.eq(a.number, t.ZERO))),
+            t.and_(a.is_(*EXACT), t.not_(t.eq(a.number, t.ZERO))),
             t.and_(a.is_(STRING), t.not_(t.eq(a.atom, t.EMPTY))),
             t.and_(a.is_(LIST), t.lt(t.ZERO, a.size)),
-            a.is_(DECIMAL, FLOAT, MAP, VARIANT),
+            a.is_(FLOAT, MAP, VARIANT),
             t.and_(a.is_(OTHER), self._run.fresh("Bool")),
         )
 
     def negation(self, a: Value) -> Term:
-        self._run.fail(t.not_(a.is_(BOOL, INT)))
-        return t.not_(self.truthy(a.only(BOOL, INT)))
+        self._run.fail(t.not_(a.is_(BOOL, *EXACT)))
+        return t.not_(self.truthy(a.only(BOOL, *EXACT)))
 
     def text(self, a: Value) -> Term:
         """Return the printed form of a value, which is also the key that it stands for."""
@@ -109,6 +109,11 @@ class Operators:
 
     def _text(self, a: Value) -> Term:
         cases = [
+            (t.and_(a.is_(VARIANT), t.eq(a.atom, one)), v.of_string(one.data.partition(".")[2]))
+            for one in self._unit_variants
+            if "." in one.data  # a qualified variant prints without its type
+        ]
+        cases += [
             (t.or_(a.is_(STRING), self._is_unit_variant(a)), v.of_string(a.atom)),
             (a.is_(INT), v.of_string(t.text(t.floor(a.number)))),
             (a.is_(BOOL), choice(a.truth, v.of_string("true"), v.of_string("false"))),

@@ -53,7 +53,7 @@ class _Matcher:
             case n.RangePattern(low, high):
                 inside = t.le(t.number(low), subject.number), t.le(subject.number, t.number(high))
                 is_nan = t.and_(subject.is_(v.FLOAT), subject.nan)
-                return t.and_(subject.is_(v.INT, v.FLOAT), t.not_(is_nan), *inside)
+                return t.and_(subject.is_(*v.NUMBERS), t.not_(is_nan), *inside)
             case n.MapPattern(fields):
                 return t.and_(subject.is_(v.MAP), *self._fields(fields, subject))
             case n.ListPattern(items, None) if subject.elements and subject.may_be(v.LIST):

@@ -15,7 +15,7 @@ from . import assumptions
 from . import terms as t
 from . import values as v
 from .context import Context
-from .declared_types import argument
+from .declared_types import argument, within_bounds
 from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
 from .interpreter import Interpreter
 from .memory import status
@@ -126,6 +126,8 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
             args.append(v.of_map({"user": user}, request.size, request))
             continue
         value = argument(program, name, param.type if is_typed else None)
+        if is_typed:
+            run.assume(within_bounds(program, param.type, value))
         if param.default is not None:
             value = v.choice(run.fresh("Bool"), code.default(param), value)
         args.append(value)

@@ -13,7 +13,7 @@ from functools import partial
 from random import Random
 from typing import NamedTuple
 
-from features import FEATURES
+from features import FEATURES, TYPED_FEATURES
 from features.base import Operation
 
 CELL = "Generated"
@@ -58,7 +58,8 @@ class Program:
 
     def __init__(self, seed, backend):
         self._rng, self._backend = Random(f"program/{seed}"), backend
-        kinds = [kind for kind in FEATURES if backend.supports(kind)]
+        self.edition = "2028" if seed % 4 == 1 and backend.serializable else None
+        kinds = list(filter(backend.supports, TYPED_FEATURES if self.edition else FEATURES))
         kinds = self._rng.sample(kinds, min(len(kinds), self._rng.randint(2, 4)))
         named = ((f"{kind.__name__.lower()}{n}", kind) for n, kind in enumerate(kinds))
         self.features = {name: kind(name, self._rng, backend) for name, kind in named}

@@ -14,6 +14,7 @@ from .queries import Queue
 from .slots import Slot
 from .state_machines import StateMachine
 from .timers import Timers
+from .typed_slots import Amounts, Members, Seats
 
 FEATURES = (
     Slot,
@@ -30,3 +31,6 @@ FEATURES = (
     LocalCounters,
     UnscaledCell,
 )
+
+TYPED_FEATURES = (Amounts, Seats, Members, Jobs, Timers)
+"""The features of the programs in edition 2028."""

@@ -1,0 +1,154 @@
+"""The codecs of `somart/validation` on symbolic values. Where one is not exact, it allows more."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cache
+
+from ..frontend import nodes as n
+from ..frontend.builtin_types import formatted_types
+from ..frontend.decimals import has_decimals
+from ..frontend.program import Program
+from ..typecheck import infer
+from ..typecheck.conversions import Action
+from ..typecheck.model import Type
+from . import terms as t
+from . import values as v
+from .declared_types import reachable_types
+from .execution import Execution
+from .values import DECIMAL, FLOAT, INT, LIST, MAP, NULL, STRING, UNIT, VARIANT, Value, choice
+
+_EXACT_FLOAT = t.number(2**53)
+
+
+def converted(run: Execution, program: Program, node: n.Node, value: Value) -> Value:
+    """Return the value of a node after the conversion that generated code applies to it."""
+    types = infer(program)
+    conversion = types.conversion(node)
+    if conversion is None or not value.cases:
+        return value
+    match conversion.action:
+        case Action.CONDITION:
+            run.fail(t.not_(value.is_(v.BOOL)))
+            return value.only(v.BOOL)
+        case Action.WIDEN:
+            return _widened(conversion.wanted.kind, value, run.unknown())
+        case Action.UNMARK:
+            unmarked = v.of_map({"_type": NULL}, run.unknown((MAP,)).size, value)
+            return choice(value.is_(MAP), replace(unmarked, names=None), value)
+        case Action.CHECK | Action.ADAPT if (declared := conversion.wanted.ref) is not None:
+            may_differ = program.since("2028") and not _is_static(types.of(node))
+            run.may_fail(t.boolean(may_differ or types.declarations.is_constrained(declared)))
+            return as_declared(run, program, declared, value, node)
+    return run.unknown()
+
+
+def as_declared(
+    run: Execution, program: Program, declared: n.TypeRef | None, value: Value, node: n.Node
+) -> Value:
+    """Return the value of `node` after the codec of a type has accepted it."""
+    codec = _Codec(program, _is_static(infer(program).of(node)))
+    if declared is None or not codec.may_change(declared):
+        return value
+    return codec.convert(declared, value, run.unknown())
+
+
+def _is_static(kind: Type) -> bool:
+    parts = (*kind.members, *(kind.fields or {}).values(), *([kind.item] if kind.item else ()))
+    return kind.kind != "Any" and all(map(_is_static, parts))
+
+
+def _widened(name: str, value: Value, other: Value) -> Value:
+    whole = value.only(INT).number
+    amount = t.real(whole)
+    if name == FLOAT:
+        is_exact = t.and_(t.le(whole, _EXACT_FLOAT), t.le(t.neg(whole), _EXACT_FLOAT))
+        amount = t.ite(is_exact, amount, t.real(other.number))
+    rest = value.only(*(kind for kind in v.ANY if kind != INT))
+    return choice(value.is_(INT), Value({name: t.TRUE}, amount), rest)
+
+
+class _Codec:
+    """Converts lazily, as types may be recursive. `other` is an arbitrary value at each path."""
+
+    def __init__(self, program: Program, is_static: bool) -> None:
+        self._program, self._strict = program, program.since("2028")
+        self._numbers = (DECIMAL,) * has_decimals(program) + (FLOAT,) * self._strict
+        # Only a dynamic String can be a UUID or a time in another spelling.
+        self._respelled = frozenset() if is_static else formatted_types(program)
+
+    def may_change(self, declared: n.TypeRef) -> bool:
+        records = self._program.records
+        return any(
+            name in (*self._numbers, *self._respelled, *self._program.sums)
+            or (name in records and (self._strict or any(f.default for f in records[name].fields)))
+            for name in reachable_types(self._program, declared)
+        )
+
+    def convert(self, declared: n.TypeRef, value: Value, other: Value) -> Value:
+        name = declared.name
+        if not (value.cases and self.may_change(declared)):
+            return value
+        if name in self._program.records:
+            return self._record(self._program.records[name], value, other)
+        if name in self._program.sums:
+            return self._variant(name, value, other)
+        if name in self._numbers:
+            return _widened(name, value, other)
+        if name in self._respelled:
+            return choice(value.is_(STRING), other.only(STRING), value)
+        return self._collection(declared, value, other) if name in (LIST, MAP) else value
+
+    def _collection(self, declared: n.TypeRef, value: Value, other: Value) -> Value:
+        *keys, inner = declared.args
+        if any(map(self.may_change, keys)):
+            return choice(value.is_(LIST, MAP), other.only(LIST, MAP), value)
+        item = cache(lambda at: self.convert(inner, value.item(at), other.item(at)))
+        field = cache(lambda name: self.convert(inner, value.field(name), other.field(name)))
+        positions = (t.string(str(at)) for at in range(len(value.elements or ())))
+        elements = value.elements and tuple(map(item, positions))
+        found = replace(value, item=item, field=field, elements=elements)
+        return choice(value.is_(VARIANT), value, found)
+
+    def _variant(self, owner: str, value: Value, other: Value) -> Value:
+        payloads = (
+            declared
+            for one in self._program.sums[owner].values()
+            for declared in (*one.types, *dict(one.fields).values())
+        )
+        if any(map(self.may_change, payloads)):
+            value = choice(value.is_(VARIANT), replace(value, field=other.field), value)
+        return choice(t.and_(value.is_(STRING), other.truth), other.only(VARIANT), value)
+
+    def _record(self, record: n.RecordFields, value: Value, other: Value) -> Value:
+        fields = {one.name: one for one in record.fields}
+
+        def field(name: str) -> Value:
+            found, free = value.field(name), other.field(name)
+            if name not in fields:  # it may be omitted
+                return choice(free.truth, NULL, found) if self._strict else found
+            declared = fields[name]
+            if declared.default is not None:
+                default = _literal(declared.default) or free
+                is_certain = t.boolean(self._strict and not declared.type.optional)
+                filled = choice(t.or_(is_certain, free.nan), default, NULL)
+                found = choice(found.is_(UNIT), filled, found.only(*v.PRESENT))
+            return self.convert(declared.type, found, free)
+
+        found = replace(value.only(MAP), field=cache(field))
+        if set(value.names or ()) != fields.keys():
+            found = replace(found, size=other.size, names=None)
+        return choice(value.is_(MAP), found, value)
+
+
+def _literal(node: n.Expr) -> Value | None:
+    match node:
+        case n.Int(amount) | n.Duration(amount):
+            return v.of_int(amount)
+        case n.Bool(truth):
+            return v.of_bool(t.boolean(truth))
+        case n.Str(text):
+            return v.of_string(text)
+        case n.Name(name):
+            return Value({VARIANT: t.TRUE}, atom=t.string(name), field=lambda _: NULL)
+    return None

@@ -1,0 +1,113 @@
+"""The prover and the explorer follow declared types and edition 2028."""
+
+from contextlib import closing
+
+import pytest
+
+from somac.check import check
+from somac.explore import SearchBudget
+from somac.explore.explorer import ProgramExplorer
+from somac.frontend.diagnostics import Severity
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somac.prove import prove
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+cell type Status { variants { Open = "open", Done = "done" } }
+cell type Door { variants { Open, Shut } }
+cell type File { size: Int }
+cell type Draft { n: Int = 3, status: Status = Status.Open }
+cell C {
+    memory { n: Map<String, Int> [persistent] }
+    rule "r" (n.get(_id) ?? 0) >= 0
+    %s
+}
+"""
+
+# Each program is correct with the first text in place of `§`, and wrong with the second.
+PAIRS = {
+    "a constraint": ("on f(id: String, x: Int [ge(§)]) { n.set(id, x - 5000) }", "5000", "4999"),
+    "a constrained id": ("on f(id: String [email]) { n.set(id, §) }", "1", "-1"),
+    "a constrained slot": (
+        "memory { m: Map<String, Int [ge(§)]> } on f(id: String, x: Int) {"
+        " m.set(id, x)  n.set(id, x) }",
+        "0",
+        "-1",
+    ),
+    "an enum": (
+        "on f(id: String, s: Status) { n.set(id, match s { Open -> 1  Done -> § }) }",
+        "0",
+        "-1",
+    ),
+    "a shared variant name": (
+        'on f(id: String) { if to_string(Door.Open) § "Open" { n.set(id, -1) } }',
+        "!=",
+        "==",
+    ),
+    "a patch": (
+        "on f(id: String, p: §) { if p.size == () { n.set(id, -1) } }",
+        "File",
+        "Patch<File>",
+    ),
+    "a field named size": (
+        "on f(id: String) { let file = { size: § }  n.set(id, file.size) }",
+        "0",
+        "-1",
+    ),
+    "a default": ("on f(id: String) { let d: Draft = {}  n.set(id, d.n - §) }", "3", "4"),
+    "a widened Int": (
+        'on f(id: String) { let x: § = 1  if to_string(x) != "1" { n.set(id, -1) } }',
+        "Int",
+        "Float",
+    ),
+    "arithmetic on dates": (
+        "on f(id: String, due: Date) { if due + 1d > due { n.set(id, §) } }",
+        "1",
+        "-1",
+    ),
+    "Int keys": (
+        "memory { m: Map<Int, Int> } on g(k: Int) { m.set(k, 1) }"
+        " on f(id: String) { for k in m.keys { n.set(id, §) } }",
+        "max(k, 0)",
+        "k - 2",
+    ),
+    "generated UUIDs": (
+        "memory { m: Map<UUID, Int> } on g() { m.set(uuid(), 1) }"
+        " on f(id: UUID) { if m.has(id) { n.set(id, §) } }",
+        "1",
+        "-1",
+    ),
+    "a sum": ("on f(id: String) { n.set(id, sum([2, 3]) - §) }", "5", "6"),
+    "a return from an if expression": (
+        "on f(id: String, x: Int) { let y = if x < § { return -1 } else { x }  n.set(id, y)  y }",
+        "0",
+        "-1",
+    ),
+    "get or fail": (
+        "on g(id: String) { n.set(id, 0) }"
+        ' on f(id: String) { n.set(id, (n[id] ?? fail(404, "no")) § 1) }',
+        "+",
+        "-",
+    ),
+}
+
+
+def program_of(body, text):
+    loaded = load_text(PROGRAM % body.replace("§", text), edition="2028")
+    assert loaded.program is not None, loaded.diagnostics
+    found = check(loaded.program, Manifest())
+    assert [one.message for one in found if one.severity is Severity.ERROR] == []
+    return loaded.program
+
+
+@pytest.mark.parametrize("name", PAIRS)
+def test_only_the_correct_program_is_proved_and_the_search_breaks_the_other(name):
+    body, right, wrong = PAIRS[name]
+    assert prove(program_of(body, right), Manifest())["r"].proved
+    faulty = program_of(body, wrong)
+    assert not prove(faulty, Manifest())["r"].proved
+    explorer = ProgramExplorer(faulty, Manifest())
+    with closing(explorer.world):
+        assert "r" in explorer.search(SearchBudget(seconds=5, states=2000)).broken
