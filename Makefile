@@ -51,6 +51,7 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/histories.py
 	$(BIN)/python bench/crowd.py
 	$(BIN)/python bench/request_work.py
+	$(BIN)/python bench/typed_route.py
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
 	$(BIN)/python bench/tpcc/run.py --target soma-plain,soma-1,soma-3 --clients 64

@@ -196,7 +196,7 @@ def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
     """Return the handlers that clients may call, with their declared parameter types."""
     from somart.sim.random_clients import entry_points_of
 
-    from ..codegen.type_facts import runtime_type
+    from ..resolve.runtime_types import runtime_type
 
     types = {
         (cell.name, name): [runtime_type(param.type) for param in handler.params]

@@ -23,6 +23,7 @@ from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
 from ..resolve.rule_reads import enforced_rules, rule_reads
+from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import is_shared, scale_of, shards_of
 from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
@@ -34,7 +35,7 @@ from .native_handlers import NativeHandler, NativeLowering
 from .py_expr import RETURN
 from .routines import Routine
 from .scenario_lowering import ScenarioLowering
-from .type_facts import declared_param, runtime_type
+from .type_facts import declared_param
 from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 

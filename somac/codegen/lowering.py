@@ -35,6 +35,7 @@ from ..resolve.jobs import is_unique, policy_of
 from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.pagination import PagedRead, paged_reads
+from ..resolve.runtime_types import runtime_type
 from ..resolve.scopes import FunctionScope, Var
 from ..resolve.stored_names import stored_names
 from . import type_inference as k
@@ -68,7 +69,6 @@ from .py_expr import (
 from .record_pipelines import RecordPipeline
 from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
-from .type_facts import runtime_type
 from .type_inference import INTS, SpecializedTypes, TypeInference
 from .typed_values import SCALARS, as_argument, as_result, converted, is_evident
 

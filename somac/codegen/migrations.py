@@ -9,10 +9,10 @@ from ..frontend.migrations import conversions_of
 from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, sections, slots_of
 from ..resolve.copied_fields import copied_fields
+from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import consistency_of
 from .literals import value_of
 from .routines import Routines
-from .type_facts import runtime_type
 
 
 class Conversion(NamedTuple):

@@ -12,8 +12,9 @@ from ..frontend.program import Program, sections
 from ..resolve.constant_values import NotConstant, default_of
 from ..resolve.id_flow import id_sources
 from ..resolve.jobs import job_calls
+from ..resolve.runtime_types import runtime_type
 from ..resolve.stored_names import Named, stored_name, stored_names
-from .type_facts import canonical, runtime_type, type_facts
+from .type_facts import canonical, type_facts
 
 
 def storage_facts(program: Program) -> dict[str, object]:

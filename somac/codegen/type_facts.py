@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from decimal import Decimal
 
-from somart.model.stored_types import TypeName
 from somart.storage.value_codec import encode
 from somart.values import Value
 from somart.values.dates import PARSERS
@@ -16,22 +15,7 @@ from ..frontend.builtin_types import formatted_types
 from ..frontend.decimals import has_decimals
 from ..frontend.program import Program
 from ..resolve.constant_values import NotConstant, default_of
-from .literals import value_of
-
-
-def runtime_type(ref: n.TypeRef) -> str:
-    """Return a type with its constraints, as the runtime parses it."""
-    return _type_name(ref).text
-
-
-def _type_name(ref: n.TypeRef) -> TypeName:
-    # The first `=` in the declaration of a parameter begins its default.
-    constraints = tuple(
-        (one.name, json.dumps(value_of(one.args[0])).replace("=", r"\u003d") if one.args else "")
-        for one in ref.constraints
-    )
-    name = "" if ref.name == n.TUPLE else ref.name
-    return TypeName(name, tuple(map(_type_name, ref.args)), ref.optional, constraints)
+from ..resolve.runtime_types import runtime_type
 
 
 def canonical(value: Value, declared: n.TypeRef, program: Program) -> Value:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ..frontend import nodes as n
+from ..resolve.runtime_types import runtime_type
 from ..typecheck.conversions import Action, Conversion
 from . import type_inference as k
 from .literals import string
 from .py_expr import PyExpr
-from .type_facts import runtime_type
 
 SCALARS = frozenset({*k.INTS, k.FLOAT, k.STRING, k.BOOL})
 _HELPERS = {

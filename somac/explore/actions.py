@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 from somart.model.program_spec import HandlerInfo
 from somart.txn.program import served_cell
 from somart.validation.declared_types import StringType, Type
-from somart.validation.mismatch import TypeMismatch
 from somart.validation.handler_signature import start_hook
+from somart.validation.mismatch import TypeMismatch
 from somart.validation.request_type import request_value
 
 from ..frontend import nodes as n
@@ -105,7 +105,10 @@ class EntryPoint:
         )
         users = [a["user"] for a in args if isinstance(a, dict) and a.get("via") == VIA]
         user = str(users[0]) if users else ""
-        return Action(TraceEvent("", self.cell.soma_path, info.name, given, user=user), do, memory)
+        path, to_wire = self.cell.soma_path, world.app.codecs.to_wire
+        return Action(
+            TraceEvent("", path, info.name, given, user=user, to_wire=to_wire), do, memory
+        )
 
 
 def _request(info: HandlerInfo, user: str) -> object:
@@ -147,9 +150,7 @@ class ActionGenerator:
                 found = cell.soma_find(info.name)
                 if found is not None and found[1] == self.hook:
                     continue
-                kinds = [
-                    self._codecs.of(one) for one in info.types or [""] * len(info.params)
-                ]
+                kinds = [self._codecs.of(one) for one in info.types or [""] * len(info.params)]
                 domains = list(self._domains(info, kinds))
                 if found is not None and all(domain != [] for domain in domains):
                     yield EntryPoint(cell, info, found[1], domains, kinds)

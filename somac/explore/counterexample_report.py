@@ -165,7 +165,7 @@ class FindingFormatter:
     def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
         """Yield one shell line per step. A step that has no command becomes a comment."""
         for step in steps:
-            made = [arg for arg in step.args if isinstance(arg, str) and with_names(arg) != arg]
+            made = [arg for arg in step.sent if isinstance(arg, str) and with_names(arg) != arg]
             remarks = [
                 f"as {step.user}" * bool(step.user),
                 f"on {step.node}" * bool(step.node and not step.description.startswith(step.node)),
@@ -181,7 +181,7 @@ class FindingFormatter:
             return f"# {step.description}"
         if self._owners.get(step.handler) != step.cell:
             return f"# {step.short} of {step.cell}"  # `run` would pick another cell's handler.
-        words = [step.handler, *map(_format_value, step.args)]
+        words = [step.handler, *map(_format_value, step.sent)]
         dashes = ["--"] if any(word.startswith("-") for word in words) else []
         return shlex.join(["soma", "run", self._path, *dashes, *words])
 

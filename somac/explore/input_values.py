@@ -473,7 +473,9 @@ def _at_bounds(kind: ConstrainedType, plain: list[object]) -> list[object]:
     drawn: list[Any] = _accepted(kind, (constrained_scalar(rng, declared) for _ in range(_DRAWS)))
     if kind.name in ("String", "Bytes"):
         return [*simplest, *drawn][:2]
-    return [*simplest, min(drawn), max(drawn)] if drawn else simplest
+    bounds = [min(drawn), max(drawn)] if drawn else []
+    # A large number may be the length of a loop, which would use up the search's time.
+    return [*simplest, *(one for one in bounds if abs(one) <= LIMIT_MAX or not simplest)]
 
 
 def _with_duplicate(values: list[object]) -> list[object]:

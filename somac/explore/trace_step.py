@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
+from dataclasses import field
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -78,6 +80,12 @@ class TraceEvent(Frozen):
     draws: tuple[Draw, ...] = ()
     stopped: int = 0
     forgets: bool = False
+    to_wire: Callable[[object], object] | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def sent(self) -> tuple[object, ...]:
+        """The arguments as a client sends them, with the wire names of variants."""
+        return self.args if self.to_wire is None else tuple(map(self.to_wire, self.args))
 
     @property
     def is_fault(self) -> bool:
@@ -104,7 +112,7 @@ class TraceEvent(Frozen):
         """The short form of the step, such as `charge("a", 1)`."""
         if not self.handler:
             return self.description
-        return f"{self.handler}({', '.join(json.dumps(arg, default=str) for arg in self.args)})"
+        return f"{self.handler}({', '.join(json.dumps(arg, default=str) for arg in self.sent)})"
 
     @property
     def title(self) -> str:

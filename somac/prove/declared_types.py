@@ -44,7 +44,9 @@ def validated_types(program: Program, declared: n.TypeRef | None, path: Path) ->
         return (UNIT,)
     if record.partial:
         return validated_types(program, replace(field.type, optional=True), path[1:])
-    if field.default is None or n.SCALAR_LITERAL_TYPES.get(type(field.default)) == field.type.name:
+    default = field.default and n.SCALAR_LITERAL_TYPES.get(type(field.default))
+    is_widened = default == INT and field.type.name in v.NUMBERS
+    if field.default is None or default == field.type.name or is_widened:
         return validated_types(program, field.type, path[1:])
     return ANY
 
@@ -76,10 +78,8 @@ def within_bounds(program: Program, declared: n.TypeRef, value: Value, depth: in
         facts.append(t.implies(value.is_(v.VARIANT), is_known))
     record = program.records.get(declared.name)
     for field in record.fields if record and depth and value.may_be(MAP) else ():
-        kinds = program.records, program.sums
-        if field.default is None and (
-            field.type.constraints or any(field.type.name in k for k in kinds)
-        ):
+        is_nested = field.type.name in (*program.records, *program.sums) and field.default is None
+        if field.type.constraints or is_nested:  # `check` validates only the defaults of the former
             inner = within_bounds(program, field.type, value.field(field.name), depth - 1)
             facts.append(t.implies(value.is_(MAP), inner))
     return t.and_(*facts)

@@ -66,7 +66,7 @@ class IntSlot(Slot):
         return self._in_order(self.view().scan(self._table))
 
     def among(self, *conditions: FieldFilter, few: bool = False) -> Iterable[Any]:
-        found = self._queries and self._queries.candidates(self.view(), conditions)
+        found = self._queries.candidates(self.view(), conditions) if self._queries else None
         return self.values() if found is None else self._in_order(found)
 
     def containing(self, condition: FieldFilter) -> Iterable[Any]:

@@ -17,10 +17,10 @@ from somart.cluster.restore import _RestoreWriter
 
 pytestmark = pytest.mark.slow
 
-RAFT_SEEDS = (4, 12, 16, 20, 23, 1, 5)
+RAFT_SEEDS = (4, 12, 16, 20, 23, 9, 13, 17)
 SEEDS = {
     "raft-3": RAFT_SEEDS,
-    "sqlite": [10, 1],
+    "sqlite": [10, 1, 9],
     "postgres-1": [7, 1],
     "postgres-3": [19],
     "postgres-eventual": [26],

@@ -7,6 +7,7 @@ import pytest
 from somac.check import check
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
+from somac.explore.replay import broken_after
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
@@ -111,3 +112,10 @@ def test_only_the_correct_program_is_proved_and_the_search_breaks_the_other(name
     explorer = ProgramExplorer(faulty, Manifest())
     with closing(explorer.world):
         assert "r" in explorer.search(SearchBudget(seconds=5, states=2000)).broken
+
+
+def test_a_counterexample_is_replayed_with_wire_names(tmp_path):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (source := tmp_path / "app.cell").write_text(PROGRAM % PAIRS["an enum"][0].replace("§", "-1"))
+    assert broken_after(source, "r", ['C.f("a", "done")'])
+    assert not broken_after(source, "r", ['C.f("a", "open")'])

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.builtin_types import formatted_types
 from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program
 from ...frontend.spelling import nearest
 from ..context import CheckContext, error
 
@@ -31,12 +35,50 @@ def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
                 if problem is not None and constraint.span not in reported:
                     reported.add(constraint.span)
                     yield error("E460", "invalid_type", problem[0], constraint, problem[1])
+    yield from () if reported else _invalid_defaults(context)
     for owner, variants in context.program.sums.items():
         names = {name: name for name in variants}
         for one in variants.values():
             if one.wire is not None and (other := names.setdefault(one.wire, one.name)) != one.name:
                 message = f"\"{one.wire}\" names both '{other}' and '{one.name}' of '{owner}'"
                 yield error("E461", "other", message, one, "give each variant its own wire name")
+
+
+def _invalid_defaults(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the defaults that their own type rejects. They would bypass its validation."""
+    nodes = (node for cell in context.program.cells for node in context.nodes(cell))
+    params = {node.span: node for node in nodes if isinstance(node, n.Param) and node.default}
+    for param in params.values():
+        if problem := _default_problem(param, context.program):
+            message = f"invalid default for '{param.name}': {problem}"
+            yield error("E187", "other", message, param, "change the default or the type")
+
+
+def _default_problem(param: n.Param, program: Program) -> str:
+    variant = (
+        program.variants.get(param.default.name) if isinstance(param.default, n.Name) else None
+    )
+    if variant and program.since("2028") and param.type.name not in (variant.type_name, "Any"):
+        return f"expected {param.type.name}, got {variant.type_name}"
+    formats = tuple(formatted_types(program))
+    parts = (one for one in walk(param.type) if isinstance(one, n.TypeRef))
+    if not any(one.constraints or one.name in formats for one in parts):
+        return ""
+    # Most programs never get here, and `check` starts faster without the runtime.
+    from somart.model.stored_types import StoredTypes
+    from somart.validation.codecs import Codecs
+    from somart.validation.mismatch import TypeMismatch
+
+    from ...resolve.constant_values import NotConstant, default_of
+    from ...resolve.runtime_types import runtime_type
+
+    codec = Codecs(StoredTypes(formats=formats)).of(runtime_type(param.type))
+    try:
+        with suppress(NotConstant):  # another check reports it
+            codec.accept(default_of(param, program))
+    except TypeMismatch as mismatch:
+        return str(mismatch)
+    return ""
 
 
 def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
@@ -59,7 +101,10 @@ def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
         return _pattern_problem(value.value)
     for other in ref.constraints:
         if _excludes(other, constraint):
-            return f"no value satisfies both `{other.name}` and `{name}`", "correct one of the bounds"
+            return (
+                f"no value satisfies both `{other.name}` and `{name}`",
+                "correct one of the bounds",
+            )
     return None
 
 
@@ -74,7 +119,7 @@ def _excludes(low: n.Property, high: n.Property) -> bool:
 
 
 def _pattern_problem(pattern: str) -> tuple[str, str] | None:
-    import re2
+    import re2  # type: ignore[import-untyped]
 
     options = re2.Options()
     options.log_errors = False

@@ -37,7 +37,7 @@ def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
                 yield from _property(node, kinds)
             elif isinstance(node, n.Unary) and node.op == "!":
                 yield from _check_negation(node, kinds)
-            elif isinstance(node, n.Binary) and node.op == "+":
+            elif isinstance(node, n.Binary) and node.op == "+" and not kinds.time_function(node):
                 yield from _number_in_concatenation(node, kinds)
             elif isinstance(node, n.Block):
                 for statement in node.statements[:-1]:
