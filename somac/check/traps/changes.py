@@ -55,14 +55,16 @@ def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
                 if not is_slot and context.types.of(node.target).dynamic:
                     yield _change("reads the entry 'size' here, if there is one", node)
             how = conversions.get(id(node))
-            if how and _widens(context, context.types.of(node), how.wanted):
+            is_float = isinstance(node, n.Call) and node.name in ("min", "max", "clamp")
+            is_float &= context.types.of(node).kind == "Float"  # these have always converted
+            if how and not is_float and _widens(context, context.types.of(node), how.wanted):
                 yield _change("converts an Int to a Float here", node)
             elif how and how.action is Action.CHECK and _is_unchecked_input(context, body, node):
                 yield _change(f"fails here unless `{node.span.text}` is {how.wanted}", node)
 
 
 def _is_unchecked_input(context: CheckContext, body: Body, node: n.Node) -> bool:
-    is_parameter = isinstance(node, n.Name) and node.name in body.params
+    is_parameter = isinstance(node, n.Name) and node.name in body.params and not body.is_test
     is_checked = id(node) in context.types.facts.conversions
     return is_parameter and context.types.of(node).dynamic and not is_checked
 
