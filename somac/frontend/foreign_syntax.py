@@ -96,8 +96,10 @@ def syntax_hint(error: Span, code: str, *, whole_line: bool = False) -> HintMatc
     """Return the foreign construct that contains an error, or with `whole_line` is on its line."""
     text, offset = code_only(error.source.text), error.start
     line_start = text.rfind("\n", 0, offset) + 1
+    # The `] =` of `let [a, b] = …` assigns to no element.
+    valid = "element-assignment" if re.match(r"\s*let\s*[(\[]", text[line_start:offset]) else ""
     for hint in hints().values():
-        if not hint.pattern or hint.code not in ("", code):
+        if not hint.pattern or hint.code not in ("", code) or hint.name == valid:
             continue
         anywhere = whole_line and not (hint.at_error or hint.code)
         pattern = re.compile(hint.pattern, re.MULTILINE)

@@ -165,3 +165,7 @@ def test_corrupted_programs_do_not_crash_hints_or_fixes() -> None:
             text = text[:start] + put + text[start + rng.randrange(8) :]
         assert all(d.message for d in messages(text))
         assert fixed(text) == text or load_text(fixed(text)).program is not None
+
+
+def test_a_destructuring_let_is_not_an_element_assignment() -> None:
+    assert "element-assignment" not in summary(program("let [a, b] = xs + )"))
