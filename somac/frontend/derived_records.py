@@ -106,7 +106,9 @@ class _Expander:
         self._expansions += 1
         if self._depth > limits.RECORD_DEPTH or self._expansions > limits.RECORD_EXPANSIONS:
             message = "this record type is recursive or too large to expand"
-            raise _InvalidRecord(message, ref, "refer to the record in a field, with fixed arguments")
+            raise _InvalidRecord(
+                message, ref, "refer to the record in a field, with fixed arguments"
+            )
         use = self._uses.get(ref.name, ref)
         if use.name in self._records:
             found = self._flattened(self._instantiated(self._records[use.name], use.args))

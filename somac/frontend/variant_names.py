@@ -59,9 +59,11 @@ class VariantNames:
 
     def _arm(self, arm: n.Arm, owner: str) -> n.Arm:
         patterns = (
-            replace(one, name=self._keys[owner, one.name], type_name=owner)
-            if isinstance(one, n.VariantPattern) and one.name in self._shared
-            else one
+            (
+                replace(one, name=self._keys[owner, one.name], type_name=owner)
+                if isinstance(one, n.VariantPattern) and one.name in self._shared
+                else one
+            )
             for one in arm.patterns
         )
         return replace(arm, patterns=tuple(patterns))

@@ -26,7 +26,7 @@ ANSWERS = "#answers"
 SCHEMA = "#schema"
 """The table of the stored schema (decision 066)."""
 ADDED_FIELDS = "#fields"
-"""The fields that versions of a program with an edition have added (`validation/slot_types.py`)."""
+"""The fields that versions of a program with an edition have added (`validation/codecs.py`)."""
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
 

@@ -31,7 +31,16 @@ from .connections import link, subscribe, ws_connect, ws_send
 from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
 from .conversions import print_ as print
 from .csv_format import from_csv, to_csv, typed_from_csv
-from .dates import add_days, add_months, add_time, date_parts, days_between, time_between, to_uuid, utc_now
+from .dates import (
+    add_days,
+    add_months,
+    add_time,
+    date_parts,
+    days_between,
+    time_between,
+    to_uuid,
+    utc_now,
+)
 from .dates import date_ as date
 from .dates import datetime_ as datetime
 from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
@@ -90,11 +99,11 @@ from .markup import (
 )
 from .numeric import abs_ as abs
 from .numeric import ceil, clamp, exp, floor, idiv, log, log10, round_places, sqrt
-from .numeric import sum_ as sum
 from .numeric import max_ as max
 from .numeric import min_ as min
 from .numeric import pow_ as pow
 from .numeric import round_ as round
+from .numeric import sum_ as sum
 from .randomness import random, uuid
 from .regular_expressions import (
     regex_count,

@@ -23,7 +23,7 @@ def utc_now(*_: Value) -> str:
     return datetime_(now_ms())
 
 
-def to_uuid(value: Value, *_: Value) -> str | None:
+def to_uuid(value: Value, *_: Value) -> Value:
     """Return the UUID that a String spells, or unit."""
     return parse_uuid(value) if type(value) is str else None
 

@@ -55,7 +55,9 @@ class SlotQueries:
             return [entry.value for _, entry in rows]
         return (entry.value for _, entry in rows)
 
-    def candidates(self, transaction: Transaction, filters: Sequence[FieldFilter]) -> list[Item] | None:
+    def candidates(
+        self, transaction: Transaction, filters: Sequence[FieldFilter]
+    ) -> list[Item] | None:
         """Return the rows that may satisfy the conditions, or None if no index finds them."""
         query = self._query(filters) if filters else None
         found = None if query is None else transaction.query(self._table, query)

@@ -18,6 +18,12 @@ ROWS = [{"a": 2, "b": 1}, {"a": 1, "b": 2}]
 
 # All arguments that a builtin takes, chosen so that the last one matters.
 FULL = {
+    "date": (2028, 2, 29),
+    "datetime": ("2028-03-25", "Europe/Berlin"),
+    "date_parts": ("2028-03-25T12:00:00Z", "Europe/Berlin"),
+    "add_days": ("2028-03-25T12:00:00Z", 1, "Europe/Berlin"),
+    "add_months": ("2028-03-25T12:00:00Z", 1, "Europe/Berlin"),
+    "days_between": ("2028-03-01", "2028-03-01T23:30:00Z", "Europe/Berlin"),
     "is_type": ({"_type": "P"}, "P"),
     "is_a": ({"_type": "P"}, "P"),
     "pow": (2, 3),

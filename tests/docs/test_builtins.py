@@ -11,6 +11,7 @@ import pytest
 from test_docs import Shell
 
 from somac.cli.inspect_commands import explain_code
+from somac.frontend.builtin_types import FORMATTED
 from somac.frontend.builtins import BUILTINS, NATIVE
 from somac.reference.entries import BuiltinDoc, documented, entries
 from somac.reference.page import ROWS, SETTING, page
@@ -49,7 +50,7 @@ def test_signatures_match_the_catalog(entry: BuiltinDoc) -> None:
         assert "…" not in params
         assert len(params) == builtin.max_args - (entry.name == "join")  # three: inner_join
     if builtin.result is not None:
-        assert found[2] == builtin.result
+        assert ("String" if found[2] in FORMATTED else found[2]) == builtin.result
 
 
 def test_explain_shows_an_entry(capsys: pytest.CaptureFixture[str]) -> None:

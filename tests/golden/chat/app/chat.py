@@ -92,7 +92,15 @@ class Chat(Cell):
         """on seen(id: String) — app.cell:40"""
         return await self._moved(id_, await self.transition_async(id_, "read"))
 
-    @handler("_moved", "id: String", "step: Map", returns="Map", answers=("404",), memory_only=True)
+    @handler(
+        "_moved",
+        "id: String",
+        "step: Map",
+        returns="Map",
+        inferred=True,
+        answers=("404",),
+        memory_only=True,
+    )
     async def _moved(self, id_: str, step: dict[str, Value]) -> Value:
         """on _moved(id: String, step: Map) — app.cell:42"""
         self.emit("receipt", step)
@@ -102,6 +110,7 @@ class Chat(Cell):
         "message_view",
         "id: String",
         returns="Map",
+        inferred=True,
         answers=("404",),
         memory_only=True,
         changes=False,
@@ -132,22 +141,31 @@ class Chat(Cell):
 
         return await std.map_async(_value_2, Lambda("m", _step_2))
 
-    @handler("room_list", returns="List", memory_only=True, changes=False)
+    @handler("room_list", returns="List", inferred=True, memory_only=True, changes=False)
     async def room_list(self) -> Value:
         """on room_list() — app.cell:60"""
         return await self.rooms.values()
 
-    @handler("people", returns="List", changes=False)
+    @handler("people", returns="List", inferred=True, changes=False)
     def people(self) -> Value:
         """on people() — app.cell:62"""
         return self.online.keys()
 
-    @handler("events", returns="Map", answers=("200 text/event-stream",), changes=False)
+    @handler(
+        "events", returns="Map", inferred=True, answers=("200 text/event-stream",), changes=False
+    )
     def events(self) -> Value:
         """on events() — app.cell:65"""
         return std.sse("message", "receipt")
 
-    @handler("expire", "older_than_ms: Int", returns="Int", answers=("409",), memory_only=True)
+    @handler(
+        "expire",
+        "older_than_ms: Int",
+        returns="Int",
+        inferred=True,
+        answers=("409",),
+        memory_only=True,
+    )
     async def expire(self, older_than_ms: int) -> Value:
         """on expire(older_than_ms: Int) — app.cell:67"""
         if type(older_than_ms) is int:

@@ -98,7 +98,9 @@ class Inventory(Cell):
         )
         return self.order_of(order)
 
-    @handler("order_of", "order: String", returns="Map", answers=("404",), changes=False)
+    @handler(
+        "order_of", "order: String", returns="Map", inferred=True, answers=("404",), changes=False
+    )
     def order_of(self, order: str) -> Value:
         """on order_of(order: String) — app.cell:59"""
         found = self.orders.get(order)
@@ -114,7 +116,7 @@ class Inventory(Cell):
             "stock": _value if (_value := self.stock.get(item)) is not None else 0,
         }
 
-    @handler("report", returns="List", changes=False)
+    @handler("report", returns="List", inferred=True, changes=False)
     def report(self) -> Value:
         """on report() — app.cell:67"""
         return [self.stock_of(item) for item in preempt.paced(self.stock.keys())]

@@ -170,7 +170,7 @@ class JobQueue(Cell):
             return std.response(404, {"error": f"unknown job {ops.text(id_)}"})
         return std.with_(found, "status", await self.get_status_async(id_))
 
-    @handler("stats", returns="Map", memory_only=True, changes=False)
+    @handler("stats", returns="Map", inferred=True, memory_only=True, changes=False)
     async def stats(self) -> Value:
         """on stats() — app.cell:76"""
         _value = await self.jobs.keys()
@@ -207,6 +207,7 @@ class JobQueue(Cell):
         "key: String",
         "value: String",
         returns="Map",
+        inferred=True,
         answers=("404",),
         memory_only=True,
     )

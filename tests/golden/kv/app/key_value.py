@@ -74,7 +74,13 @@ class KeyValue(Cell):
         )
 
     @handler(
-        "write", "key: String", "value: Map", "expected: String", returns="Map", answers=("409",)
+        "write",
+        "key: String",
+        "value: Map",
+        "expected: String",
+        returns="Map",
+        inferred=True,
+        answers=("409",),
     )
     def write(self, key: str, value: dict[str, Value], expected: str) -> Value:
         """on write(key: String, value: Map, expected: String) — app.cell:33"""
@@ -95,7 +101,7 @@ class KeyValue(Cell):
         self.entries.set(key, entry)
         return entry
 
-    @handler("erase", "key: String", returns="Map")
+    @handler("erase", "key: String", returns="Map", inferred=True)
     def erase(self, key: str) -> Value:
         """on erase(key: String) — app.cell:43"""
         return {"key": key, "deleted": self.entries.delete(key)}

@@ -32,7 +32,14 @@ class Orders(Cell):
         (Arrow("open", "paid"), Arrow("paid", "refunded"), Arrow("open", "cancelled")),
     )
 
-    @handler("register", "name: String", "password: String", returns="Map", answers=("409", "422"))
+    @handler(
+        "register",
+        "name: String",
+        "password: String",
+        returns="Map",
+        inferred=True,
+        answers=("409", "422"),
+    )
     async def register(self, name: str, password: str) -> Value:
         """on register(name: String, password: String) — app.cell:18"""
         if std.len(password) < 8:
@@ -43,7 +50,9 @@ class Orders(Cell):
         self.customers.set(name, {"hash": hash_, "roles": []})
         return {"name": name}
 
-    @handler("login", "name: String", "password: String", returns="Map", answers=("401",))
+    @handler(
+        "login", "name: String", "password: String", returns="Map", inferred=True, answers=("401",)
+    )
     async def login(self, name: str, password: str) -> Value:
         """on login(name: String, password: String) — app.cell:26"""
         known = _value if (_value := self.customers.get(name)) is not None else {}
@@ -59,7 +68,13 @@ class Orders(Cell):
         return None
 
     @handler(
-        "appoint", "name: String", "role: String", returns="Map", answers=("404",), roles=("admin",)
+        "appoint",
+        "name: String",
+        "role: String",
+        returns="Map",
+        inferred=True,
+        answers=("404",),
+        roles=("admin",),
     )
     def appoint(self, name: str, role: str) -> Value:
         """on appoint(name: String, role: String) — app.cell:36"""
@@ -76,6 +91,7 @@ class Orders(Cell):
         "cents: Int",
         "req: Request",
         returns="Map",
+        inferred=True,
         answers=("422",),
         user=True,
         requests=("req",),
@@ -90,7 +106,15 @@ class Orders(Cell):
         )
         return self._shown(id_)
 
-    @handler("mine", "req: Request", returns="List", user=True, requests=("req",), changes=False)
+    @handler(
+        "mine",
+        "req: Request",
+        returns="List",
+        inferred=True,
+        user=True,
+        requests=("req",),
+        changes=False,
+    )
     def mine(self, req: Value) -> Value:
         """on mine(req: Request) — app.cell:51"""
         return [
@@ -111,6 +135,7 @@ class Orders(Cell):
         "id: String",
         "req: Request",
         returns="Map",
+        inferred=True,
         answers=("404", "409"),
         user=True,
         requests=("req",),
@@ -122,7 +147,14 @@ class Orders(Cell):
             raise ops.refused(404, f"no order {ops.text(id_)} of yours")
         return self._move(id_, "cancelled")
 
-    @handler("paid", "event: Map", returns="Map", answers=("404", "409"), signed=("payments",))
+    @handler(
+        "paid",
+        "event: Map",
+        returns="Map",
+        inferred=True,
+        answers=("404", "409"),
+        signed=("payments",),
+    )
     def paid(self, event: dict[str, Value]) -> Value:
         """on paid(event: Map) — app.cell:62"""
         if (
@@ -132,7 +164,14 @@ class Orders(Cell):
             self._move(ops.entry(event, "order"), "paid")
         return {"received": ops.entry(event, "id")}
 
-    @handler("refund", "id: String", returns="Map", answers=("404", "409"), roles=("refunds",))
+    @handler(
+        "refund",
+        "id: String",
+        returns="Map",
+        inferred=True,
+        answers=("404", "409"),
+        roles=("refunds",),
+    )
     def refund(self, id_: str) -> Value:
         """on refund(id: String) — app.cell:69"""
         return self._move(id_, "refunded")
@@ -140,6 +179,7 @@ class Orders(Cell):
     @handler(
         "changes",
         returns="Map",
+        inferred=True,
         answers=("200 text/event-stream",),
         roles=("refunds",),
         changes=False,
@@ -148,7 +188,9 @@ class Orders(Cell):
         """on changes() — app.cell:71"""
         return std.sse("order_changed")
 
-    @handler("_move", "id: String", "state: String", returns="Map", answers=("404", "409"))
+    @handler(
+        "_move", "id: String", "state: String", returns="Map", inferred=True, answers=("404", "409")
+    )
     def _move(self, id_: str, state: str) -> Value:
         """on _move(id: String, state: String) — app.cell:73"""
         if not self.orders.has(id_):
@@ -157,7 +199,7 @@ class Orders(Cell):
         self.emit("order_changed", id_, state)
         return self._shown(id_)
 
-    @handler("_shown", "id: String", returns="Map", changes=False)
+    @handler("_shown", "id: String", returns="Map", inferred=True, changes=False)
     def _shown(self, id_: str) -> Value:
         """on _shown(id: String) — app.cell:80"""
         return std.with_(self.orders.get(id_), "status", self.get_status(id_))

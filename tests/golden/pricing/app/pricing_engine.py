@@ -119,7 +119,15 @@ class PricingEngine(Cell):
         """on cancel(id: String) — app.cell:74"""
         return await self._move(id_, await self.transition_async(id_, "cancelled"))
 
-    @handler("_move", "id: String", "step: Map", returns="Map", answers=("404",), memory_only=True)
+    @handler(
+        "_move",
+        "id: String",
+        "step: Map",
+        returns="Map",
+        inferred=True,
+        answers=("404",),
+        memory_only=True,
+    )
     async def _move(self, id_: str, step: dict[str, Value]) -> Value:
         """on _move(id: String, step: Map) — app.cell:77"""
         if not await self.trades.has(id_):
@@ -166,7 +174,7 @@ class PricingEngine(Cell):
         """on risk() — app.cell:95"""
         return await self.greeks.values()
 
-    @handler("stats", returns="Map", memory_only=True, changes=False)
+    @handler("stats", returns="Map", inferred=True, memory_only=True, changes=False)
     async def stats(self) -> Value:
         """on stats() — app.cell:97"""
         return {
@@ -177,7 +185,7 @@ class PricingEngine(Cell):
             ],
         }
 
-    @handler("revalue", returns="Int", answers=("404",), memory_only=True)
+    @handler("revalue", returns="Int", inferred=True, answers=("404",), memory_only=True)
     async def revalue(self) -> Value:
         """on revalue() — app.cell:102"""
         open_: list[Value] = [
@@ -202,7 +210,7 @@ class PricingEngine(Cell):
             )
         return await self.greeks.len()
 
-    @handler("freeze", returns="Map", answers=("404", "409"), memory_only=True)
+    @handler("freeze", returns="Map", inferred=True, answers=("404", "409"), memory_only=True)
     async def freeze(self) -> Value:
         """on freeze() — app.cell:115"""
         frozen = 0
