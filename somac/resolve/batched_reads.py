@@ -22,6 +22,8 @@ from .name_resolution import BuiltinCall, FoundSlot, HandlerCall
 from .scale_settings import is_shared, is_shared_slot
 from .scopes import Var
 
+Names = frozenset[str]
+
 _BATCHABLE = Effect.REPEATABLE | Effect.READ_JOBS
 _LONG_WAITS = Effect.SLEEP | Effect.NETWORK | Effect.PYTHON
 """Rows that were fetched before such a wait would be more likely to conflict."""
@@ -42,6 +44,8 @@ class KeyStep(NamedTuple):
     * A lookup has the `operation`, and its key in `values`.
     * A call has the `callee`, and in `values` what its slice needs, or None where that is unknown.
     * Otherwise `node` is a `let`, `if` or `for`, with its expression and the steps of its `blocks`.
+
+    `needs` has, for each key of a lookup or call, the names of the inputs that it depends on.
     """
 
     node: n.Node
@@ -49,6 +53,7 @@ class KeyStep(NamedTuple):
     operation: Operation | None = None
     callee: Body | None = None
     blocks: tuple[Sequence[KeyStep], ...] = ()
+    needs: frozenset[Names] = frozenset()
 
 
 class KeySlice(NamedTuple):
@@ -148,14 +153,14 @@ def may_stop(loop: n.For) -> bool:
 
 
 class _Slicer:
-    """Builds the slice of `root`. `_unknown` are the variables that the slice cannot compute."""
+    """Builds the slice of `root`. `_learned` has the inputs of each variable that it computes."""
 
     def __init__(self, reads: BatchedReads, body: Body, root: n.Node) -> None:
         self._reads, self._body, self._root = reads, body, root
         self._scopes = reads.resolution.scopes(body)
         binders = (n.Let, n.Assign, n.For, n.Binding, n.PrefixPattern)
         self._bound = {self._scopes.var(one) for one in walk(root) if isinstance(one, binders)}
-        self._unknown = set(self._bound)
+        self._learned: dict[Var, Names] = {}
 
     def slice(self) -> KeySlice:
         needed: dict[Var, None] = {}
@@ -182,8 +187,13 @@ class _Slicer:
         var = self._scopes.var(binder)
         if var is None or var.writes > 1:
             return False
-        self._unknown.discard(var)
+        value = binder.value if isinstance(binder, n.Let) else binder.iterable
+        self._learned[var] = self._inputs([value])
         return True
+
+    def _inputs(self, values: Iterable[n.Node]) -> Names:
+        found = (var for value in values for one in walk(value) if (var := self._scopes.var(one)))
+        return frozenset(name for var in found for name in self._learned.get(var, (var.name,)))
 
     def _source(self, loop: n.For) -> tuple[n.Expr, ...]:
         """Return a loop's known items, or the two bounds of its `range`."""
@@ -205,7 +215,8 @@ class _Slicer:
         else:
             owner = self._reads.resolution.machine_cell(self._body.cell)
             reads = bool(found.effects & Effect.STATE and owner and is_shared(program, owner))
-        return KeyStep(node, found.args[:1], operation=found) if reads else None
+        needs = frozenset([self._inputs(found.args[:1])])
+        return KeyStep(node, found.args[:1], found, needs=needs) if reads else None
 
     def _call(self, node: n.Node) -> KeyStep | None:
         target, args = self._target(node)
@@ -216,7 +227,9 @@ class _Slicer:
         needed, given = {var.name for var in inputs}, dict(zip(callee.params, args, strict=False))
         known = {name for name in needed & given.keys() if self._is_known(given[name])}
         values = tuple(given[name] if name in known else None for name in callee.params)
-        return KeyStep(node, values, callee=callee) if steps and (known or not needed) else None
+        met = (names for step in flattened(steps) for names in step.needs if names <= known)
+        needs = frozenset(self._inputs(given[name] for name in names) for names in met)
+        return KeyStep(node, values, callee=callee, needs=needs) if needs else None
 
     def _is_recursive(self, callee: Body) -> bool:
         return self._reads.graph.returns(callee, callee.root)
@@ -233,7 +246,8 @@ class _Slicer:
         if isinstance(node, n.Name):
             if (var := self._scopes.var(node)) is None:
                 return node.name in self._reads.program.variants
-            return var not in self._unknown and var.origin != "assigned"  # that may be unbound
+            is_input = var not in self._bound and var.origin != "assigned"  # that may be unbound
+            return is_input or var in self._learned
         target, args = self._target(node)
         if isinstance(target, BuiltinCall):
             return target.builtin.name in _KEY_BUILTINS and all(map(self._is_known, args))

@@ -103,6 +103,11 @@ class TransactionLoop:
         self._row_limit = app.spec.manifest.serve.max_rows_read or 0
         self.admission = store.admission
         self.prefetcher = self.admission if isinstance(self.admission, Prefetching) else None
+        # Owners answer concurrent reads at different times, which could show an effect without
+        # its cause. A database server validates all reads instead.
+        scales = filter(None, (cell.soma_scale for cell in app.spec.all_cells))
+        is_causal = any(scale.shard and scale.consistency == "causal" for scale in scales)
+        self._may_batch = self.prefetcher is not None or not is_causal
         self._extensions: list[LoopExtension] = []
 
     def attach(self, extension: E) -> E:
@@ -144,7 +149,8 @@ class TransactionLoop:
         return transaction
 
     def _configure_reads(self, transaction: Transaction) -> None:
-        transaction.batches = not transaction.no_wait and self._store.has_remote_tables
+        if self._may_batch and not transaction.no_wait:
+            transaction.batches = self._store.has_remote_tables
         if transaction.cause is not None:  # the runtime's own work is not limited
             transaction.row_limit = self._row_limit
 

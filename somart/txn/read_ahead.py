@@ -8,7 +8,6 @@ used after all are not validated, so a wrong or missing key can only cost time.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar, cast
 
@@ -40,9 +39,11 @@ class KeyCollector:
 
     def row(self, slot: Any, key: Value) -> None:
         """Note the key of a shared slot."""
-        if key is not None:
-            with suppress(Exception):
+        try:
+            if key is not None:
                 slot.local.has(key)
+        except Exception:
+            return
 
     def state(self, cell: Any, entity: Value, changes: bool = False) -> None:
         """Note an entity of a cell's state machines and, if it `changes`, its history."""
@@ -54,8 +55,10 @@ class KeyCollector:
 
     def call(self, method: KeyMethod, *args: Value) -> None:
         """Run another key method."""
-        with suppress(Exception):
+        try:
             method(self, *args)
+        except Exception:
+            return
 
     def each(self, items: Iterable[Value]) -> Iterator[Value]:
         """Yield the items of a loop. All loops together are bounded."""

@@ -6,12 +6,10 @@ so the keys can be recovered by identity from what the transaction has read.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from functools import partial
 from typing import Any, cast
 
-from ..storage.fetching import gather
 from ..storage.index_ranges import IndexPage, IndexRange
 from ..storage.indexes import key_of
 from ..storage.interface import (
@@ -22,7 +20,8 @@ from ..storage.interface import (
     TransactionReader,
 )
 from ..storage.rows import Item, Key
-from ..values import Value
+from ..values import Lambda, Value
+from . import batching
 from .async_slot import SharedSlot
 from .slot import Slot
 from .transaction import CURRENT, fetched
@@ -76,13 +75,16 @@ class SlotRows:
 
     async def values_async(self, keys: list[Value]) -> list[Value]:
         """Return the same as `values`, waiting for remote rows."""
-        found = await fetched(gather, [partial(self.values, [key]) for key in keys])
-        return [value for values in found for value in values]
+        return await _for_each_key(self.values, keys)
 
     async def keys_async(self, keys: list[Value]) -> list[Value]:
         """Return the same as `keys`, waiting for remote rows."""
-        found = await fetched(gather, [partial(self.keys, [key]) for key in keys])
-        return [key for existing in found for key in existing]
+        return await _for_each_key(self.keys, keys)
+
+
+async def _for_each_key(read: Callable[[Value], list[Value]], keys: list[Value]) -> list[Value]:
+    function = Lambda("key", lambda key: fetched(read, [key]), batched=True)
+    return [one for found in await batching.apply(function, keys) for one in found]
 
 
 class _RowRecorder:

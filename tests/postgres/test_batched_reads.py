@@ -60,6 +60,7 @@ CASES = {  # with the round trips for 60 uncached rows
     "for i in reverse(ids) { let j = i + 1\n if _n(i) > 5 { _bump(j, 1) } }\n _n(0)": 2,
     "for i in ids { if _n(i) > 50 { return i } }": 2,
     'for i in sort(ids) { if get_status(i) == "open" { transition(i, "sent") } }': 1,
+    "each 100 k in rows.keys |> take(60) { rows.get(k) }": 2,
     "_card(_n(ids[0]) + 1)": 2,
 }
 SOURCE = PROGRAM.replace(
