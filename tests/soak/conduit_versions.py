@@ -1,4 +1,4 @@
-"""Six months of changes to `examples/conduit`, as edits to its source.
+"""Six months of changes to Conduit in edition 2027, as edits to its source.
 
 The API stays the same in all versions, so one client can check each of them.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-CONDUIT = Path(__file__).resolve().parents[2] / "examples" / "conduit"
+CONDUIT = Path(__file__).resolve().parent / "conduit"
 Edits = dict[str, str]
 
 _ADDITIONS = """
@@ -78,9 +78,8 @@ _USER = "id: String, username: String, email: String, about: String? [was bio], 
 _WORDS = 'len(split(a.text.body, " "))'
 
 CHANGES: dict[str, Edits] = {
-    # The example gets what the changes need: a state machine, a job, and hashes in `users`.
+    # The program gets what the changes need: a state machine, a job, and hashes in `users`.
     "the first version": {
-        "use lib::tests\n": "",
         "    const PAGE_MAX = 100\n": f"    const PAGE_MAX = 100\n{_ADDITIONS}",
         "        comments: Map": "        notices: Map<String, Bool> [persistent]\n comments: Map",
         "            slug: a.slug,\n": f'            slug: a.slug, lang: "en", words: {_WORDS},\n',
