@@ -43,7 +43,7 @@ from ..txn.event_hub import EventHub
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OUTBOX_INDEXES, OWN_ATTEMPTS
 from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
-from ..txn.read_ahead import KeyMethod, rows_of
+from ..txn.read_ahead import rows_of
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
@@ -209,7 +209,7 @@ class App:
                 if method := getattr(cell, KEY_METHOD + info.method, None):
                     self.loop.keys[path, info.name] = partial(self._rows_named, method)
 
-    def _rows_named(self, method: KeyMethod, args: Sequence[Value]) -> list[RowKey]:
+    def _rows_named(self, method: Body, args: Sequence[Value]) -> list[RowKey]:
         rows = rows_of(method, (args,))
         return rows if self.migrations is None else rows + self.migrations.fences_of(rows)
 

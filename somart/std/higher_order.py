@@ -15,8 +15,10 @@ from types import GeneratorType
 
 from ..errors import type_error, undefined_function
 from ..ops import truthy
-from ..txn import batching, read_ahead
+from ..txn import batching
 from ..txn.preempt import paced
+from ..txn.read_ahead import KeyCollector, batch_sizes
+from ..txn.read_ahead import items as with_read_ahead
 from ..values.value_types import Lambda, Value
 from .argument_checks import Args, is_function, require_args
 from .maps import make_map
@@ -117,7 +119,7 @@ def _async_operands(name: str, args: Args, meant: str | None) -> tuple[Iterable[
 
 async def _search(xs: Iterable[Value], f: Lambda, test: batching.Test) -> list[Value]:
     """Return the first item whose result passes `test` as a List of one, or an empty List."""
-    rest, sizes = iter(xs), read_ahead.batch_sizes(may_stop=True)
+    rest, sizes = iter(xs), batch_sizes(may_stop=True)
     while batch := list(islice(rest, next(sizes))):
         results = await batching.apply(f, batch, 1, test)
         if test(results[-1]):
@@ -159,11 +161,11 @@ async def count_async(*args: Value, meant: str | None = None) -> int:
 async def reduce_async(*args: Value, meant: str | None = None) -> Value:
     xs, acc, f = _reduce_operands(args, meant)
     if keys := getattr(args[2], "keys", ()):
-        xs = paced(read_ahead.items(args[0], _reducer_keys, keys))
+        xs = paced(with_read_ahead(args[0], _reducer_keys, keys))
     for x in xs:
         acc = await f({"acc": acc, "val": x})
     return acc
 
 
-def _reducer_keys(collector: read_ahead.KeyCollector, keys: list[Value], item: Value) -> None:
+def _reducer_keys(collector: KeyCollector, keys: list[Value], item: Value) -> None:
     collector.call(*keys, {"acc": None, "val": item})

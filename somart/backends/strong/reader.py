@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from ...base import limits
-from ...storage.interface import ALL, KeyRange, RunPlan
+from ...storage.interface import ALL, KeyRange, NotFetched, RunPlan
 from ...storage.overlay import Overlay
 from ...storage.rows import Item, Key, TableEntry
 from ...storage.table_writes import TableWrites
@@ -38,6 +38,11 @@ class NodeReader(Overlay[Table]):
         entry = self.root.get(table, key)
         pending = self.writes.get(table)
         return entry if pending is None else pending.data.get(key, entry)
+
+    def lacking(self, rows: Iterable[tuple[Table, Key]]) -> list[NotFetched]:
+        """Return the fetches of those rows that other nodes hold."""
+        lacking = getattr(self.root, "lacking", None)
+        return lacking(rows) if lacking else []
 
     def keys(self, table: Table, wanted: KeyRange = ALL) -> list[Key]:
         found = super().keys(table, wanted)
