@@ -185,7 +185,7 @@ FEATURES = (
             ),
             "txn.job_due_time": ("due_at",),
             "txn.job_outbox": (
-                *("BY_DUE", "OUTBOX_INDEXES", "Job", "cancel", "decode_job"),
+                *("outbox_indexes", "Job", "cancel", "decode_job"),
                 *("enqueue_job", "failed_jobs", "job_entry", "job_id_of", "overdue_jobs"),
             ),
         },
@@ -291,6 +291,8 @@ FEATURES = (
             "backends.tables.indexes": ("IndexStorage", "TableIndexes"),
             "backends.sqlite.index_tables": ("IndexTables",),
             "storage.index_entries": ("ChangedEntries",),
+            "storage.indexes": ("Index", "index_of"),
+            "storage.index_ranges": ("IndexPage", "IndexRange"),
             "txn.slot_index": ("SlotIndex",),
             "backends.tables.index_read": ("IndexRead", "read_page"),
         },

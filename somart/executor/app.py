@@ -40,7 +40,7 @@ from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
-from ..txn.job_outbox import ATTEMPTS, OUTBOX, OUTBOX_INDEXES, OWN_ATTEMPTS
+from ..txn.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
 from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
 from ..txn.read_ahead import rows_of
@@ -175,7 +175,7 @@ class App:
                 rules = SlotRules(persistent=self.persistent, encrypted=sealed, transient=True)
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
-                self.engine.index(outbox, OUTBOX_INDEXES)
+                self.engine.index(outbox, outbox_indexes())
                 if cell.soma_unique_jobs:
                     name, ttl = f"{cell.soma_path}.{STATUSES}", limits.JOB_STATUS_MS
                     self.status_tables[outbox] = self.engine.table(name, replace(rules, ttl=ttl))

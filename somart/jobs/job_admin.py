@@ -13,8 +13,9 @@ from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
-from ..storage.hints import first_rows, hinted, pages, yield_to_requests
+from ..storage.hints import hinted, pages, yield_to_requests
 from ..storage.index_ranges import select
+from ..storage.internal_queries import first_rows
 from ..txn.job_outbox import (
     BY_DUE,
     CALL,

@@ -10,17 +10,10 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 from ..base import limits
-from ..storage.hints import (
-    checkpoint,
-    first_rows,
-    hinted,
-    indexed_rows,
-    read_changed,
-    scan_page,
-    yield_to_requests,
-)
+from ..storage.hints import checkpoint, hinted, read_changed, scan_page, yield_to_requests
 from ..storage.index_ranges import IndexUnusable, select
 from ..storage.interface import HintSource, TableHandle
+from ..storage.internal_queries import first_rows, indexed_rows
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.job_outbox import BY_RANK, Job
 from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of

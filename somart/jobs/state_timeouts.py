@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ..base import limits
 from ..context.call_context import timer_scope
 from ..errors import SomaError
-from ..storage.hints import checkpoint, first_rows, hinted, pages, read_changed
+from ..storage.hints import checkpoint, hinted, pages, read_changed
 from ..storage.index_ranges import select
 from ..storage.indexes import index_of
 from ..storage.interface import KeyRange, Reader, TableHandle
+from ..storage.internal_queries import first_rows
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.arrivals import BY_ARRIVAL, arrival_key, entity_of
 from ..txn.transaction import CURRENT, fetched

@@ -16,10 +16,10 @@ from ..base import limits
 from ..base.url_credentials import redacted, without_url_paths
 from ..errors import CONCEALED, SomaError, without_database
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.hints import indexed_rows
 from ..storage.index_ranges import IndexRange, IndexUnusable, select
-from ..storage.indexes import index_of
+from ..storage.indexes import Index, index_of
 from ..storage.interface import KeyRange, Placing, Reader, TableHandle
+from ..storage.internal_queries import indexed_rows
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, Variant, text
@@ -57,7 +57,10 @@ _MATCH = "match"
 
 BY_RANK, BY_DUE = index_of(".rank:String"), index_of(".stopped:Bool, .due:Float")
 _BY_ATTEMPTS, _BY_MATCH = index_of(".stopped:Bool, .tried:Int"), index_of(".match:Value")
-OUTBOX_INDEXES = (BY_RANK, BY_DUE, _BY_ATTEMPTS, _BY_MATCH)
+
+
+def outbox_indexes() -> list[Index]:
+    return [BY_RANK, BY_DUE, _BY_ATTEMPTS, _BY_MATCH]
 
 
 @dataclass(frozen=True, slots=True)
