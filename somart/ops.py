@@ -73,7 +73,6 @@ __all__ = [
     "neg",
     "not_",
     "own_field",
-    "page_end",
     "propagates",
     "record",
     "resumable",
@@ -321,14 +320,6 @@ def unmarked(v: dict[str, Value]) -> Value:
 
 
 # --- control flow ---------------------------------------------------------------------------------
-
-
-def page_end(skip: Value, most: Value) -> int:
-    """Return how many rows `drop(skip) |> take(most)` needs, or -1 for all of them."""
-    if type(skip) is not int or type(most) is not int or most < 0:
-        return -1  # `drop` and `take` convert or reject their own arguments
-    end = max(skip, 0) + most
-    return end if end < 2**31 else -1  # no backend takes a limit of any size
 
 
 def iterate(v: Value) -> Iterable[Value]:

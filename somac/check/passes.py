@@ -38,6 +38,7 @@ from .state_machines.transitions import check_state_comparisons, check_state_mac
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
 from .storage.migrations import check_migrations
+from .storage.query_costs import check_queries
 from .storage.scale import check_agent, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
 from .storage.unique_constraints import check_unique
@@ -127,6 +128,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_invariants,
     check_enforced_rules,
     check_exposure,
+    check_queries,
 )
 
 

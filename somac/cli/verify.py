@@ -252,13 +252,15 @@ def _parts(report: VerifyReport, preamble: str, as_json: bool) -> list[list[str]
     before = preamble + "".join(f"{line}\n" for line in text_report.headlines(report))
     text = json_report.json_report(report) if as_json else ""
     if report.is_empty:
-        return [["", before], [text, "No state machines found.\n"]]
+        lines = ["No state machines found.", *text_report.cost_lines(report)]
+        return [["", before], [text, "".join(f"{line}\n" for line in lines)]]
     if not as_json:
         text = text_report.text_report(report, sys.stdout.isatty() and "NO_COLOR" not in os.environ)
     parts = (
         text_report.step_lines,
         text_report.replica_lines,
         text_report.shard_lines,
+        text_report.cost_lines,
         text_report.note_lines,
         text_report.summary_lines,
     )

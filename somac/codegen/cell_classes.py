@@ -11,22 +11,22 @@ from somart.values.string_format import float_text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import has_int_keys
+from ..frontend.builtin_types import has_int_keys, tuple_key
 from ..frontend.operators import COMPARISONS
 from ..frontend.printer import expr_text, params_text
 from ..frontend.program import handlers_of, python_of, sections
 from ..frontend.source import Span
+from ..plan.pipelines import Instance
+from ..plan.program_plans import plans_of
 from ..resolve.access_control import enforced_access
-from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside, is_unique
-from ..resolve.key_queries import tuple_key
 from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
 from ..resolve.rule_reads import enforced_rules, rule_reads
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import is_shared, scale_of, shards_of
 from ..resolve.stored_names import stored_name, stored_names
-from ..resolve.unique_fields import can_enforce_unique, unique_fields, with_unique
+from ..resolve.unique_fields import can_enforce_unique, unique_fields
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
@@ -55,7 +55,7 @@ class Slot(NamedTuple):
     type: str
     properties: list[Property]
     shared: bool
-    indexes: Sequence[Sequence[str]]
+    indexes: Sequence[str]
     unique: Sequence[Sequence[str]]
     tuple_key: Sequence[str]
     int_keys: bool
@@ -184,6 +184,7 @@ class CellClass(NamedTuple):
     invariants: list[Invariant]
     rules: list[EnforcedRule]
     handlers: list[Handler]
+    copies: list[Method]  # of the helpers that take or return a query
     timers: list[Timer]
     continuations: dict[str, Method]  # of the `each` loops in timers, by digest
     transition_hooks: list[TransitionHook]
@@ -261,6 +262,7 @@ class CellLowering:
             invariants=list(self._invariants()),
             rules=list(self._rules()),
             handlers=[self._handler(name, one) for name, one in handlers_of(cell).items()],
+            copies=list(self._copies()),
             timers=list(self._timers()),
             continuations=self._continuations,
             transition_hooks=list(self._transition_hooks()),
@@ -321,7 +323,7 @@ class CellLowering:
                     runtime_type(slot.type),
                     [*map(_property, slot.properties), *implied],
                     shared,
-                    with_unique(analyze_queries(program).indexes(slot), unique),
+                    tuple(map(str, plans_of(program).layout((self._cell, slot)).indexes)),
                     unique,
                     tuple_key(slot),
                     has_int_keys(self._routines.program, slot.type),
@@ -368,11 +370,15 @@ class CellLowering:
             self._loops.append(method.name)
 
     def _body(
-        self, routine: Routine, span: Span, types: TypeInference | None = None
+        self,
+        routine: Routine,
+        span: Span,
+        types: TypeInference | None = None,
+        copy: Instance | None = None,
     ) -> list[CodeLine]:
         module = self._module if types is None else replace(self._module, kinds=types)
         out = CodeWriter(span)
-        lowering = RoutineLowering(module, routine, out)
+        lowering = RoutineLowering(module, routine, out, copy)
         lowering.begin()
         lowering.convert_parameters()
         lowering.key_methods.begin_handler()
@@ -419,6 +425,14 @@ class CellLowering:
             native=native,
             specialized=specialized,
         )
+
+    def _copies(self) -> Iterator[Method]:
+        for copy, name in self._routines.copies.items():
+            if copy.body.cell is self._cell:
+                routine = self._routines.of(copy.body.root)
+                params = self._module.parameters.of(routine, self._module.use)
+                lines = self._body(routine, routine.body.span, copy=copy)
+                yield Method(name, params, lines, routine.is_async)
 
     def _handler_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
         """Return the keywords of `@handler`: its response, who may call it and how it runs."""

@@ -15,12 +15,16 @@ from ..frontend.ast_walk import walk
 from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Effect
 from ..frontend.program import Program
 from ..frontend.slot_operations import WRITES
+from ..plan.pipelines import Run, pipelines_of
+from ..plan.stages import Stage, loop_test
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.effects import call_effects
 from ..resolve.jobs import is_unique
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
 from ..resolve.scale_settings import is_shared
+from ..typecheck import infer
+from ..typecheck.orders import KEYED
 from .routines import Routine, Routines
 
 
@@ -65,6 +69,10 @@ class EffectAnalysis:
         self.routines = routines
         self.lambdas = NOTHING  # the combined effect of all lambdas that are used as values
         self._known: dict[int, RoutineEffect] = {}
+        self._runs: dict[int, list[Run]] = {}
+        for instance in routines.instances:
+            for node, run in instance.runs.items():
+                self._runs.setdefault(node, []).append(run)
         changed = True
         while changed:
             self._known.clear()
@@ -102,7 +110,7 @@ class EffectAnalysis:
         """
         found: set[int] = set()
         for node in routine.nodes:
-            if isinstance(node, n.Call) and node.name in HIGHER_ORDER:
+            if isinstance(node, n.Call) and node.name in (*HIGHER_ORDER, *KEYED):
                 found.update(map(id, node.args))
             elif isinstance(node, n.Each):
                 found.update((id(node.step), id(node.rest)))
@@ -112,9 +120,24 @@ class EffectAnalysis:
         """Return the effect of evaluating the subtree at `node`."""
         found = self._known.get(id(node))
         if found is None:
-            nodes = walk(node, routine.scopes.runs)
+            nodes = list(walk(node, routine.scopes.runs))
             found = self._known[id(node)] = union(self.single(routine, inner) for inner in nodes)
+            runs = (run for inner in nodes for run in self._runs.get(id(inner), ()))
+            if self._runs and not found.waits and any(map(self.query_waits, runs)):
+                found = self._known[id(node)] = found._replace(waits=True)
         return found
+
+    def query_waits(self, run: Run) -> bool:
+        """Return whether running a query may wait, for its slot or for one of its lambdas."""
+        code = pipelines_of(self.routines.program).code
+        if any(one.source and self.routines.shares(*one.source.slot) for one in run.pipelines):
+            return True
+        return any(
+            self.of(self.routines.of(at.body.root), code.function(at.body, arg) or arg).waits
+            for pipeline in run.pipelines
+            for at, stage in pipeline.stages
+            for arg in stage.args or _operands(stage)
+        )
 
     def single(self, routine: Routine, node: n.Node) -> RoutineEffect:
         """Return the effect of the node's own operation, excluding its operands."""
@@ -188,6 +211,9 @@ class EffectAnalysis:
             return RoutineEffect(True, True, True, changes=bool(effects & _CHANGES))
         if effects & _CHANGES:
             return RoutineEffect(False, bool(effects & Effect.TRANSACTIONAL), changes=True)
+        stored = (arg for arg in args[1:] if name in KEYED and not isinstance(arg, n.Lambda))
+        if any(infer(self.routines.program).of(arg).kind == "Lambda" for arg in stored):
+            return self.lambdas
         written_here = any(isinstance(a, n.Lambda) for a in args[1:])
         if name in HIGHER_ORDER and len(args) > 1 and not written_here:
             called = effects is Effect.INDIRECT_CALL
@@ -226,6 +252,12 @@ class EffectAnalysis:
         """Return the effect of emitting a signal, including that of every receiving handler."""
         receivers = self.routines.resolution.receivers(routine.cell, signal)
         return self._of_bodies(receivers)._replace(writes=True, changes=True)
+
+
+def _operands(stage: Stage) -> list[n.Expr]:
+    """Return the test of a loop, parts of which a stage without arguments evaluates."""
+    test = loop_test(stage.node) if isinstance(stage.node, n.For) and stage.condition else None
+    return [test[0].condition] if test else []
 
 
 def may_change(program: Program, handler: n.Handler) -> bool:

@@ -20,24 +20,17 @@ from ..frontend.builtins import HIGHER_ORDER, PROGRESS, ROUND_PLACES, suggest
 from ..frontend.operators import COMPARISONS
 from ..frontend.slot_operations import OPERATIONS
 from ..frontend.source import Span
+from ..plan.pipelines import Instance, pipelines_of
+from ..resolve.bodies import Body
 from ..resolve.call_syntax import is_piped, pipe_parts
 from ..resolve.each_sources import EachSources, RowSource
 from ..resolve.html_contexts import UNWRITTEN, read_template
-from ..resolve.index_queries import (
-    ColumnPredicate,
-    GroupCountQuery,
-    SlotQuery,
-    TopNQuery,
-    analyze_queries,
-)
-from ..resolve.item_queries import CONTAINS, item_queries
 from ..resolve.jobs import is_unique, policy_of
-from ..resolve.key_queries import key_queries, reads_keys
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scopes import FunctionScope, Var
 from ..resolve.stored_names import stored_names
+from ..typecheck.orders import KEYED
 from . import type_inference as k
 from .code_writer import CodeLine, CodeWriter, Method
 from .collection_types import fields_of, list_of
@@ -67,6 +60,7 @@ from .py_expr import (
     PyExpr,
     into,
 )
+from .queries import QueryLowering
 from .record_pipelines import RecordPipeline
 from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
@@ -133,7 +127,13 @@ Binding = tuple[str, str]  # a variable name and the expression bound to it
 class RoutineLowering:
     """Lowers one routine: a handler, timer, guard, effect, invariant or test."""
 
-    def __init__(self, module: ModuleContext, routine: Routine, writer: CodeWriter) -> None:
+    def __init__(
+        self,
+        module: ModuleContext,
+        routine: Routine,
+        writer: CodeWriter,
+        instance: Instance | None = None,
+    ) -> None:
         self.module = module
         self.routines = module.routines
         self.effects = module.effects
@@ -146,16 +146,10 @@ class RoutineLowering:
         self.function: FunctionScope = routine.scopes.function
         self.fresh = EscapeAnalysis(self.routines, routine)
         self.increments = increments_of(self.routines, self.effects, routine)
-        requested = analyze_queries(self.routines.program).of(routine.source)
-        requested += tuple(key_queries(self.routines.resolution, routine.source))
-        requested += tuple(item_queries(self.routines.resolution, routine.source))
-        self.slot_queries = {id(one.read): one for one in requested if isinstance(one, SlotQuery)}
-        self.firsts = {id(one.node): one for one in requested if isinstance(one, TopNQuery)}
-        self.group_counts = {
-            id(one.node): one for one in requested if isinstance(one, GroupCountQuery)
-        }
-        parts = paged_reads(self.routines.resolution, routine.source)
-        self.pages = {id(one.read): one for one in parts}
+        self._is_copy = instance is not None
+        instance = instance or pipelines_of(self.routines.program).of(routine.source)
+        self.queries = QueryLowering(self, instance)
+        self.host = self  # the lowering of the method that gets the code; see `inlining`
         self.annotated: set[Var] = set()
         # comprehensions that only filter, for loop fusion
         self.filtered: dict[str, tuple[str, str]] = {}
@@ -175,6 +169,12 @@ class RoutineLowering:
     def key_methods(self) -> KeyMethods:
         return KeyMethods(self, self.module.key_methods.setdefault(id(self.routine.cell), {}))
 
+    def inlining(self, body: Body) -> RoutineLowering:
+        """Return a lowering for expressions of a helper that are evaluated in this routine."""
+        inner = RoutineLowering(self.module, self.routines.of(body.root), self.out)
+        inner.host = self.host
+        return inner
+
     # --- names ---
 
     @property
@@ -190,6 +190,8 @@ class RoutineLowering:
 
     def temp(self, hint: str) -> str:
         """Allocate a temporary whose name clashes with no variable."""
+        if self.host is not self:
+            return self.host.temp(hint)
         inner, outer = self.namer, self.routine.names.namers[self.routine.scopes.function]
         name = inner.fresh(f"_{hint}")
         while inner is not outer and name in outer.taken:
@@ -226,7 +228,7 @@ class RoutineLowering:
             self.out.add(ex.text)
             ex = UNIT
         if dest.kind == "return":
-            is_method = self.function is self.routine.scopes.function
+            is_method = self.function is self.routine.scopes.function and not self._is_copy
             annotation = self.module.parameters.types.result(self.routine) if is_method else "Value"
             self.out.add(f"return {as_result(ex, annotation, self.use)}")
             return True
@@ -297,6 +299,9 @@ class RoutineLowering:
     def _unconverted(self, node: n.Node) -> PyExpr:
         if id(node) in self.substitutes:
             return self.substitutes[id(node)]
+        return self.queries.lower(node) if node in self.queries else self.unplanned(node)
+
+    def unplanned(self, node: n.Node) -> PyExpr:
         rule = _EXPRESSIONS.get(type(node))
         if rule is None:
             return self.literal(node)
@@ -304,7 +309,7 @@ class RoutineLowering:
         return lowered
 
     def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
-        if self.types.conversion(node) is not None:
+        if self.types.conversion(node) is not None or node in self.queries:
             return self.deliver(self.expr(node), dest)
         if isinstance(node, n.Match):
             return self.deliver_match(node, dest)
@@ -522,9 +527,14 @@ class RoutineLowering:
         var = self.routine.scopes.var(node)
         name = self.py(var) if var is not None and var.reads else "_"
         self._loop_type(var, source)
-        source = self.key_methods.loop_items(node, source)
+        stream = self.queries.stream(node)
+        if stream is None:
+            source = self.key_methods.loop_items(node, source)
+        elif (visited := self.key_methods.loop_items(node, "__page")) != "__page":
+            source += f".reading_ahead(lambda __page: {visited})"
+        word = "async for" if stream and self.effects.query_waits(stream) else "for"
         result = self._loop_result(node, dest)
-        with self.out.suite(f"for {name} in {source}:"):
+        with self.out.suite(f"{word} {name} in {source}:"):
             self.loops += 1
             self.poll()
             self.block(node.body.statements, result)
@@ -778,6 +788,9 @@ class RoutineLowering:
         left, right = self.operands((node.left, node.right))
         if function := self.types.time_function(node):
             return self._time_arithmetic(function, node, left, right)
+        if enums := self.types.compared_enums(node):
+            order = self.queries.order_of(enums)
+            return PyExpr(f"{order}.holds({left.text}, {string(node.op)}, {right.text})", k.BOOL)
         operate = self.compare if node.op in COMPARISONS else self.arithmetic
         ex = operate(node.op, left, right, node)
         if ex.text.startswith("ops.") and ex.level == ATOM and ex.kind == k.ANY and node.op != "/":
@@ -1106,8 +1119,7 @@ class RoutineLowering:
     def field(self, node: n.Field) -> PyExpr:
         found = self.routines.slot(self.routine, node.target)
         if found is not None:
-            part = self._partial_read(node)
-            return self.slot_operation(found, node.name, ()) if part is None else part
+            return self.slot_operation(found, node.name, ())
         target = self.expr(node.target)
         key, access = string(node.name), self.types.field_access(node)
         if (declared := self._declared_field(node, target)) is not None:
@@ -1146,8 +1158,6 @@ class RoutineLowering:
             increment = self.increments.get(id(node))
             if increment is not None and not found[1].type.args[-1].constraints:
                 return self._increment(found, node.args[0], increment)
-            if not node.args and (part := self._partial_read(node)) is not None:
-                return part
             return self.slot_operation(found, node.name, node.args)
         target, *args = self.operands((node.target, *node.args))
         listed = ", ".join(a.text for a in args)
@@ -1165,7 +1175,7 @@ class RoutineLowering:
 
     def cell_path(self, cell: n.Cell) -> str:
         """Return the Python expression for a cell's instance."""
-        if cell is self.routine.cell and cell.kind != "test":
+        if cell is self.host.routine.cell and cell.kind != "test":
             return "self"
         return f"self.app.{self.routines.names.of(cell).class_name}"
 
@@ -1206,76 +1216,6 @@ class RoutineLowering:
             return value.text
         declared = string(runtime_type(wanted.ref))
         return f"self.app.codecs.checked({value.text}, {string(slot.name)}, {declared})"
-
-    # --- partial reads of slots -------------------------------------------------------------------
-
-    def _partial_read(self, node: n.Field | n.Method) -> PyExpr | None:
-        """Lower a slot read that needs only some rows. Return None if it needs all of them."""
-        requested, page = self.slot_queries.get(id(node)), self.pages.get(id(node))
-        if requested is not None:
-            return self.among(requested)
-        return None if page is None else self._page(page, OPERATIONS[node.name].name)
-
-    def _rows_needed(self, read: PagedRead | TopNQuery) -> str:
-        most = "1" if read.most is None else self.expr(read.most).text
-        if read.skip is None:
-            return most
-        return f"{self.use('ops')}.page_end({self.expr(read.skip).text}, {most})"
-
-    def _page(self, page: PagedRead, name: str) -> PyExpr:
-        listed = [f"most={self._rows_needed(page)}"]
-        if page.after is not None:
-            listed.insert(0, f"after={self.expr(page.after).text}")
-        if page.last:
-            listed.append("last=True")
-        text = f"{self.slot_path(*page.slot)}.{name}({', '.join(listed)})"
-        return self.awaited(text, self.routines.shares(*page.slot), k.LIST)
-
-    def among(self, query: SlotQuery) -> PyExpr:
-        """Lower `slot.values` so that an index can skip the rows that fail the predicates."""
-        listed = self._conditions(query.conditions)
-        method = "keys_among" if reads_keys(query.read) else "among"
-        if query.conditions[0].op == CONTAINS:
-            method = "containing"
-        if query.few and method == "among":
-            listed.append("few=True")
-        text = f"{self.slot_path(*query.slot)}.{method}({', '.join(listed)})"
-        return self.awaited(text, self.routines.shares(*query.slot), k.LIST)
-
-    def first(self, query: TopNQuery) -> PyExpr:
-        """Lower a top-N query to a single call that can use the slot's indexes."""
-        most = self._rows_needed(query)
-        test = "None" if query.test is None else self.expr(query.test).text
-        listed = [most, test, *self._conditions(query.conditions)]
-        if query.order:
-            listed.append(f"by={string(query.order)}")
-        if query.descending:
-            listed.append("descending=True")
-        method = "first_keys" if reads_keys(query.read) else "first"
-        text = f"{self.slot_path(*query.slot)}.{method}({', '.join(listed)})"
-        found = self.awaited(text, self.routines.shares(*query.slot), k.LIST)
-        return found if query.most else PyExpr(f"{self.use('std')}.first({found.text})")
-
-    def tally(self, query: GroupCountQuery, plain: PyExpr) -> PyExpr:
-        """Lower a grouped count to an index lookup, with `plain` as the fallback if it is empty."""
-        if self.routines.shares(*query.slot):
-            return plain
-        counted = f"{self.slot_path(*query.slot)}.counted({string(query.column)})"
-        return PyExpr(f"({counted} or {plain.text})", k.LIST)
-
-    def _conditions(self, slot_queries: Sequence[ColumnPredicate]) -> list[str]:
-        """Lower predicates to `(column, operator, value)` tuples.
-
-        A value that is not a constant or a plain variable may fail, so it is wrapped in a lambda,
-        which is called only if there is an index to use.
-        """
-        listed = []
-        for one in slot_queries:
-            value = self.expr(one.value)
-            simple = isinstance(one.value, n.Name | n.Int | n.Str | n.Bool) and value.pure
-            text = value.text if simple or value.constant else f"lambda: {value.text}"
-            listed.append(f"({string(one.column)}, {string(one.op)}, {text})")
-        return listed
 
     def _increment(self, found: tuple[n.Cell, n.Slot], key: n.Expr, increment: Increment) -> PyExpr:
         parts: list[n.Expr] = [key, increment.amount]
@@ -1323,8 +1263,6 @@ class RoutineLowering:
 
     def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
         """Lower a call by name. `node` is the AST node that holds the name."""
-        if (first := self.firsts.get(id(node))) is not None:
-            return self.first(first)
         if name in HIGHER_ORDER and self.routines.program.records and not self.trusted:
             fused = RecordPipeline(self).lower(node, name, args)
             if fused is not None:
@@ -1335,9 +1273,7 @@ class RoutineLowering:
             if not target.builtin.supported:
                 error = f"unsupported({string(name)}, {string(target.builtin.family)})"
                 return self.after(self.operands(args), self.fail(error))
-            found = self.builtin_call(target, name, args, piped)
-            tally = self.group_counts.get(id(node))
-            return found if tally is None else self.tally(tally, found)
+            return self.builtin_call(target, name, args, piped)
         if isinstance(target, HandlerCall):
             return self.handler_call(target, name, args)
         if isinstance(target, LocalCall):
@@ -1398,6 +1334,13 @@ class RoutineLowering:
         kind = kinds.call_result(routine)
         kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
         return self.awaited(text, routine.is_async, kind)._replace(static=static)
+
+    def copy_call(self, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:
+        """Lower a call of a helper that takes or returns a query."""
+        routine = self.routines.of(copy.body.root)
+        listed = self._handler_arguments(routine, self.operands(args))
+        text = f"{self.cell_path(routine.cell)}.{self.routines.copies[copy]}({listed})"
+        return self.awaited(text, routine.is_async)._replace(static="Value")
 
     def _handler_arguments(self, callee: Routine, values: Sequence[PyExpr]) -> str:
         is_optional = (v.kind == k.ANY and not v.static and ".get(" in v.text for v in values)
@@ -1475,6 +1418,11 @@ class RoutineLowering:
             return self._higher_order(target, name, args, piped)
         if name == "markup":
             return self.markup(args[0])
+        if name in (*KEYED, "sort", "agg"):
+            waits = self.effects.single_builtin(self.routine, target, name, args)
+            kind = self.kinds.builtin(self.routine, target, name, args)
+            if (typed := self.queries.ordered(name, args, waits, kind)) is not None:
+                return typed
         declared = args[1] if len(args) > 1 else None
         if isinstance(declared, n.Str) and declared.type is not None:  # as in `from_json(text, T)`
             text = string(runtime_type(declared.type))

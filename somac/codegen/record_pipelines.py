@@ -36,7 +36,7 @@ class Lowering(Protocol):
     substitutes: dict[int, PyExpr]
 
     @property
-    def slot_queries(self) -> Container[int]: ...
+    def queries(self) -> Container[n.Node]: ...
     def expr(self, node: n.Node) -> PyExpr: ...
     def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr: ...
     def truth(self, ex: PyExpr) -> PyExpr: ...
@@ -71,12 +71,12 @@ class RecordPipeline:
             return None
         stages, source = [stage], args[0]
         while (parts := _call_parts(source)) and parts[1] == "filter":
-            if (stage := self._stage(*parts)) is None:
+            if source in lowering.queries or (stage := self._stage(*parts)) is None:
                 break
             stages.insert(0, stage)
             source = parts[2][0]
         # An index leaves few rows, and a source with a substitute is being lowered as the fallback.
-        if id(source) in lowering.substitutes or id(source) in lowering.slot_queries:
+        if id(source) in lowering.substitutes or source in lowering.queries:
             return None
         if self._types.of(source).element.kind != "Record" or not self._reads_fields(stages):
             return None

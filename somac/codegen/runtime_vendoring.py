@@ -286,7 +286,7 @@ FEATURES = (
         error="this package cannot verify webhooks because its soma.toml configures none",
     ),
     Feature(
-        markers=("indexes", "unique", "containing", "soma_stores", "after"),
+        markers=("indexes", "unique", "soma_stores", "after"),
         boundary={
             "backends.tables.indexes": ("IndexStorage", "TableIndexes"),
             "backends.sqlite.index_tables": ("IndexTables",),
@@ -304,16 +304,16 @@ FEATURES = (
         error="this package has no Int keys because its program uses none",
     ),
     Feature(
-        markers=("keys_among", "first_keys", "tuple_key"),
+        markers=("std.query", "tuple_key"),
         boundary={
-            "txn.key_ranges": ("KeyBounds", "first_keys", "string_bounds"),
+            "txn.key_ranges": ("KeyBounds", "string_bounds"),
             "txn.tuple_slot": ("TupleSlot",),
         },
         error="this package has no key ranges or tuple keys because its program uses none",
     ),
     Feature(
-        markers=("indexes", "first", "containing", "keys_among", "first_keys", "tuple_key"),
-        boundary={"txn.slot_queries": ("SlotQueries", "evaluated", "first_by_scan")},
+        markers=("std.query",),
+        boundary={"txn.slot_queries": ("SlotQueries",)},
         error="this package cannot query slots because its program has no query",
     ),
     Feature(

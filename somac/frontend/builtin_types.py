@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from . import nodes as n
-from .program import Program
+from .program import Program, slots_of
 
 FORMATTED = ("UUID", "Date", "DateTime")
 """The types whose values are Strings in a canonical form (`somart/values/dates.py`)."""
@@ -19,3 +19,14 @@ def has_int_keys(program: Program, declared: n.TypeRef) -> bool:
     """Return whether a type is a Map with Int keys. Before edition 2028, all keys are Strings."""
     is_keyed = declared.name == "Map" and len(declared.args) == 2
     return is_keyed and declared.args[0].name in ("Int", "BigInt") and program.since("2028")
+
+
+def tuple_key(slot: n.Slot) -> tuple[str, ...]:
+    """Return the types of the components of a slot's key; none unless it is a tuple."""
+    key = slot.type.args[0] if slot.type.args else None
+    return tuple(part.name for part in key.args) if key and key.name == n.TUPLE else ()
+
+
+def has_tuple_keys(program: Program) -> bool:
+    """Return whether any slot of the program has tuple keys."""
+    return any(tuple_key(slot) for cell in program.all_cells for slot in slots_of(cell).values())

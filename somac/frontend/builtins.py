@@ -225,7 +225,7 @@ _MOST: dict[int, str] = {
         sha512 sha1 md5 base64_encode to_csv bytes read_file read_csv progress issue_token
         regex_test regex_find regex_find_all regex_split regex_count regex_match normalize""",
     3: """
-        clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce
+        clamp pow_mod replace substring join count_by inner_join left_join reduce
         format_time parse_time http_request slice regex_replace format_number decimal
         date add_days add_months days_between from_csv""",
     4: "filter_by hmac",

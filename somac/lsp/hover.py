@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from ..check.storage.query_costs import costs_of
 from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
 from ..frontend.comments import comment_above
 from ..frontend.program import Program, handlers_of, sections
 from ..reference.entries import entries
 from ..resolve import resolve
+from ..resolve.bodies import handler_body
 from ..resolve.effects import describe_effects
 from ..resolve.scopes import Scopes
 from ..typecheck import infer
@@ -72,7 +74,8 @@ def _effects(program: Program, symbol: Symbol) -> list[str]:
     for cell in program.all_cells:
         handler = handlers_of(cell).get(symbol.name)
         if cell.name == symbol.owner and handler is not None:
-            return describe_effects(program, cell, handler)
+            cost = costs_of(program).of(handler_body(cell, handler))
+            return [*describe_effects(program, cell, handler), f"cost: {cost}"]
     return []
 
 

@@ -55,7 +55,9 @@ class Builtins:
         if builtin.family == "HTTP client":
             self._run.assumptions[assumptions.REENTRANT] = None
         found = (
-            self._scalar(name, args) or self._list(name, args, node) or self._map(name, args, node)
+            self._scalar(name, args, node)
+            or self._list(name, args, node)
+            or self._map(name, args, node)
         )
         applies, result = found or (t.FALSE, v.NOTHING)
         return choice(applies, result, self._unmodelled(builtin, args, t.not_(applies), node))
@@ -131,7 +133,7 @@ class Builtins:
 
     # --- Numbers and Strings ----------------------------------------------------------------------
 
-    def _scalar(self, name: str, args: list[Value]) -> Case | None:
+    def _scalar(self, name: str, args: list[Value], node: n.Node) -> Case | None:
         match name, args:
             case "min" | "max", [a, b]:
                 low, high = (a, b) if name == "max" else (b, a)
@@ -161,6 +163,9 @@ class Builtins:
                 return both(low, high, INT), self._between(low.only(INT), high.only(INT))
             case "to_string", [a]:
                 return TRUE, v.of_string(self._ops.text(a))
+            case "lowercase", [a] if a.may_be(STRING):
+                self._run.gaps[name] = Gap(f"`{name}`", node.span)
+                return a.is_(STRING), v.lowercased(a)
             case "concat", [a, b]:
                 return TRUE, v.of_string(t.concat(self._ops.text(a), self._ops.text(b)))
             case "len", [a]:

@@ -13,6 +13,7 @@ from ..frontend.slot_operations import OPERATIONS
 from ..resolve.bodies import Body
 from ..resolve.name_resolution import FoundSlot
 from ..resolve.stored_names import stored_names
+from ..resolve.unique_fields import field_path
 from . import terms as t
 from . import values as v
 from .conversions import as_declared
@@ -181,7 +182,7 @@ class Memory:
 
         def collides(at: Term) -> Term:
             row = run.row(table, at)
-            pairs = ((v.field_of(value, name), v.field_of(row, name)) for name in names)
+            pairs = ((_unique_value(value, name), _unique_value(row, name)) for name in names)
             same = (
                 t.and_(t.not_(a.is_(UNIT)), self._code.ops.same(a, b, unique)) for a, b in pairs
             )
@@ -189,6 +190,9 @@ class Memory:
 
         if not names or not set(self._context.types.at(table, ())) <= {v.MAP}:
             return FALSE
+        owners = (path[:at] for path, _ in map(field_path, names) for at in range(1, len(path)))
+        if any(set(self._context.types.at(table, (*one,))) - {v.MAP, UNIT} for one in owners):
+            return FALSE  # the runtime also finds fields in variants and in Strings of JSON
         with run.for_each() as other:
             is_taken = t.exists(other, collides(other))
         return t.and_(value.is_(v.MAP), is_taken, t.not_(collides(key)))
@@ -376,3 +380,14 @@ def _has_tuple_keys(slot: n.Slot) -> bool:
 
 def _row_type(slot: n.Slot) -> n.TypeRef | None:
     return slot.type.args[-1] if slot.type.args and slot.type.name in ("Map", "List") else None
+
+
+def _unique_value(row: Value, field: str) -> Value:
+    """Return a row's value in a field of `unique`, such as `address.zip` or `lowercase(email)`."""
+    (first, *rest), is_lowercase = field_path(field)
+    found = v.field_of(row, first)
+    for name in rest:
+        found = choice(found.is_(v.MAP), v.field_of(found, name), v.NULL)
+    if is_lowercase and found.may_be(v.STRING):
+        return choice(found.is_(v.STRING), v.lowercased(found), found)
+    return found

@@ -160,8 +160,8 @@ class Operators:
         strings, units = both(a, b, STRING), t.or_(a.is_(UNIT), b.is_(UNIT))
         self._fail_unless(t.or_(units, _numbers(a, b), strings), a, b)
         ranks = (t.pure("rank", "Real", one.atom) for one in (a, b))
-        unclear = t.and_(t.not_(units), both(a, b, LIST, OTHER, STRING), t.not_(strings))
-        gap = Gap("the order of Lists or Bytes", node.span)
+        unclear = t.and_(t.not_(units), both(a, b, LIST, OTHER, STRING, v.VARIANT), t.not_(strings))
+        gap = Gap("the order of Lists, variants or Bytes", node.span)
         return t.or_(
             t.and_(_ordered_numbers(a, b), compare(a.number, b.number)),
             t.and_(strings, compare(*ranks)),

@@ -170,6 +170,11 @@ def field_of(value: Value, name: str) -> Value:
     return value.field(name) if value.may_be(MAP, VARIANT) else NOTHING
 
 
+def lowercased(string: Value) -> Value:
+    """Return `lowercase` of a String. All that is known is that it is a function."""
+    return of_string(t.pure("lowercase", string.atom.sort, string.atom))
+
+
 def item_of(value: Value, position: Term) -> Value:
     return value.item(position) if value.may_be(LIST) else NOTHING
 

@@ -2,262 +2,188 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterator
+from typing import Any
 
-from somart.model.query import STATE_OF, Columns, field_columns, is_state
+from somart.model import query as q
+from somart.model.query_plan import Index, Plan
 
-from ..check.storage.shard_routing import Routing, routings
-from ..check.storage.slot_properties import implied_properties, property_table
+from ..check.storage.query_costs import cost_verdicts, costs_of
+from ..check.storage.shard_routing import routings
 from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
-from ..frontend.printer import expr_text
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, slots_of
 from ..frontend.source import Span
-from ..resolve import resolve
+from ..plan.code import text_of
+from ..plan.columns import is_spread
+from ..plan.descriptions import Extent, column_text, extent_of, selection_text
+from ..plan.pipelines import Pipeline
+from ..plan.program_plans import Case, cases_of, plans_of
 from ..resolve.bodies import Body
-from ..resolve.index_queries import (
-    ColumnPredicate,
-    GroupCountQuery,
-    IndexQuery,
-    SlotQuery,
-    TopNQuery,
-    analyze_queries,
-    declared_indexes,
-    index_of,
-)
-from ..resolve.item_queries import item_queries
-from ..resolve.key_queries import PREFIX, key_queries
-from ..resolve.pagination import PagedRead, paged_reads
-from ..resolve.scale_settings import consistency_of, is_replicated, shards_of
 
-_ALL = frozenset({"values", "keys", "list", "all", "entries"})
-_INDEXES = """\
-A query scans if a field has values that it cannot
-compare, such as strings among numbers, or if a large part of the rows matches.
-Indexes on disk survive a restart, also in a cluster. Queries scan while an index is rebuilt:
-after a restart if the slot is in memory, and after a power failure or a Raft snapshot."""
+_UNTYPED = """\
+A query on fields without a declared type scans if they hold values that it cannot compare,
+sort or search, such as Strings among numbers."""
 _ENCRYPTED = "only while the slot fits in the cache: an encrypted slot has no index on disk"
 _MERGED = "on every node; this node merges their results"
-_HELP = (
-    "an index can be used if the lambda starts with a field comparison:",
-    "filter(o => o.status == s && …); the same applies to find, any and count",
-)
 
 
 class QueryPlan(Frozen):
-    """The plan for one multi-row read of a slot. `index` is empty if no index applies."""
+    """The plans of one query, which `body` runs at `end` and which begins with `location`."""
 
-    location: n.Field | n.Method
+    location: n.Node
+    end: n.Node
     body: Body
-    slot: str
-    index: tuple[str, ...]
+    slot: n.Slot
+    indexes: tuple[Index, ...]
     lines: tuple[str, ...]
 
     @property
+    def index(self) -> tuple[str, ...]:
+        """The columns of its first index, if it has one."""
+        return tuple(column_text(column) for one in self.indexes[:1] for column in one.columns)
+
+    @property
     def brief(self) -> str:
-        """The plan in one line, without advice."""
-        return " ".join(line for line in self.lines if line not in _HELP)
+        """The plan in one line."""
+        return " ".join(self.lines)
 
 
 def plans(program: Program) -> Iterator[QueryPlan]:
-    """Yield a plan for each read of more than a single key, in source order."""
-    resolution = resolve(program)
-    for body in resolution.bodies():
-        if body.cell.kind == "test" or body.native:
-            continue
-        found = analyze_queries(program).of(body)
-        query = {id(one.read): one for one in found if isinstance(one, SlotQuery)}
-        paged = {id(one.read): one for one in paged_reads(resolution, body)}
-        ranges = {id(one.read): one for one in key_queries(resolution, body)}
-        by_item = {id(one.read): one.conditions[0] for one in item_queries(resolution, body)}
-        within = {
-            id(one.read): one for one in found if isinstance(one, TopNQuery | GroupCountQuery)
-        }
-        for node in resolution.nodes(body):
-            if not isinstance(node, n.Field | n.Method) or node.name not in _ALL:
-                continue
-            slot = resolution.slot(body, node.target)
-            if slot is not None:
-                one = within.get(id(node)) or query.get(id(node))
-                page = paged.get(id(node)) if one is None else None
-                storage = _storage(program, *slot)
-                columns = _usable_index(one, storage)
-                if page is not None:
-                    lines = (_page(page), *([_MERGED] if storage.sharded else []))
-                elif id(node) in by_item and not storage.sharded:
-                    lines = _by_item(by_item[id(node)])
-                elif id(node) in ranges:
-                    lines = (_key_range(ranges[id(node)]), *([_MERGED] if storage.sharded else []))
-                else:
-                    lines = tuple(_lines(node, one, columns, storage))
-                yield QueryPlan(node, body, slot[1].name, columns, lines)
+    """Yield a plan for each read of more than a single key."""
+    planned = plans_of(program)
+    for body, _, run in planned.runs:
+        by_read: dict[int, list[tuple[Case, Plan]]] = {}
+        for case in cases_of(run):
+            by_read.setdefault(id(case.pipeline.read), []).append((case, planned.plan(case)))
+        for cases in by_read.values():
+            texts = dict.fromkeys(tuple(_lines(program, *one)) for one in cases)
+            lines = (
+                x for at, one in enumerate(texts) for x in ("or " * bool(at) + one[0], *one[1:])
+            )
+            indexes = dict.fromkeys(index for _, plan in cases for index in plan.indexes)
+            source, pipeline, _ = cases[0][0]
+            yield QueryPlan(pipeline.read, run.node, body, source.slot[1], (*indexes,), (*lines,))
 
 
-class _Storage(NamedTuple):
-    """The properties of a slot that limit the use of its indexes."""
-
-    sharded: bool
-    encrypted_on_disk: bool
+def _index_text(index: Index) -> str:
+    return " and ".join(map(column_text, index.columns))
 
 
-def _storage(program: Program, cell: n.Cell, slot: n.Slot) -> _Storage:
-    implied = implied_properties(slot, property_table(program))
-    names = {*(prop.name for prop in slot.properties), *implied}
-    spread = consistency_of(cell) != "strong" and slot.name in shards_of(cell)
-    return _Storage(
-        spread and is_replicated(cell, names), "encrypted" in names and "ephemeral" not in names
-    )
+def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
+    yield _selection(case, plan)
+    if plan.routes[0].races:
+        yield f"unless there are fewer rows{selection_text(case, plan.routes[1].accesses)}"
+    yield from (f"using the index of {_index_text(index)}" for index in plan.indexes)
+    if is_spread(case.source.slot):
+        yield _MERGED
+    properties = costs_of(program).properties(case.source.slot[1])
+    if plan.indexes and "encrypted" in properties and "ephemeral" not in properties:
+        yield _ENCRYPTED
 
 
-def _usable_index(one: IndexQuery | None, storage: _Storage) -> Columns:
-    if one is None or (storage.sharded and isinstance(one, GroupCountQuery)):
-        return ()
-    return field_columns(index_of(one)) if storage.sharded else index_of(one)
+def _selection(case: Case, plan: Plan) -> str:
+    extent, route = extent_of(plan), plan.routes[0]
+    noun = "key" if case.source.part == "keys" else "row"
+    where = selection_text(case, (plan.groups,) if plan.groups else route.accesses)
+    if extent is Extent.GROUPS:
+        return f"reads the distinct values of {column_text(plan.grouped)}{where}"
+    if extent is Extent.COUNT:
+        return f"counts the {noun}s{where} without reading them"
+    if extent is Extent.ALL:
+        return f"reads all of {case.source.slot[1].name}"
+    if route.sorts:
+        where += f" ordered by {', '.join(map(column_text, plan.order or ()))}"
+    limit = _limit(case.pipeline)
+    if extent is Extent.FIRST:
+        end = "last" if plan.backwards and not route.sorts else "first"
+        return f"reads the {end} {noun if limit == '1' else f'{limit} {noun}s'}{where}"
+    if extent is Extent.RANGES:
+        return f"reads the {noun}s{where}"
+    until = "stopping at the first match" if limit == "1" else f"until {limit} match"
+    return f"reads the {noun}s{where}, {until if limit else 'until the loop ends'}"
 
 
-def _page(page: PagedRead) -> str:
-    end = "last" if page.last else "first"
-    most = "entry" if page.most is None else f"{_skipped(page)}{expr_text(page.most)} entries"
-    after = "" if page.after is None else f" after {expr_text(page.after)}"
-    return f"reads the {end} {most}{after}"
+def _limit(pipeline: Pipeline) -> str:
+    """Return the number of items up to the end of a query's page."""
+    parts = []
+    for _, stage in pipeline.stages:
+        is_counted = stage.method in ("drop", "take", "top", "bottom", "slice", "nth", "item")
+        count = text_of(stage.args[-1]) if is_counted else ""
+        is_single = stage.method in ("nth", "item") or not (is_counted or stage.method == "loop")
+        parts += [count.removeprefix("-")] if count and (count != "0" or not is_single) else []
+        parts += ["1"] if stage.ends and is_single and not count.startswith("-") else []
+    return " + ".join(parts)
 
 
-def _by_item(condition: ColumnPredicate) -> tuple[str, ...]:
-    return (
-        f"reads the rows whose {condition.column} contains {expr_text(condition.value)}",
-        f"using the item index on {condition.column}; on PostgreSQL, it reads all rows",
-    )
+def _covers(program: Program, span: Span, line: int | None) -> bool:
+    if line is None or span.source is not program.source:
+        return line is None
+    return span.line <= line <= program.source.position(span.end)[0]
 
 
-def _skipped(read: PagedRead | TopNQuery) -> str:
-    return "" if read.skip is None else f"{expr_text(read.skip)} + "
-
-
-def _key_range(query: SlotQuery | TopNQuery) -> str:
-    """Describe a range of keys. A component narrows it only if the earlier ones are fixed."""
-    fixed = {one.column for one in query.conditions if one.op == "=="}
-    used = []
-    for one in query.conditions:
-        if fixed.issuperset(map(str, range(int(one.column or 0)))):
-            key, value = f"key[{one.column}]" if one.column else "key", expr_text(one.value)
-            call = one.op == PREFIX
-            used.append(f"{PREFIX}({key}, {value})" if call else f"{key} {one.op} {value}")
-    if not used:
-        return "reads all keys, because no condition is on their first component"
-    return f"reads the range of keys with {' and '.join(used)}"
-
-
-def _lines(
-    node: n.Field | n.Method, one: IndexQuery | None, columns: Columns, storage: _Storage
-) -> Iterator[str]:
-    if one is None or not columns:
-        yield f"reads all of {expr_text(node.target)}{' from every node' * storage.sharded}"
-        if one is None and node.name == "values":
-            yield from _HELP
-    else:
-        yield _selection(one, storage)
-        where = f" {_MERGED}" if storage.sharded else ""
-        yield f"using the index of {' and '.join(map(_column, columns))}{where}"
-        if storage.encrypted_on_disk:
-            yield _ENCRYPTED
-    if storage.sharded and one is not None and any(map(is_state, one.columns)):
-        yield "the indexes of a sharded slot do not cover get_status: this node tests each row"
-
-
-def _selection(one: IndexQuery, storage: _Storage) -> str:
-    """Describe the rows that an index selects."""
-    rows = "" if isinstance(one, GroupCountQuery) else _rows(one.conditions)
-    if isinstance(one, GroupCountQuery):
-        return f"counts the rows per {one.column} without reading them"
-    if isinstance(one, TopNQuery):
-        order = f"ordered by {one.order}" if one.order else "ordered by key"
-        if one.descending:
-            order += ", descending"
-        first = "row" if one.most is None else f"{_skipped(one)}{expr_text(one.most)} rows"
-        return f"reads the first {first} {rows}{order}"
-    until = ", stopping at the first match" if one.few and not storage.sharded else ""
-    return f"reads the rows {rows.rstrip()}{until}"
-
-
-def _column(column: str) -> str:
-    """Format a column as it is written in the program."""
-    return f"get_status({column.removeprefix(STATE_OF)})" if is_state(column) else column
-
-
-def _rows(conditions: Sequence[ColumnPredicate]) -> str:
-    if not conditions:
-        return ""
-    texts = [f"{_column(query.column)} {query.op} {expr_text(query.value)}" for query in conditions]
-    return f"with {' and '.join(texts)} "
-
-
-def _is_selected(program: Program, span: Span, line: int | None) -> bool:
-    return line is None or (span.source is program.source and span.line == line)
-
-
-def _declared(program: Program, line: int | None) -> Iterator[str]:
-    """Describe the indexes that slots declare, and the handlers that use them."""
-    users: dict[tuple[int, tuple[str, ...]], dict[str, None]] = {}
-    for body in resolve(program).bodies():
-        for one in analyze_queries(program).of(body):
-            users.setdefault((id(one.slot[1]), index_of(one)), {})[body.name] = None
-    for cell in program.all_cells:
-        for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
-            if not _is_selected(program, slot.span, line):
-                continue
-            for columns in declared_indexes(slot):
-                name = slot.span.source.path.rsplit("/", 1)[-1]
-                used_by = ", ".join(users.get((id(slot), columns), ())) or "no handler yet"
-                yield (
-                    f"{name}:{slot.span.line}  {cell.name}  {slot.name}\n    has an index on"
-                    f" {' and '.join(columns)}, used by {used_by}"
-                )
-
-
-def _routings(program: Program, line: int | None) -> list[Routing]:
-    """Return the verdicts on shards: all, or that of the handler or timer around `line`."""
+def _selected(program: Program, line: int | None) -> list[QueryPlan]:
     return [
-        found
-        for found in routings(program)
-        if line is None
-        or (
-            found.span.source is program.source
-            and found.span.line <= line <= program.source.position(found.span.end)[0]
-        )
+        plan
+        for plan in plans(program)
+        if any(_covers(program, node.span, line) for node in (plan.location, plan.end))
     ]
 
 
+def _entry(span: Span, title: str, *lines: str) -> str:
+    name = span.source.path.rsplit("/", 1)[-1]
+    return "\n    ".join([f"{name}:{span.line}  {title}", *lines])
+
+
+def _slot_indexes(program: Program, line: int | None) -> Iterator[str]:
+    """Describe the indexes of each slot, and the handlers that use them."""
+    found = list(plans(program))
+    for cell in program.all_cells:
+        for slot in slots_of(cell).values():
+            lines = []
+            for index in plans_of(program).layout((cell, slot)).indexes:
+                users = (
+                    one.body.name for one in found if one.slot is slot and index in one.indexes
+                )
+                used_by = ", ".join(dict.fromkeys(users)) or "no handler yet"
+                lines.append(f"has an index on {_index_text(index)}, used by {used_by}")
+            if lines and _covers(program, slot.span, line):
+                yield _entry(slot.span, f"{cell.name}  {slot.name}", *lines)
+
+
 def plans_json(program: Program, line: int | None = None) -> dict[str, Any]:
-    """Return the plans and the verdicts on shards as JSON data."""
+    """Return the plans, and the verdicts on costs and on shards, as JSON data."""
     queries = [
         {
             "cell": plan.body.cell.name,
             "handler": plan.body.name,
             "line": plan.location.span.line,
-            "slot": plan.slot,
+            "slot": plan.slot.name,
             "index": list(plan.index),
             "message": plan.brief,
         }
-        for plan in plans(program)
-        if _is_selected(program, plan.location.span, line)
+        for plan in _selected(program, line)
     ]
-    return {"queries": queries, "shards": [found.as_json() for found in _routings(program, line)]}
+    return {
+        "queries": queries,
+        "costs": [x.as_json() for x in cost_verdicts(program) if _covers(program, x.span, line)],
+        "shards": [x.as_json() for x in routings(program) if _covers(program, x.span, line)],
+    }
 
 
 def plans_text(program: Program, line: int | None = None) -> str:
-    """Return the plans for one line of the main file, or for the whole program."""
-    texts = list(_declared(program, line))
-    indexed = bool(texts)
-    for plan in plans(program):
-        span = plan.location.span
-        if not _is_selected(program, span, line):
-            continue
-        name = span.source.path.rsplit("/", 1)[-1]
-        first = f"{name}:{span.line}  {plan.body.name}  {expr_text(plan.location)}"
-        texts.append("\n".join([first, *(f"    {text}" for text in plan.lines)]))
-        indexed = indexed or bool(plan.index)
-    for found in _routings(program, line):
-        name = found.span.source.path.rsplit("/", 1)[-1]
-        texts.append(f"{name}:{found.span.line}  {found.name}\n    on PostgreSQL, {found.verdict}")
-    return "\n\n".join([*texts, _INDEXES] if indexed else texts)
+    """Return the plans and verdicts for one line of the main file, or for the whole program."""
+    texts, selected = list(_slot_indexes(program, line)), _selected(program, line)
+    for plan in selected:
+        title = f"{plan.body.name}  {text_of(plan.location)}"
+        texts.append(_entry(plan.location.span, title, *plan.lines))
+    for found in routings(program):
+        if _covers(program, found.span, line):
+            texts.append(_entry(found.span, found.name, f"on PostgreSQL, {found.verdict}"))
+    verdicts = [one for one in cost_verdicts(program) if _covers(program, one.span, line)]
+    if verdicts:
+        texts.append("\n    ".join(["cost per call:", *map(str, verdicts)]))
+    columns = (column for plan in selected for index in plan.indexes for column in index.columns)
+    if any(q.is_untyped(q.undirected(column)) for column in columns):
+        texts.append(_UNTYPED)
+    return "\n\n".join(texts)

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.builtin_types import tuple_key
 from ..frontend.builtins import Effect
 from ..frontend.program import Program, sections
 from .bodies import Body, rule_body
 from .call_syntax import calls
 from .effects import Operation, effects_of
-from .key_queries import tuple_key
 from .name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
 from .scopes import Var
 

@@ -11,6 +11,8 @@ REFERENCE = "reference"
 """The property of a slot that every database of a sharded deployment holds whole."""
 SINGLE_SHARD = "single_shard"
 """The annotation of a handler that `check` must prove to stay on one shard."""
+SCAN, BOUNDED = "scan", "bounded"
+"""The annotations of a handler that may read a whole slot, and of one that must not grow."""
 _DURABLE = frozenset({"persistent", "retain", "replicated"})
 _PER_PROCESS = frozenset({"ephemeral", "local"})
 

@@ -1,4 +1,4 @@
-"""The slot property `unique(email)`: its fields, its indexes and where it can be enforced."""
+"""The fields of the slot properties `unique` and `indexed`, and where `unique` is enforced."""
 
 from __future__ import annotations
 
@@ -6,16 +6,22 @@ from ..frontend import nodes as n
 from ..frontend.program import Program
 from .scale_settings import consistency_of
 
-UNIQUE = "unique"
+UNIQUE, INDEXED = "unique", "indexed"
 
 FieldSets = tuple[tuple[str, ...], ...]
 
 
-def fields_of(prop: n.Property) -> tuple[str, ...]:
-    """Return the fields that a `unique` property names; none if it is malformed or another one."""
+def fields_of(prop: n.Property, name: str = UNIQUE) -> tuple[str, ...]:
+    """Return the fields of the property `name`; none if `prop` is malformed or another one."""
     names = [arg.value for arg in prop.args if isinstance(arg, n.Str)]
-    valid = prop.name == UNIQUE and len(names) == len(prop.args)
+    valid = prop.name == name and len(names) == len(prop.args)
     return tuple(dict.fromkeys(names)) if valid else ()
+
+
+def field_path(field: str) -> tuple[list[str], bool]:
+    """Return the names in `address.zip` or `lowercase(email)`, and whether case is ignored."""
+    inner = field.removeprefix("lowercase(")
+    return inner.removesuffix(")").split("."), inner != field
 
 
 def unique_fields(program: Program, slot: n.Slot) -> FieldSets:
@@ -29,11 +35,3 @@ def unique_fields(program: Program, slot: n.Slot) -> FieldSets:
 def can_enforce_unique(cell: n.Cell, replicated: bool) -> bool:
     """Return whether transactions on a slot of `cell` are serializable."""
     return not replicated or consistency_of(cell) == "strong"
-
-
-def with_unique(indexes: FieldSets, unique: FieldSets) -> FieldSets:
-    """Return a slot's indexes together with those in which its writes look for duplicates."""
-    from somart.model.query import field_columns
-
-    needed = filter(None, (field_columns(tuple(sorted(fields))) for fields in unique))
-    return tuple(dict.fromkeys((*indexes, *needed)))

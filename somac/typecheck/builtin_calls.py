@@ -19,6 +19,7 @@ from .conversions import Action, action_for, is_widened
 from .declarations import conversion
 from .findings import ERASING_SPREAD, UNORDERED
 from .model import Absence, Type
+from .orders import DIRECTIONS, KEYED, is_ordered, sort_keys, typed_fields
 
 _ACCEPTED: dict[str, tuple[str, tuple[str, ...]]] = {
     "s": ("a String", ("String",)),
@@ -151,7 +152,10 @@ def builtin_call(
     applies = builtin.name in HIGHER_ORDER and len(args) > 1 and isinstance(args[-1], n.Lambda)
     applies = applies and len(args) == (3 if builtin.name == "reduce" else 2)
     for argument in args[:-1] if applies else args:
-        context.infer(argument)
+        if builtin.name in KEYED and isinstance(argument, n.Lambda) and argument is not args[0]:
+            _check_order(call, context.apply(argument, call.item, False)[0], argument.body)
+        else:
+            context.infer(argument)
     if builtin.name == "map" and applies and literal_string(args[0]) is not None:
         applies = False
         context.infer(args[1])
@@ -176,6 +180,8 @@ def builtin_call(
 def _parameters(call: Call, builtin: Builtin) -> str:
     if builtin is ROUND_PLACES:
         return "ni"
+    if call.name in KEYED and call.type(1).kind == "Lambda":
+        return "l"
     if (
         call.name == "format_time"
         and call.type(0).kind == "String"
@@ -411,16 +417,33 @@ def _flatten(call: Call) -> Type:
     return call.item.present._replace(filled=False, parts=())
 
 
-def _by_column(result: Callable[[Call], Type]) -> Callable[[Call], Type]:
-    """Return a rule that checks the field that the second argument names."""
+def _sort_by(call: Call) -> Type:
+    context = call.context
+    for by, direction in (
+        sort_keys(context.declarations, call.args, context.type) if call.args else ()
+    ):
+        if (name := literal_string(by)) is not None:
+            _check_order(call, call.named_column(name, by), by)
+        word = literal_string(direction) if direction and context.strict else None
+        if direction and word is not None and word.lower() not in DIRECTIONS:
+            message = f"'{word}' is neither a direction nor a known field"
+            context.reject(direction, message, 'write "asc" or "desc" after each key')
+    return call.items
 
-    def rule(call: Call) -> Type:
-        key = call.column()
-        if call.name != "group_by" and call.args[1:]:
-            _check_order(call, key, call.args[1])
-        return result(call)
 
-    return rule
+def _extreme(call: Call) -> Type:
+    """Type `min_by` and `max_by`, which skip the rows whose key is `()`."""
+    key = call.column()
+    for by in call.args[1:2]:
+        _check_order(call, key, by)
+        key = call.context.type(by.body) if isinstance(by, n.Lambda) else key
+    return call.item.optional() if call.context.strict and key.absence else _end_item(call)
+
+
+def _group_by(call: Call) -> Type:
+    key = call.column()
+    is_int = call.context.strict and key.kind == "Int" and not key.absence
+    return t.map_of(call.items._replace(filled=True))._replace(key=t.INT if is_int else None)
 
 
 def _matching(call: Call) -> Type:
@@ -452,12 +475,25 @@ def _select(call: Call) -> Type:
 
 
 def _agg(call: Call) -> Type:
+    """Type `agg`. Its rows have known fields if its key has a declared type."""
     call.column()
-    for measure in call.args[2:]:
-        column, _, function = (literal_string(measure) or "").partition(":")
+    names = [literal_string(one) or "" for one in call.args[1:]] or [""]
+    typed = typed_fields(call.context.declarations, call.item)
+    fields = {names[0]: typed.get(names[0], t.ANY), "count": t.INT}
+    for name, measure in zip(names[1:], call.args[2:], strict=True):
+        column, _, function = name.partition(":")
         if function and function != "count":
             call.named_column(column, measure)
-    return t.LIST
+        if function:
+            fields[f"{column}_{function}"] = _measured(function, typed.get(column, t.ANY))
+    is_known = all(names) and names[0] in typed and call.context.signatures.infers
+    return t.list_of(t.shape(fields, call.node.span)) if is_known else t.LIST
+
+
+def _measured(function: str, column: Type) -> Type:
+    if function == "sum" and column.kind in t.NUMBERS:  # of no values, it is the Int 0
+        return Type(column.kind, declared=True, inexact=column.kind != "Int")
+    return column if function in ("min", "max") else t.INT if function == "count" else t.ANY
 
 
 def _contains(call: Call) -> Type:
@@ -485,11 +521,11 @@ def _decoded(call: Call) -> Type:
 
 
 def _check_order(call: Call, key: Type, node: n.Node) -> None:
-    """Report a sort key that has no order. Rows with a missing field are sorted last."""
+    """Report a sort key that has no order."""
     is_missing = call.name == "sort" and key.absence
-    if is_missing or not (key.dynamic or key.kind in (*t.SCALARS, "Unit")):
+    if is_missing or not is_ordered(key):
         message = f"`{call.name}` cannot order values of type {key}"
-        fix = "sort by a number or a String, such as a rank that a `match` computes"
+        fix = "sort by a number, a String, a variant or a tuple of those, as in `r => r.owner.name`"
         call.context.trap(UNORDERED, node, key, message, fix)
 
 
@@ -509,8 +545,6 @@ def _distinct(call: Call) -> Type:
 
 
 def _end_item(call: Call) -> Type:
-    if call.context.strict and call.column().absence:  # `min_by` skips rows without the field
-        return call.item.optional()
     return members.end_item(call.context, call.args[0], call.type(0)) if call.args else t.ANY
 
 
@@ -591,8 +625,8 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "zip": lambda call: t.list_of(t.shape({"left": call.item, "right": call.type(1).element})),
     "distinct": _distinct,
     "pluck": lambda call: t.list_of(call.column()),
-    "sort_by": _by_column(lambda call: call.items),
-    "group_by": _by_column(lambda call: t.map_of(call.items._replace(filled=True))),
+    "sort_by": _sort_by,
+    "group_by": _group_by,
     "random": lambda call: t.INT if call.args else t.FLOAT,
     "sum": _sum,
     "response": _response,
@@ -606,7 +640,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     **dict.fromkeys(("is_type", "is_a"), _is_type),
     "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
     **dict.fromkeys(("first", "last"), _end_item),
-    **dict.fromkeys(("min_by", "max_by"), _by_column(_end_item)),
+    **dict.fromkeys(("min_by", "max_by"), _extreme),
     **dict.fromkeys(("top", "take", "drop", "bottom", "filter"), lambda call: call.items),
     **dict.fromkeys(("slice", "substring", "reverse"), _same_kind),
     **dict.fromkeys(("filter_by", "count_by"), _matching),

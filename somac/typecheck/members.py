@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from ..frontend import nodes as n
+from ..frontend.builtin_types import tuple_key
 from ..frontend.printer import type_text
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.spelling import nearest
 from ..resolve.call_syntax import literal_string
-from ..resolve.key_queries import tuple_key
 from . import model as t
 from .context import BodyContext, quoted
 from .conversions import Action

@@ -144,6 +144,8 @@ def _order(context: BodyContext, node: n.Binary) -> Type:
 def _is_ordered(found: Type, deeply: bool) -> bool:
     if deeply and found.kind == "List":
         return all(one.dynamic or _is_ordered(one, True) for one in found.parts or (found.element,))
+    if deeply and found.kind == "Variant":
+        return True
     return all(member.kind in _ORDERED for member in found.options)
 
 

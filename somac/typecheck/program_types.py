@@ -18,7 +18,7 @@ from .conversions import Conversion
 from .findings import INFERRED, MISMATCH, Mismatch, NodeFacts, Trap
 from .members import may_have_any_field
 from .model import Type
-from .operators import time_function
+from .operators import ORDERINGS, time_function
 from .signatures import Signatures
 
 
@@ -134,6 +134,14 @@ class ProgramTypes:
             return time_function(node.op, self.of(node.left), self.of(node.right))
         left = self.facts.operands.get(id(node), t.ANY)
         return time_function(node.op[0], left, self.of(node.value))
+
+    def compared_enums(self, node: n.Binary) -> list[str]:
+        """Return the sum types whose variants an operator orders, which it can since 2028."""
+        pending, found = [self.of(node.left), self.of(node.right)], []
+        for one in pending if node.op in ORDERINGS and self.declarations.strict else ():
+            pending += (one.parts or [one.element]) if one.kind == "List" else ()
+            found += [one.name] if one.kind == "Variant" else []
+        return found
 
     def field_access(self, node: n.Field) -> str:
         """Return what `x.name` reads on a Map: "entry", "property" or "either" (entry first)."""

@@ -13,6 +13,7 @@ from dataclasses import replace
 from ..check.storage.shard_routing import ALL, ONE, SEVERAL
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen
+from ..plan.verdicts import Growth
 from .findings import Finding
 from .properties import TemporalProperty
 from .report import (
@@ -298,6 +299,10 @@ def _hints(report: VerifyReport) -> Iterator[str]:
             )
         if check.about.kind == "remedy":
             yield "`consistency: strong` prevents this; each write then waits for a majority"
+    if growing := [found for found in report.costs if found.cost.growth]:
+        bounded = len(report.costs) - len(growing)
+        yield f"{bounded} of {len(report.costs)} handlers are bounded; `--full` has each one's cost"
+        yield from (str(found) for found in growing if found.cost.growth is Growth.SLOT)
     if scopes := [found.scope for found in report.routings]:
         one, several, every = map(scopes.count, (ONE, SEVERAL, ALL))
         yield (

@@ -32,7 +32,7 @@ Data = dict[str, Any]
 
 def json_report(report: VerifyReport) -> str:
     """Return the report as indented JSON with sorted keys, or one fixed line if it is empty."""
-    if report.is_empty:
+    if report.is_empty and not report.costs:
         return NOTHING
     data: Data = {
         "passed": report.passed,
@@ -51,6 +51,7 @@ def json_report(report: VerifyReport) -> str:
                 _replication_report(found) for found in report.survivals if not found.of_cluster
             ],
             notes=[*report.notes, *report.advice],
+            costs=[found.as_json() for found in report.costs],
             shards=[found.as_json() for found in report.routings],
             rules=[_finding(found) for found in report.findings],
             warnings=[_diagnostic(found) for found in report.diagnostics],

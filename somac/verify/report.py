@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
+from ..plan.verdicts import Verdict
 from .findings import INCONCLUSIVE, PROVED, VIOLATED, Finding
 from .trace_steps import TraceStep
 
@@ -147,7 +148,7 @@ class VerifyReport(Frozen):
     `diagnostics` concern the manifest and source locations; if they include an error, nothing was
     verified. `notes` are additional remarks on the cells, and `advice` those that the summary shows
     too. `findings` concern data: rules and failing calls. `routings` say which shards each handler
-    and timer uses.
+    and timer uses, and `costs` what it reads.
     """
 
     blocks: tuple[ReportBlock, ...] = ()
@@ -156,6 +157,7 @@ class VerifyReport(Frozen):
     diagnostics: tuple[Diagnostic, ...] = ()
     notes: tuple[str, ...] = ()
     routings: tuple[Routing, ...] = ()
+    costs: tuple[Verdict, ...] = ()
     findings: tuple[Finding, ...] = ()
     user_properties: int = 0
     cells: int = 0

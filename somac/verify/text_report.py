@@ -104,6 +104,11 @@ def shard_lines(report: VerifyReport) -> list[str]:
     return ["shards on PostgreSQL:", *lines] if lines else []
 
 
+def cost_lines(report: VerifyReport) -> list[str]:
+    """Return what each handler and timer reads, for stderr."""
+    return ["cost per call:", *(f"  {found}" for found in report.costs)] if report.costs else []
+
+
 def note_lines(report: VerifyReport) -> list[str]:
     """Return stderr notes about the cells, and about machines checked only as declared."""
     declared = [

@@ -602,8 +602,11 @@ INDEX_KEY_BYTES = 1_280
 INDEX_VALUE_BYTES = 256
 """The longest index key, and the indexed prefix of one value. The stored format has both."""
 
-INDEX_SHARE = 8
-"""A query that may match more than one row in this many uses a full scan instead of an index."""
+QUERY_PLANS = 512
+"""Cached plans per slot. Optional conditions multiply the shapes of a query."""
+
+QUERY_PROBE_KEYS = 32
+"""The least that a query reads at a time when it cannot know how many rows it needs."""
 
 STATE_DURATION_SAMPLES = 256
 """Number of recent exits from a state that form the baseline for the usual time in that state."""

@@ -1,75 +1,113 @@
-"""Query conditions on a slot's rows, and index selection.
+"""The shape of a query: its steps and conditions, without their values (decision 074).
 
-A condition is a column, a comparison and a value: `("customer", "==", c)`. A column is a row field,
-`state` (the state of the entity whose id is the row's key), or `state of id` (the state of the
-entity whose id is in the field `id`). The compiler extracts conditions and declares an index for
-each query shape; the runtime selects the index with the same function.
+Columns are written as in `index_spec.py`, such as `.created:Int desc`. The compiler and the runtime
+describe a pipeline in these terms, and give it to the same planner, `query_plan.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple, TypeVar
 
+T = TypeVar("T")
 Columns = tuple[str, ...]
-FieldFilter = tuple[str, str, Any]
-"""A condition as generated code writes it. The value may be a function that computes it."""
 
-STATE = "state"
-STATE_OF = "state of "
+KEY, INT_KEY, TUPLE_KEY = "|key:String", "|key|int:Int", "|key:List"
+"""The columns of a whole key. No index has `TUPLE_KEY`."""
+DESCENDING = " desc"
 
-EQUAL = "=="
-RANGES = ("<", "<=", ">", ">=")
-CONTAINS = "contains"
-"""The condition that a List field has an item. It is the only one of its query."""
+EQUAL, IN, UNEQUAL, PREFIX, PRESENT = "==", "in", "!=", "starts_with", "present"
+BOUNDS = ("<", "<=", ">", ">=", PREFIX, PRESENT)
+
+Comparison = tuple[str, str, Any]
+"""A column, an operator and an operand."""
+Clauses = list[tuple[Comparison, ...]]
+"""A condition in disjunctive normal form: all comparisons of some clause hold."""
+
+OPAQUE: Comparison = ("", "", None)
+"""Stands for a part of a condition that only the program's own lambda can evaluate."""
+ALWAYS: Clauses = [()]
+NEVER: Clauses = []
+UNKNOWN: Clauses = [(OPAQUE,)]
+
+_MOST_CLAUSES = 64  # the normal form can grow exponentially
 
 
-class QueryCondition(NamedTuple):
-    """A condition `column op value` that a lambda in the program tests on each row."""
+def both(left: Clauses, right: Clauses) -> Clauses:
+    """Return the clauses of `left && right`."""
+    if len(left) * len(right) > _MOST_CLAUSES:
+        right = UNKNOWN
+    return [a + b for a in left for b in right]
 
-    column: str
-    op: str
-    value: Any = None
+
+def either(left: Clauses, right: Clauses) -> Clauses:
+    """Return the clauses of `left || right`."""
+    found = left + right
+    if () in found:
+        return ALWAYS
+    is_open = any(all(op in ("", UNEQUAL) for _, op, _ in clause) for clause in found)
+    return UNKNOWN if is_open and len(found) > 1 else found
 
 
-def index_columns_for(conditions: Iterable[tuple[str, str]], order: str = "") -> Columns:
-    """Return the index columns for a query, or an empty tuple if no index helps.
+class Step(NamedTuple):
+    """One operation of a pipeline.
 
-    The equality columns come first, then the sort column or else the first range column.
+    * "filter", "sort", "reverse", "map", "flatten", "drop" and "take" pass items on. "whole" is
+      any other operation that needs all of them first.
+    * "count", "exists", "distinct", "tally" (a count per value) and "fold" end a pipeline.
+      So does "search", a loop that may stop early.
+
+    `columns` are those that it sorts by, maps to or groups by, if an index can have them.
+    An `untyped` sort derives its order from the values. `any_order` means that the order of the
+    items does not affect the result.
     """
-    requested = list(conditions)
-    equal = sorted({column for column, op in requested if op == EQUAL})
-    ranged = [column for column, op in requested if op in RANGES]
-    last = [order] if order else ranged[:1]
-    return (*equal, *(column for column in last if column not in equal))
+
+    name: str
+    columns: Columns = ()
+    untyped: bool = False
+    any_order: bool = False
 
 
-def best_declared_index(
-    conditions: Iterable[tuple[str, str]], declared: Iterable[Columns]
-) -> Columns:
-    """Return the index columns for a query, preferring a declared index.
+def head_length(steps: Sequence[Step]) -> int:
+    """Return how many leading steps select and order rows, so that an index can replace them."""
+    is_sorted_by_values = False
+    for at, step in enumerate(steps):
+        if step.name not in ("sort", "reverse") and (step.name != "filter" or is_sorted_by_values):
+            return at
+        is_sorted_by_values |= step.untyped
+    return len(steps)
 
-    The result of `index_columns_for` is used if it is declared. Otherwise the longest declared
-    index whose columns all have equality conditions is used, if there is one.
-    """
-    requested = list(conditions)
-    equal = {column for column, op in requested if op == EQUAL}
-    own = index_columns_for(requested)
-    fitting = [columns for columns in declared if columns != own and equal.issuperset(columns)]
-    if own in declared or not fitting:
-        return own
-    return max(fitting, key=len)
+
+def with_step(steps: tuple[T, ...], new: T, name: Callable[[T], str]) -> tuple[T, ...]:
+    """Append a step. A reversal moves before the maps at the end, so that an index can do it."""
+    at = len(steps)
+    while at and name(new) == "reverse" and name(steps[at - 1]) == "map":
+        at -= 1
+    return (*steps[:at], new, *steps[at:])
+
+
+def undirected(column: str) -> str:
+    return column.removesuffix(DESCENDING)
+
+
+def opposite(columns: Iterable[str]) -> Columns:
+    """Return the columns of the reverse order."""
+    return tuple(undirected(c) if c.endswith(DESCENDING) else c + DESCENDING for c in columns)
 
 
 def is_state(column: str) -> bool:
-    """Return whether a column is the state of a row's entity rather than a field."""
-    return column == STATE or column.startswith(STATE_OF)
+    return column.endswith("|state:String")
 
 
-def field_columns(columns: Columns) -> Columns:
-    """Return the columns that the index of a sharded slot has.
+def has_items(column: str) -> bool:
+    return "|items" in column
 
-    States are left out, because the owners of the rows may not yet know a transition that the
-    querying node has seen.
-    """
-    return tuple(column for column in columns if not is_state(column))
+
+def is_untyped(column: str) -> bool:
+    return column.endswith(":Any")
+
+
+def key_columns(components: Sequence[str]) -> Columns:
+    """Return the columns of a tuple key whose components have these types."""
+    types = ("Int" if one == "Int" else "String" for one in components)
+    return tuple(f"|key({at}):{one}" for at, one in enumerate(types))

@@ -1,4 +1,4 @@
-"""Reading, ordering and summing of field values for the query functions.
+"""Reading, ordering and summing of untyped field values for the query functions.
 
 Numbers and numeric Strings compare as numbers; other Strings compare as text. A missing field, `()`
 and `""` are blank: aggregates skip them, as SQL skips NULL. A non-numeric value where a number is
@@ -7,8 +7,8 @@ required is an error that names its row, counted from 1.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from itertools import islice
+from collections.abc import Callable, Iterable, Mapping
+from operator import itemgetter
 from typing import Any
 
 from ..errors import SomaError, invalid_value
@@ -22,7 +22,6 @@ Key = Callable[[Value], Any]
 Numbered = Iterable[tuple[int, Value]]
 """Rows, or the values of a field, with their row numbers."""
 
-_PAGE_ROWS = 1_000
 _NO_FIELDS: dict[str, Value] = {}
 
 
@@ -56,9 +55,9 @@ def filled_cells(name: str, rows: Numbered, field: str) -> list[tuple[int, Value
     return found
 
 
-def total(name: str, cells: Numbered, field: str) -> int | float:
+def total(name: str, cells: Numbered, field: str, start: int | float = 0) -> int | float:
     """Return the sum in order, an Int if all numbers are. Raises SomaError for a non-number."""
-    result: int | float = 0
+    result = start
     for position, v in cells:
         x = number_or_none(v)
         if x is None:
@@ -111,15 +110,26 @@ class ColumnOrder:
         return not_a_number(location(self._name, position, self._field), v)
 
 
-def extreme_cell(
-    name: str, cells: list[tuple[int, Value]], field: str, choose: Callable[..., Any]
-) -> tuple[int, Value] | None:
-    """Return the first of the cells that `min` or `max` chooses; None if there are none."""
-    order = ColumnOrder(name, field)
-    order.see(cells)
-    key = order.extreme_key()
-    chosen: tuple[int, Value] | None = choose(cells, key=lambda c: key(c[1]), default=None)
-    return chosen
+class Extreme:
+    """Finds the first of the cells that `min` or `max` chooses.
+
+    There is a candidate for each order, because the last cell may decide between them.
+    """
+
+    def __init__(self, name: str, field: str, choose: Callable[..., Any]) -> None:
+        self._order, self._choose = ColumnOrder(name, field), choose
+        self._best: dict[Key, list[tuple[Any, Value, Value]]] = {_number_key: [], _string_key: []}
+
+    def add(self, cells: list[tuple[int, Value]], rows: Mapping[int, Value]) -> None:
+        self._order.see(cells)
+        for key, best in self._best.items() if cells else ():
+            best += [(key(value), value, rows[position]) for position, value in cells]
+            best[:] = [self._choose(best, key=itemgetter(0))]
+
+    def result(self) -> tuple[Value, Value]:
+        """Return the value and its row, or `()` twice if there are no cells."""
+        best = self._best[self._order.extreme_key()]
+        return best[0][1:] if best else (None, None)
 
 
 def _number_key(v: Value) -> tuple[bool, float]:
@@ -136,28 +146,38 @@ def _string_key(v: Value) -> tuple[int, float, str]:
     return (1, x, "") if x == x else (1, float("inf"), "")
 
 
+class FieldSort:
+    """A stable sort by a field, of rows that arrive in pages.
+
+    With `most`, it retains the first rows of both orders, as the last row may decide between them.
+    """
+
+    def __init__(self, field: str, descending: bool, most: int | None = None) -> None:
+        self._field, self._descending, self._most = field, descending, most
+        self._order = ColumnOrder("sort_by", field)
+        self._rows: dict[Key, list[Value]] = {_number_key: [], _string_key: []}
+        self._seen = 0
+
+    def add(self, page: list[Value]) -> None:
+        self._order.see(filled_cells("sort_by", enumerate(page, self._seen + 1), self._field))
+        self._seen += len(page)
+        for key, rows in self._rows.items():
+            if self._most is not None and len(rows) > 2 * self._most:
+                rows[:] = self._first(key)
+            rows += page
+
+    def rows(self) -> list[Value]:
+        """Return the sorted rows."""
+        return self._first(self._order.sort_key())
+
+    def _first(self, key: Key) -> list[Value]:
+        rows, field = self._rows[key], self._field
+        rows.sort(key=lambda row: key(cell(row, field)), reverse=self._descending)
+        return rows[: self._most]
+
+
 def sort_rows(rows: list[Value], field: str, descending: bool = False) -> list[Value]:
     """Return the rows in the order of a field. The sort is stable."""
-    order = ColumnOrder("sort_by", field)
-    order.see(filled_cells("sort_by", enumerate(rows, 1), field))
-    return _first(list(rows), field, order.sort_key(), descending, len(rows))
-
-
-def top_rows(rows: Iterable[Value], field: str, descending: bool, most: int) -> list[Value]:
-    """Return the first `most` of `sort_rows` for rows that do not fit in memory. Both orders are
-    kept, because the last row may decide between them."""
-    order = ColumnOrder("sort_by", field)
-    rest = enumerate(rows, 1)
-    as_numbers: list[Value] = []
-    as_strings: list[Value] = []
-    while numbered := list(islice(rest, _PAGE_ROWS)):
-        order.see(filled_cells("sort_by", numbered, field))
-        page = [row for _, row in numbered]
-        as_numbers = _first(as_numbers + page, field, _number_key, descending, most)
-        as_strings = _first(as_strings + page, field, _string_key, descending, most)
-    return as_strings if order.sort_key() is _string_key else as_numbers
-
-
-def _first(rows: list[Value], field: str, key: Key, descending: bool, most: int) -> list[Value]:
-    rows.sort(key=lambda row: key(cell(row, field)), reverse=descending)
-    return rows[:most]
+    sort = FieldSort(field, descending)
+    sort.add(rows)
+    return sort.rows()

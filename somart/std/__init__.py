@@ -104,6 +104,8 @@ from .numeric import min_ as min
 from .numeric import pow_ as pow
 from .numeric import round_ as round
 from .numeric import sum_ as sum
+from .queries import query
+from .query_conditions import unrecorded
 from .randomness import random, uuid
 from .regular_expressions import (
     regex_count,
@@ -131,6 +133,7 @@ from .row_queries import (
     sort_by,
     sum_by,
 )
+from .sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
 from .strings import (
     concat,
     contains,

@@ -6,7 +6,7 @@ from types import FunctionType, MethodType
 
 from ..errors import invalid_value, type_error
 from ..values.json_codec import looks_like_json
-from ..values.string_format import excerpt
+from ..values.string_format import excerpt, text
 from ..values.value_types import Lambda, Value
 
 Args = tuple[Value, ...]
@@ -27,6 +27,13 @@ def list_argument(name: str, v: Value) -> list[Value]:
     if v is None:
         return []
     raise invalid_value(f"{name} expects a List, got {excerpt(v)}")
+
+
+def field_argument(name: str, v: Value) -> str:
+    """Read the name of a field. The text of a lambda would name a field that no row has."""
+    if is_function(v):
+        raise type_error(f"{name} takes the name of a field, not a lambda")
+    return text(v)
 
 
 def is_descending(name: str, rest: Args) -> bool:

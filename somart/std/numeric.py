@@ -68,10 +68,15 @@ def sum_(items: Value, *_: Value) -> Value:
     """Add up a List of numbers."""
     if type(items) is not list:
         raise type_error(f"sum expects a List, got {excerpt(items)}")
-    for position, item in enumerate(items, 1):
+    return add_up(items)
+
+
+def add_up(items: list[Value], start: Value = 0, seen: int = 0) -> Value:
+    """Add numbers to `start`, which is the sum of the `seen` items before them."""
+    for position, item in enumerate(items, seen + 1):
         if type(item) not in (int, float, Decimal):
             raise invalid_value(f"sum: item {position} is not a number: {excerpt(item)}")
-    return reduce(add, items, 0)
+    return reduce(add, items, start)
 
 
 def floor(v: Value, *_: Value) -> int:

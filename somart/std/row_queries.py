@@ -7,24 +7,18 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from ..errors import invalid_value, type_error
-from ..model.row_fields import (
-    cell,
-    extreme_cell,
-    fields_of,
-    filled_cells,
-    location,
-    sort_rows,
-    total,
-)
-from ..ops import div, eq
+from ..errors import type_error
+from ..model.row_fields import cell, fields_of, location, sort_rows
+from ..ops import eq
 from ..values.decimals import mixed_with_float
 from ..values.markup import escaped, is_markup, markup_of
 from ..values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
-from ..values.string_format import excerpt, text
+from ..values.string_format import text
 from ..values.value_types import Value, Variant
-from .argument_checks import is_descending, is_function, list_argument, require_args
+from .aggregates import UNTYPED, Aggregate, Grouping
+from .argument_checks import field_argument, is_descending, list_argument, require_args
 from .markup import in_text
+from .sorting import Order
 
 Row = Value
 
@@ -36,7 +30,6 @@ _ORDERS: dict[str, Callable[[Any, Any], bool]] = {
     "<": operator.lt,
     "<=": operator.le,
 }
-_AGGREGATES = ("sum", "avg", "min", "max", "count")
 
 
 class _NotANumber(Exception):
@@ -106,125 +99,59 @@ def sort_by(*args: Value) -> Value:
     """Return the rows in the order of a field, reversed for `"desc"`. The sort is stable."""
     if len(args) < 2 or type(args[0]) is not list:
         raise type_error("sort_by expects (list, field)")
-    return sort_rows(args[0], _field("sort_by", args[1]), is_descending("sort_by", args[2:]))
-
-
-def _field(name: str, v: Value) -> str:
-    """Read the name of a field. The text of a lambda would name a field that no row has."""
-    if is_function(v):
-        raise type_error(f"{name} takes the name of a field, not a lambda")
-    return text(v)
-
-
-def _groups(rows: list[Row], field: str) -> dict[str, list[tuple[int, Row]]]:
-    groups: dict[str, list[tuple[int, Row]]] = {}
-    for numbered in enumerate(rows, 1):
-        groups.setdefault(text(fields_of(numbered[1]).get(field, "unknown")), []).append(numbered)
-    return groups
+    return sort_rows(
+        args[0], field_argument("sort_by", args[1]), is_descending("sort_by", args[2:])
+    )
 
 
 def group_by(*args: Value) -> Value:
     """Return a Map from the text of a field to its rows, in order of first appearance."""
     require_args(args, 2, "group_by expects (list, field)")
-    groups = _groups(list_argument("group_by", args[0]), _field("group_by", args[1]))
-    return {name: [row for _, row in rows] for name, rows in groups.items()}
+    rows, field = list_argument("group_by", args[0]), field_argument("group_by", args[1])
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        groups.setdefault(text(fields_of(row).get(field, "unknown")), []).append(row)
+    return groups
 
 
-def agg(*args: Value) -> list[Value]:
+def agg(*args: Value, order: Order = UNTYPED) -> list[Value]:
     """Return one row per group, with its count and the aggregates named `"column:function"`."""
     require_args(args, 3, 'agg expects (list, group_field, "col:func", ...)')
-    field = _field("agg", args[1])
-    specs = [_aggregate_spec(spec) for spec in map(text, args[2:]) if spec != "count"]
-    results: list[Value] = []
-    for name, rows in _groups(list_argument("agg", args[0]), field).items():
-        result: dict[str, Value] = {field: name, "count": len(rows)}
-        for column, function in specs:
-            result[f"{column}_{function}"] = _aggregate(function, rows, column)
-        results.append(result)
-    return results
+    grouping = Grouping(order, args[1], args[2:])
+    grouping.add(list(enumerate(list_argument("agg", args[0]), 1)))
+    return grouping.result()
 
 
-def _aggregate_spec(spec: str) -> tuple[str, str]:
-    column, colon, function = spec.rpartition(":")
-    if not colon or function not in _AGGREGATES:
-        known = ", ".join(_AGGREGATES)
-        raise type_error(f'agg: {excerpt(spec)} is not "column:function" with one of {known}')
-    return column, function
-
-
-def _aggregate(function: str, rows: list[tuple[int, Row]], column: str) -> Value:
-    if function == "count":
-        return sum(column in fields_of(row) for _, row in rows)
-    cells = filled_cells("agg", rows, column)
-    if not cells:
-        _check_spelling("agg", rows[0][1], column)
-    if function == "sum":
-        return total("agg", cells, column)
-    if function == "avg":
-        return div(total("agg", cells, column), len(cells)) if cells else None
-    chosen = extreme_cell("agg", cells, column, min if function == "min" else max)
-    if chosen is None:
-        return None
-    number = number_or_none(chosen[1])
-    return chosen[1] if number is None else number
-
-
-def _column(name: str, args: tuple[Value, ...]) -> tuple[list[Row], list[tuple[int, Value]], str]:
-    """Return the rows, the cells that are not blank, and the field of `name(rows, field)`."""
-    rows, field = list_argument(name, args[0]), _field(name, args[1])
-    cells = filled_cells(name, enumerate(rows, 1), field)
-    if rows and not cells:
-        _check_spelling(name, rows[0], field)
-    return rows, cells, field
-
-
-def _check_spelling(name: str, row: Row, field: str) -> None:
-    """Fail if a field without values exists in another case, as in a file with other headings."""
-    fields = fields_of(row)
-    similar = [key for key in fields if key.strip().casefold() == field.casefold()]
-    if similar and field not in fields:
-        raise invalid_value(
-            f"{name}: no field {excerpt(field)}; the rows have {excerpt(similar[0])}"
-        )
+def _aggregate(name: str, args: tuple[Value, ...], title: str = "") -> Value:
+    require_args(args, 2, f"{title or name} expects (list, field)")
+    rows, aggregate = list_argument(name, args[0]), Aggregate(name, name[:3], args[1])
+    aggregate.add(list(enumerate(rows, 1)))
+    return aggregate.result()
 
 
 def sum_by(*args: Value) -> Value:
-    require_args(args, 2, "sum_by expects (list, field)")
-    _, cells, field = _column("sum_by", args)
-    return total("sum_by", cells, field)
+    return _aggregate("sum_by", args)
 
 
 def avg_by(*args: Value) -> Value:
     """Return the mean of the values that are not blank, as an Int if it is whole."""
-    require_args(args, 2, "avg_by expects (list, field)")
-    _, cells, field = _column("avg_by", args)
-    if not cells:
-        return None
-    mean = div(total("avg_by", cells, field), len(cells))
-    return int(mean) if type(mean) is float and mean.is_integer() else mean
+    return _aggregate("avg_by", args)
 
 
 def min_by(*args: Value) -> Value:
     """Return the first row with the smallest value."""
-    return _extreme_row("min_by", args, min)
+    return _aggregate("min_by", args, "min_by/max_by")
 
 
 def max_by(*args: Value) -> Value:
     """Return the first row with the largest value."""
-    return _extreme_row("max_by", args, max)
-
-
-def _extreme_row(name: str, args: tuple[Value, ...], choose: Callable[..., Any]) -> Row:
-    require_args(args, 2, "min_by/max_by expects (list, field)")
-    rows, cells, field = _column(name, args)
-    chosen = extreme_cell(name, cells, field, choose)
-    return None if chosen is None else rows[chosen[0] - 1]
+    return _aggregate("max_by", args, "min_by/max_by")
 
 
 def count_by(*args: Value) -> int:
     """Count the rows that have this text in a field."""
     require_args(args, 3, "count_by expects (list, field, value)")
-    field, wanted = _field("count_by", args[1]), text(args[2])
+    field, wanted = field_argument("count_by", args[1]), text(args[2])
     rows = map(fields_of, list_argument("count_by", args[0]))
     return sum(1 for row in rows if field in row and text(row[field]) == wanted)
 
@@ -232,14 +159,14 @@ def count_by(*args: Value) -> int:
 def pluck(*args: Value) -> list[Value]:
     """Return the values of one field, with `()` where it is missing."""
     require_args(args, 2, "map_by expects (list, field)")  # released error text, despite the name
-    field = _field("pluck", args[1])
+    field = field_argument("pluck", args[1])
     return [cell(row, field) for row in list_argument("pluck", args[0])]
 
 
 def select(*args: Value) -> list[Value]:
     """Return the rows with only these fields, in this order."""
     require_args(args, 2, "select expects (list, field1, field2, ...)")
-    names = [_field("select", name) for name in args[1:]]
+    names = [field_argument("select", name) for name in args[1:]]
     return [_only(row, names) for row in list_argument("select", args[0])]
 
 
@@ -261,7 +188,7 @@ def left_join(*args: Value) -> list[Value]:
 def _join(args: tuple[Value, ...], name: str, keep_unmatched: bool) -> list[Value]:
     if len(args) < 3 or type(args[0]) is not list or type(args[1]) is not list:
         raise type_error(f"{name} expects (list, list, key)")
-    key = _field(name, args[2])
+    key = field_argument(name, args[2])
     partners: dict[str, list[dict[str, Value]]] = {}
     for right in map(fields_of, args[1]):
         if right.get(key) is not None:  # as in SQL, a missing key matches nothing

@@ -6,27 +6,15 @@ invariant, the operation is undone, waits for the data and runs again.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterable
-from functools import cache, partial
-from types import FunctionType
+from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any
 
-from ..model.query import FieldFilter
-from ..values import Lambda, Value
+from ..values import Value
 from .slot import Keys, Slot, Values
 from .transaction import Transaction, fetched
 
 if TYPE_CHECKING:
     from .entity_state_machine import Machine
-
-
-def _evaluated_once(condition: FieldFilter) -> FieldFilter:
-    """Keep a computed operand, such as the time, the same when the query is repeated."""
-    column, op, value = condition
-    if type(value) is not FunctionType:
-        return condition
-    once = cache(value)
-    return column, op, lambda: once()
 
 
 class SharedSlot:
@@ -62,31 +50,8 @@ class SharedSlot:
     def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Awaitable[Keys]:
         return fetched(self.local.keys, after, most, last)
 
-    def keys_among(self, *conditions: FieldFilter) -> Awaitable[Keys]:
-        return fetched(self.local.keys_among, *map(_evaluated_once, conditions))
-
-    def first_keys(self, most: Value, test: Lambda, *conditions: FieldFilter) -> Awaitable[Keys]:
-        return fetched(self.local.first_keys, most, test, *map(_evaluated_once, conditions))
-
     def values(self, most: Value = None, last: bool = False) -> Awaitable[Values]:
         return fetched(self.local.values, most, last)
-
-    def among(self, *conditions: FieldFilter, few: bool = False) -> Awaitable[Iterable[Any]]:
-        return fetched(partial(self.local.among, few=few), *map(_evaluated_once, conditions))
-
-    def containing(self, condition: FieldFilter) -> Awaitable[Iterable[Any]]:
-        return fetched(self.local.containing, _evaluated_once(condition))
-
-    def first(
-        self,
-        most: Value,
-        test: Lambda | None,
-        *conditions: FieldFilter,
-        by: str = "",
-        descending: bool = False,
-    ) -> Awaitable[Values]:
-        first = partial(self.local.first, by=by, descending=descending)
-        return fetched(first, most, test, *map(_evaluated_once, conditions))
 
     def list(self, most: Value = None, last: bool = False) -> Awaitable[Values]:
         return fetched(self.local.list, most, last)

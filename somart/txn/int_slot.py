@@ -1,25 +1,20 @@
 """Slots with Int keys, `Map<Int, T>` in edition 2028.
 
 The keys are stored as decimal text, as in every edition, so the data needs no migration. Stores
-order them as text, and reads restore the numeric order.
+order them as text, so queries take the numeric order from an index.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
-from typing import Any
+from collections.abc import Callable
 
 from ..errors import invalid_value, type_error
-from ..model.query import FieldFilter
-from ..model.row_fields import sort_rows
-from ..ops import truthy
-from ..storage.rows import Item
-from ..values import Lambda, Value, text
-from ..values.number_coercion import as_int
+from ..storage.overlay import first_of_range
+from ..values import Value, text
 from ..values.string_format import excerpt
 from .owner import Owner, SlotSpec
-from .slot import Keys, Slot, Values
+from .slot import Keys, Slot, Values, page
 
 _CANONICAL = re.compile(r"0|-?[1-9][0-9]*")
 
@@ -54,43 +49,10 @@ class IntSlot(Slot):
             )
         return int(key)
 
-    # The program's own pipeline filters and truncates the results of the following reads.
-
     def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Keys:
-        return sorted(map(self.visible_key, super().keys()))
-
-    def keys_among(self, *conditions: FieldFilter) -> Keys:
-        return self.keys()
+        found = sorted(map(self.visible_key, super().keys()))
+        return first_of_range([k for k in found if after is None or k > after], page(most, last))
 
     def values(self, most: Value = None, last: bool = False) -> Values:
-        return self._in_order(self.view().scan(self._table))
-
-    def among(self, *conditions: FieldFilter, few: bool = False) -> Iterable[Any]:
-        return self.values()
-
-    def containing(self, condition: FieldFilter) -> Iterable[Any]:
-        return self.values()
-
-    def counted(self, column: str) -> Values | None:
-        return None
-
-    def first_keys(self, most: Value, test: Lambda, *conditions: FieldFilter) -> Keys:
-        return _first([key for key in self.keys() if truthy(test(key))], most)
-
-    def first(
-        self,
-        most: Value,
-        test: Lambda | None,
-        *conditions: FieldFilter,
-        by: str = "",
-        descending: bool = False,
-    ) -> Values:
-        rows = [row for row in self.among(*conditions) if test is None or truthy(test(row))]
-        return _first(sort_rows(rows, by, descending) if by else rows, most)
-
-    def _in_order(self, rows: list[Item]) -> Values:
-        return [entry.value for _, entry in sorted(rows, key=lambda row: self.visible_key(row[0]))]
-
-
-def _first(items: Values, most: Value) -> Values:
-    return items if as_int(most) < 0 else items[: as_int(most)]
+        rows = sorted(self.view().scan(self._table), key=lambda row: self.visible_key(row[0]))
+        return [entry.value for _, entry in first_of_range(rows, page(most, last))]

@@ -6,19 +6,13 @@ A range only skips keys. The program's own condition still tests each key that i
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any
 
-from ..model.query import EQUAL, QueryCondition
-from ..storage.interface import KeyRange, TableHandle
+from ..model.query import EQUAL, KEY, PREFIX, Comparison
+from ..storage.interface import KeyRange
 from ..values import Value
 from ..values.slot_keys import escaped
-from .transaction import Transaction
-
-WHOLE_KEY = ""
-"""The column of a condition on a key itself. That of a tuple's component is its position."""
-PREFIX = "starts_with"
 
 _SURROGATES = range(0xD800, 0xE000)
 _HIGHEST = chr(sys.maxunicode)
@@ -40,19 +34,11 @@ class KeyBounds:
             if high is not None and (self.high is None or high < self.high):
                 self.high = high
 
-    def pages(
-        self, transaction: Transaction, table: TableHandle, size: int | None
-    ) -> Iterator[list[str]]:
-        """Yield the keys in ascending order: in growing pages from `size` on, or all at once."""
+    def ranges(self) -> list[KeyRange]:
+        """Return the range to read, or none if it is empty."""
         if self.high is not None and self.low >= self.high:
-            return
-        after, high = _just_below(escaped(self.low)), self.high and escaped(self.high)
-        while True:
-            page = transaction.keys(table, KeyRange(after, high, size))
-            yield page
-            if size is None or len(page) < size:
-                return
-            after, size = page[-1], 2 * size
+            return []
+        return [KeyRange(_just_below(escaped(self.low)), self.high and escaped(self.high))]
 
 
 def after_prefix(prefix: str) -> str | None:
@@ -79,24 +65,14 @@ def is_bound(value: Value) -> bool:
     return type(value) is str and (value.isascii() or not any(ord(c) in _SURROGATES for c in value))
 
 
-def string_bounds(conditions: Iterable[QueryCondition]) -> tuple[KeyBounds, bool]:
+def string_bounds(conditions: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
     """Return the bounds of String keys, and whether they reflect all conditions.
 
     A condition that may fail ends the list, so that it fails for the same keys as in a full scan.
     """
     bounds = KeyBounds()
     for column, op, value in conditions:
-        if column != WHOLE_KEY or not is_bound(value):
+        if column != KEY or not is_bound(value):
             return bounds, False
         bounds.narrow(op, value)
     return bounds, True
-
-
-def first_keys(pages: Iterable[list[Any]], most: int, passes: Callable[[Any], bool]) -> list[Any]:
-    """Return the first `most` keys that pass, or all if `most` is negative."""
-    found: list[Any] = []
-    for page in pages:
-        found += filter(passes, page)
-        if 0 <= most <= len(found):
-            return found[:most]
-    return found

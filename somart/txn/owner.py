@@ -22,7 +22,7 @@ class SlotSpec:
         type_text: str,
         props: Sequence[Prop] = (),
         shared: bool = False,
-        indexes: Sequence[Columns] = (),
+        indexes: Sequence[str] = (),
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
         table: str = "",

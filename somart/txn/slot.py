@@ -5,8 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import partial
-from itertools import chain
+from functools import cached_property, partial
 from types import NoneType
 from typing import TYPE_CHECKING, Any
 
@@ -20,26 +19,26 @@ from ..errors import (
     invalid_value,
     require_failed,
 )
-from ..model.query import FieldFilter, QueryCondition
+from ..model.index_spec import IndexSpec, parse_index
+from ..model.query import INT_KEY, KEY, Comparison, key_columns
 from ..model.slot_properties import rules_of
 from ..model.stored_types import parse_type
 from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle
 from ..storage.rows import IncrementEntry, Item, TableEntry, is_reserved_key
 from ..storage.value_codec import encode, storable
-from ..values import Lambda, Value, text
+from ..values import Value, text
 from ..values.json_codec import looks_like_json
 from ..values.number_coercion import as_int
 from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, key_for_write, locate, unescaped
 from .eviction_cursor import EvictionCursor
-from .key_ranges import KeyBounds, first_keys, string_bounds
+from .key_ranges import KeyBounds, string_bounds
 from .owner import Owner, SlotSpec
 from .slot_index import SlotIndex
-from .slot_queries import SlotQueries, evaluated, first_by_scan
+from .slot_queries import SlotQueries
 from .transaction import CURRENT, Transaction, drive
 from .unique_fields import UniqueFields
 
 if TYPE_CHECKING:
-    from ..model.index_spec import IndexSpec
     from .entity_state_machine import Machine
     from .translation import RowTranslation
 
@@ -83,7 +82,8 @@ class Slot:
         """Returns the current transaction, with this slot's rows as the program sees them."""
         self._stores_unchanged = False
         """Whether a write can bypass `view`."""
-        self._queries: SlotQueries | None = None
+        self._key_columns = key_columns(decl.tuple_key) or (INT_KEY if decl.int_keys else KEY,)
+        self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
         self._parses = not _holds_strings(decl.type_text)
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._hides_keys = not decl.any_key
@@ -110,8 +110,8 @@ class Slot:
             found = RowTranslation(types, row)
             self._translation, self.view = found, found.view
         self._machine = machine
-        if self._indexes:
-            self._queries = SlotQueries(self, self._indexes)
+        for spec in self._indexes:
+            self.declare(parse_index(spec))
         self._unique = [
             UniqueFields(self.name, fields, [*self.indexes.values()], self.declare, self.read)
             for fields in self._unique_fields
@@ -126,10 +126,15 @@ class Slot:
             self.indexes[spec] = SlotIndex(spec, *stores)
         return self.indexes[spec]
 
-    def translated(self, rows: Sequence[Item]) -> Sequence[Item]:
+    @cached_property
+    def queries(self) -> SlotQueries:
+        """The plans and ranges of the slot's queries."""
+        return SlotQueries(self, self._indexes, self._key_columns, self._is_sharded)
+
+    def translated(self, rows: Sequence[Item], table: TableHandle) -> Sequence[Item]:
         """Return the rows that a cursor has read from the transaction as the program sees them."""
         view: Any = self.view()
-        return rows if self._translation is None else view.rows(self._table, rows)
+        return rows if self._translation is None else view.rows(table, rows)
 
     def read(self, stored: Value) -> Value:
         """Return a stored value as the program sees it."""
@@ -186,28 +191,14 @@ class Slot:
         A non-negative `most` limits the result to the first keys after `after`, or to the `last`
         ones.
         """
-        wanted = _page(most, last) if type(after) in (str, NoneType) else ALL
+        wanted = page(most, last) if type(after) in (str, NoneType) else ALL
         if wanted is not ALL:
             wanted = wanted._replace(after=after and escaped(after))
         return self._visible(CURRENT.get().keys(self._table, wanted))
 
-    def keys_among(self, *conditions: FieldFilter) -> Keys:
-        """Return the keys that may satisfy all conditions, in ascending order."""
-        bounds, _ = self._bounds(evaluated(conditions) or evaluated(conditions[:1]) or ())
-        pages = bounds.pages(CURRENT.get(), self._table, None)
-        return self._visible(list(chain.from_iterable(pages)))
-
-    def first_keys(self, most: Value, test: Lambda, *conditions: FieldFilter) -> Keys:
-        """Return the first `most` keys that pass `test`, which `conditions` are equivalent to."""
-        number, known = as_int(most), evaluated(conditions)
-        bounds, complete = self._bounds(known or evaluated(conditions[:1]) or ())
-        # A condition that is not part of the bounds may fail for any key.
-        size = number + 1 if known and complete and number >= 0 else None
-        pages = map(self._visible, bounds.pages(CURRENT.get(), self._table, size))
-        return first_keys(pages, number, lambda key: ops.truthy(test(key)))
-
-    def _bounds(self, conditions: Iterable[QueryCondition]) -> tuple[KeyBounds, bool]:
-        return string_bounds(conditions)
+    def key_bounds(self, comparisons: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
+        """Return the range of keys that comparisons select, and whether it reflects them all."""
+        return string_bounds(comparisons)
 
     def _visible(self, keys: Keys) -> Keys:
         first = bisect_left(keys, ESCAPE)
@@ -246,48 +237,11 @@ class Slot:
 
     def values(self, most: Value = None, last: bool = False) -> Values:
         """Return the values as stored, in the order of `keys`."""
-        return [entry.value for _, entry in self.view().scan(self._table, _page(most, last))]
-
-    def among(self, *conditions: FieldFilter, few: bool = False) -> Iterable[Any]:
-        """Return the values that may satisfy all conditions, using an index to skip the others.
-
-        `few` means that the caller may stop early. It must then not write while iterating.
-        """
-        if self._queries is None:
-            return self.values()
-        return self._queries.among(conditions, few)
-
-    def containing(self, condition: FieldFilter) -> Iterable[Any]:
-        """Return the values whose List field may contain an item, in the order of their keys."""
-        return SlotQueries(self, ()).containing(condition)
-
-    def first(
-        self,
-        most: Value,
-        test: Lambda | None,
-        *conditions: FieldFilter,
-        by: str = "",
-        descending: bool = False,
-    ) -> Values:
-        """Return the first `most` values that pass `test`, ordered by field `by` as in `sort_by`.
-
-        `conditions` express the same test in a form that an index can use.
-        """
-        number, passes = as_int(most), None if test is None else test.fn
-        if self._queries is None:
-            return first_by_scan(self.view(), self._table, number, (by, descending), passes)
-        return self._queries.first(number, (by, descending), passes, conditions)
-
-    def counted(self, column: str) -> Values | None:
-        """Return the result of a count-only `agg` by `column`, or None without a usable index."""
-        found = None if self._queries is None else self._queries.tally(column)
-        if found is None:
-            return None
-        return [{column: value, "count": n, f"{column}_count": n} for value, n in found]
+        return [entry.value for _, entry in self.view().scan(self._table, page(most, last))]
 
     def list(self, most: Value = None, last: bool = False) -> Values:
         """Return the log's records in order, or the values if the log is empty."""
-        log = self.view().scan(self._log, _page(most, last))
+        log = self.view().scan(self._log, page(most, last))
         return [entry.value for _, entry in log] if log else self.values(most, last)
 
     def as_map(self) -> dict[str, Any]:
@@ -547,7 +501,7 @@ def _secret_view(view: Callable[[], Transaction]) -> Transaction:
     return view()
 
 
-def _page(most: Value, last: bool) -> KeyRange:
+def page(most: Value, last: bool) -> KeyRange:
     """Return the range of the first or `last` keys; all keys if `most` is unit or negative."""
     number = -1 if most is None else as_int(most)
     return ALL if number < 0 else KeyRange(limit=number, last=last)

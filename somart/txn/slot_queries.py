@@ -1,203 +1,128 @@
-"""The queries of a slot: by an index where the store has a usable one, otherwise by a scan.
+"""The storage side of a slot's queries: their plans, and the ranges that a route reads.
 
-An index only skips rows. The program's own condition still tests each row that it returns.
+Every read may raise `IndexUnusable`, and can be repeated after `NotFetched`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
-from functools import cache
-from itertools import islice
-from sys import maxsize
-from types import FunctionType
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache, partial
+from typing import Any, NamedTuple, Protocol
 
 from ..base import limits
-from ..errors import FAILURES
-from ..model.index_spec import FIELD, ITEMS, STATE, Column, IndexSpec
-from ..model.query import (
-    EQUAL,
-    STATE_OF,
-    Columns,
-    FieldFilter,
-    QueryCondition,
-    best_declared_index,
-    index_columns_for,
-)
-from ..model.row_fields import sort_rows, top_rows
-from ..ops import truthy
-from ..storage.cursor import Cursor, groups
-from ..storage.index_ranges import Comparison, IndexRange, IndexUnusable
-from ..storage.interface import KeyRange, TableHandle
-from ..storage.rows import Item, Key
+from ..model.index_spec import IndexSpec, parse_index
+from ..model.query import EQUAL, IN, PRESENT, UNEQUAL, Clauses, Columns, Comparison
+from ..model.query_plan import Access, Index, Layout, Plan, Route
+from ..storage.cursor import Cursor, Group, count, groups
+from ..storage.fetching import gather
+from ..storage.index_ranges import IndexRange, IndexUnusable
+from ..storage.interface import ALL, TableHandle
 from ..values import Value
-from . import replay_recording
-from .transaction import CURRENT, Transaction
-
-if TYPE_CHECKING:
-    from .slot import Slot
-
-Test = Callable[[Value], Value]
-"""A lambda's function, whose result is used as a condition."""
-
-_NEXT_PAGES = 8
-"""The factor by which the page size of a lazy query grows."""
+from .key_ranges import KeyBounds
+from .slot_index import SlotIndex
+from .transaction import CURRENT
 
 
-def _column(name: str) -> Column:
-    if name.startswith(STATE_OF):
-        return Column(((FIELD, name.removeprefix(STATE_OF)), (STATE,)), "String")
-    return Column(((FIELD, name),))
+class Indexed(Protocol):
+    """The part of `Slot` that its queries use."""
+
+    @property
+    def table(self) -> TableHandle: ...
+
+    def declare(self, spec: IndexSpec) -> SlotIndex: ...
+
+    def key_bounds(self, comparisons: Iterable[Comparison]) -> tuple[KeyBounds, bool]: ...
 
 
-def _state_first(columns: Columns) -> list[str]:
-    states = [name for name in columns if name.startswith(STATE_OF)]
-    return [*states[:1], *(name for name in columns if name not in states)]
+class Ranges(NamedTuple):
+    """Index or key ranges. The rows of `exact` ones need no test.
 
+    `may_fail` means that a comparison could not become a range, and may fail for any of the rows.
+    """
 
-@cache
-def _spec(columns: Columns, checked: Columns = ()) -> IndexSpec:
-    return IndexSpec(tuple(map(_column, _state_first(columns))), tuple(map(_column, checked)))
+    parts: list[Any]
+    exact: bool
+    may_fail: bool = False
 
 
 class SlotQueries:
-    """Queries a slot by untyped indexes on the `declared` columns."""
+    """Plans queries over a slot's key and `indexes`."""
 
-    def __init__(self, slot: Slot, declared: Sequence[Columns]) -> None:
-        self._slot, self._table, self._declared = slot, slot.table, declared
-        for columns in declared:
-            slot.declare(_spec(columns))
+    def __init__(self, slot: Indexed, indexes: Sequence[str], key: Columns, sharded: bool) -> None:
+        self._slot = slot
+        self._indexes = {
+            Index(*(tuple(map(str, part)) for part in spec)): slot.declare(spec)
+            for spec in map(parse_index, indexes)
+        }
+        layout = Layout(key, tuple(self._indexes), sharded)
+        self.plan = lru_cache(limits.QUERY_PLANS)(partial(Plan, layout))
 
-    def among(self, filters: Sequence[FieldFilter], few: bool) -> Iterable[Value]:
-        """Return the rows that may satisfy the conditions, in key order.
+    def ranges(self, route: Route, clauses: Clauses) -> Ranges:
+        """Return the ranges that a route selects with the operands in `clauses`."""
+        if route.accesses is None:
+            return Ranges([ALL], route.exact)
+        parts: list[Any] = []
+        exact, may_fail = route.exact, False
+        for access, clause in zip(route.accesses, clauses, strict=True):
+            for one in _alternatives(access, clause):
+                if access.index is not None:
+                    parts.append(self._select(access, one))
+                    exact = exact and parts[-1].exact
+                else:
+                    bounds, complete = self._slot.key_bounds(filter(_is_key_bound, one))
+                    parts += bounds.ranges()
+                    exact, may_fail = exact and not one, may_fail or not complete
+        return Ranges(parts, exact, may_fail)
 
-        With `few`, rows may be fetched lazily, so the caller must not write while iterating.
-        """
-        table = self._table
-        if few and not table.remote:  # an iterator cannot wait
-            return self._lazily(filters)
-        with suppress(IndexUnusable):
-            cursor = Cursor(CURRENT.get(), table, [self._range(filters)])
-            return [entry.value for _, entry in self._slot.translated(cursor.read())]
-        rows = self._slot.view().stream(table)
-        if isinstance(rows, list):
-            return [entry.value for _, entry in rows]
-        return (entry.value for _, entry in rows)
-
-    def containing(self, condition: FieldFilter) -> Iterable[Value]:
-        """Return the rows whose List field may contain an item, in key order."""
-        slot = self._slot
-        with suppress(IndexUnusable):
-            for column, _, item in () if self._table.remote else evaluated([condition]) or ():
-                index = slot.declare(IndexSpec((Column(((FIELD, column), (ITEMS,))),)))
-                rows = Cursor(CURRENT.get(), self._table, [index.select([item])]).read()
-                return [entry.value for _, entry in slot.translated(rows)]
-        return slot.values()
-
-    def first(
-        self, most: int, order: tuple[str, bool], test: Test | None, filters: Sequence[FieldFilter]
-    ) -> list[Value]:
-        """Return the first `most` rows that pass `test`, which must be equivalent to `filters`.
-
-        `order` is (field, descending); an empty field means key order.
-        """
-        with suppress(IndexUnusable):
-            wanted = self._range(filters, order[0])
-            if most > 0 and (not order[0] or wanted.fixed < len(wanted.index.columns)):
-                cursor = Cursor(CURRENT.get(), self._table, [wanted], bool(order[0]), order[1])
-                rows = (entry.value for _, entry in self._pages(cursor, most))
-                passing = (row for row in rows if test is None or truthy(test(row)))
-                return list(islice(passing, min(most, maxsize)))
-        return first_by_scan(self._slot.view(), self._table, most, order, test)
-
-    def tally(self, column: str) -> list[tuple[str, int]] | None:
-        """Count the rows per String in a field, in order of appearance. None: scan the table."""
-        with suppress(IndexUnusable):
-            wanted = self._slot.declare(_spec((column,))).select()
-            found = sorted(groups(CURRENT.get(), self._table, wanted), key=lambda one: one.first)
-            if all(type(one.values[0]) is str for one in found):
-                return [(one.values[0], one.size) for one in found]
-        return None
-
-    def _range(self, filters: Sequence[FieldFilter], order: str = "") -> IndexRange:
-        if (conditions := evaluated(filters)) is None:
-            raise IndexUnusable
-        shape = [one[:2] for one in conditions]
-        columns = (
-            index_columns_for(shape, order) if order else best_declared_index(shape, self._declared)
+    def _select(self, access: Access, clause: Sequence[Comparison], *more: Value) -> IndexRange:
+        assert access.index is not None
+        bounds = [clause[at][1:] for at in access.bounds]
+        checked = [(EQUAL, None) if at < 0 else clause[at][1:] for at in access.checked]
+        return self._indexes[access.index].select(
+            [*[clause[at][2] for at in access.equal], *more],
+            [(UNEQUAL if op == PRESENT else op, value) for op, value in bounds],
+            [(EQUAL if op == UNEQUAL else op, value) for op, value in checked],
         )
-        equal: list[Value] = []
-        bounds: list[Comparison] = []
-        for name in _state_first(columns):
-            own = [one for one in conditions if one.column == name]
-            own = [one for one in own if one.op == EQUAL][:1] or own
-            conditions = [one for one in conditions if all(one is not used for used in own)]
-            equal += [one.value for one in own if one.op == EQUAL]
-            bounds += [one[1:] for one in own if one.op != EQUAL]
-        rest = [c for c in conditions if not (self._table.remote or c.column.startswith(STATE_OF))]
-        index = self._slot.declare(_spec(columns, tuple(one.column for one in rest)))
-        return index.select(equal, bounds, [one[1:] for one in rest])
 
-    def _pages(self, cursor: Cursor, size: int) -> Iterator[Item]:
-        while not cursor.done:
-            yield from self._slot.translated(cursor.read(size))
-            size *= _NEXT_PAGES
+    def count(self, ranges: Ranges) -> int:
+        """Return the number of rows in the table, or in ranges of one index, which may overlap."""
+        transaction, table = CURRENT.get(), self._slot.table
+        if ranges.parts == [ALL]:
+            return transaction.count(table)
+        reads, end = [], b""
+        for one in sorted(ranges.parts, key=lambda one: one.low):
+            unseen = one._replace(low=min(max(one.low, end), one.high))
+            reads.append(partial(count, transaction, table, unseen))
+            end = max(end, one.high)
+        return sum(gather(reads))
 
-    def _lazily(self, filters: Sequence[FieldFilter]) -> Iterator[Value]:
-        last = None
-        try:
-            cursor = Cursor(CURRENT.get(), self._table, [self._range(filters)])
-            for key, entry in self._pages(cursor, 1):
-                last = key
-                yield entry.value
-        except IndexUnusable:
-            yield from self._scan_after(self._slot.view(), last)
+    def groups(self, plan: Plan, clause: Sequence[Comparison], counted: bool) -> list[Group]:
+        """Return the distinct values of the plan's grouped column."""
+        assert plan.groups is not None
+        wanted = self._select(plan.groups, clause)
+        if not wanted.exact:
+            raise IndexUnusable
+        return groups(CURRENT.get(), self._slot.table, wanted, counted)
 
-    def _scan_after(self, transaction: Transaction, last: Key | None) -> Iterator[Value]:
-        """Yield all rows after the key `last`, a page at a time to bound the memory used."""
-        while True:
-            page = transaction.scan(self._table, KeyRange(last, limit=limits.ROWS_PER_PAGE))
-            yield from [entry.value for _, entry in page]
-            if len(page) < limits.ROWS_PER_PAGE:
-                return
-            last = page[-1][0]
+    def first_key(self, access: Access, clause: Sequence[Comparison], value: Value) -> str:
+        """Return the lowest Int key among the rows of one group."""
+        wanted = self._select(access, clause, value)
+        for key, _ in Cursor(CURRENT.get(), self._slot.table, [wanted], 1, values=False).read(1):
+            return str(key)
+        raise IndexUnusable  # the group has been deleted since it was read
 
 
-def evaluated(filters: Sequence[FieldFilter]) -> list[QueryCondition] | None:
-    """Return the conditions with their values, or None if the caller has to scan.
-
-    A value that may fail or is nondeterministic is passed as a function. If it fails, the full
-    scan raises the error, provided there is a row to compare. A recorded call also uses the
-    full scan, so that it takes such values once per row.
-    """
-    conditions = []
-    for column, op, value in filters:
-        if type(value) is FunctionType:
-            if replay_recording.is_recording_active():
-                return None
-            try:
-                value = value()
-            except FAILURES:
-                return None
-        conditions.append(QueryCondition(column, op, value))
-    return conditions
+def _is_key_bound(comparison: Comparison) -> bool:
+    column, op, _ = comparison
+    is_plain_key = column.startswith("|key") and column.count("|") == 1
+    return is_plain_key and op not in (IN, UNEQUAL, PRESENT)
 
 
-def first_by_scan(
-    transaction: Transaction,
-    table: TableHandle,
-    most: int,
-    order: tuple[str, bool],
-    test: Test | None,
-) -> list[Value]:
-    """Return the result of `SlotQueries.first` by testing every row."""
-    field, descending = order
-    found = transaction.stream(table)
-    passing = (entry.value for _, entry in found if test is None or truthy(test(entry.value)))
-    if isinstance(found, list) or most < 0:
-        rows = sort_rows(list(passing), field, descending) if field else list(passing)
-        return rows[:most] if most >= 0 else rows
-    if field:  # the table is larger than memory
-        return top_rows(passing, field, descending, most)
-    return [row for position, row in enumerate(passing) if position < most]
+def _alternatives(access: Access, clause: tuple[Comparison, ...]) -> Iterator[Sequence[Comparison]]:
+    """Yield the clause, once for each value of an IN that the access uses."""
+    for at in access.equal:
+        column, op, values = clause[at]
+        if op == IN:
+            yield from ((*clause[:at], (column, EQUAL, one), *clause[at + 1 :]) for one in values)
+            return
+    yield clause

@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ..errors import invalid_value, type_error
-from ..model.query import EQUAL, QueryCondition
+from ..model.query import EQUAL, PREFIX, TUPLE_KEY, Comparison
 from ..values import Value, text
 from ..values.string_format import excerpt
 from ..values.tuple_keys import decode_key, encode_key, fits
-from .key_ranges import PREFIX, WHOLE_KEY, KeyBounds, after_prefix, is_bound
+from .key_ranges import KeyBounds, after_prefix, is_bound
 from .owner import Owner, SlotSpec
 from .slot import Keys, Slot
 from .typed_key_slot import TypedKey
@@ -88,17 +88,17 @@ class TupleSlot(Slot):
             and all(map(fits, value, self._types))
         )
 
-    def _bounds(self, conditions: Iterable[QueryCondition]) -> tuple[KeyBounds, bool]:
+    def key_bounds(self, comparisons: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
         bounds, complete = KeyBounds(), True
         by_position: list[list[tuple[str, Value]]] = [[] for _ in self._types]
-        for column, op, value in conditions:
+        for column, op, value in comparisons:
             if not self._is_usable(column, op, value):
                 complete = False
                 break
-            if column == WHOLE_KEY:
+            if column == TUPLE_KEY:
                 bounds.narrow(op, encode_key(value))
             else:
-                by_position[int(column)].append((op, value))
+                by_position[self._key_columns.index(column)].append((op, value))
         fixed: list[Value] = []
         for on_component in by_position:
             for op, value in on_component:
@@ -111,9 +111,9 @@ class TupleSlot(Slot):
 
     def _is_usable(self, column: str, op: str, value: Value) -> bool:
         """Return whether a condition fails for no key, and its value can be encoded."""
-        if column == WHOLE_KEY:
+        if column == TUPLE_KEY:
             return op != PREFIX and self._is_prefix(value) and is_bound(encode_key(value))
-        if int(column) >= len(self._types) or not fits(value, self._types[int(column)]):
+        if not fits(value, self._types[self._key_columns.index(column)]):
             return False
         return is_bound(value) or (type(value) is int and op != PREFIX)
 

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from ..errors import SomaError, invalid_value
-from ..model.query import QueryCondition
 from ..model.stored_types import TypeName
 from ..values import Value, Variant, text
-from .key_ranges import KeyBounds
 from .owner import Owner, SlotSpec, StorageHost
 from .slot import Keys, Slot
 
@@ -73,6 +71,3 @@ class TypedKeySlot(Slot):
 
     def _visible(self, keys: Keys) -> Keys:
         return list(map(self._key.visible, super()._visible(keys)))
-
-    def _bounds(self, conditions: Iterable[QueryCondition]) -> tuple[KeyBounds, bool]:
-        return (KeyBounds(), False) if self._key.variants else super()._bounds(conditions)

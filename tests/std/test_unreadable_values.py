@@ -6,7 +6,7 @@ import pytest
 
 from somart import SomaError, ops, std
 from somart.http.response_builder import error_reply
-from somart.model.row_fields import sort_rows, top_rows
+from somart.model.row_fields import FieldSort, sort_rows
 from somart.storage.index_keys import is_numeral
 from somart.values import Lambda
 from somart.values.json_codec import (
@@ -118,15 +118,22 @@ def test_joins_keep_every_partner_and_match_no_missing_key():
     assert std.left_join(orders, lines, "id") == [*matched, {"id": 8}, {"id": None}]
 
 
+def top_rows(rows, *how):
+    sort = FieldSort(*how)
+    for start in range(0, len(rows), 500):
+        sort.add(rows[start : start + 500])
+    return sort.rows()
+
+
 @pytest.mark.parametrize("last", [5, "", None, "word"])
 def test_rows_on_disk_are_sorted_like_rows_in_memory(last):
     rows = column(*map(str, range(1500)), last)
-    assert top_rows(iter(rows), "n", True, 3) == sort_rows(rows, "n", True)[:3]
+    assert top_rows(rows, "n", True, 3) == sort_rows(rows, "n", True)[:3]
 
 
 def test_rows_on_disk_fail_like_rows_in_memory():
     with pytest.raises(SomaError, match='row 1501, field "n": "1,5"'):
-        top_rows(iter(column(*range(1500), "1,5")), "n", True, 3)
+        top_rows(column(*range(1500), "1,5"), "n", True, 3)
 
 
 @pytest.mark.parametrize(

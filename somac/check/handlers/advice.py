@@ -13,7 +13,6 @@ from ...frontend.slot_operations import OPERATIONS
 from ...frontend.spelling import nearest
 from ...resolve.bodies import Body, handler_body
 from ...resolve.call_syntax import calls
-from ...resolve.index_queries import analyze_queries
 from ...resolve.name_resolution import BuiltinCall
 from ...resolve.routes import served_cell
 from ..context import CheckContext, advice, error, warning
@@ -45,7 +44,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
                 "use a comparison, such as `slot.len <= 100`",
             )
         if not body.native:
-            yield from _late_conditions(context, body)
             yield from _divisions(context, nodes)
             yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
@@ -106,17 +104,6 @@ def _divisions(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Dia
                 node,
                 f"write `{node.name} = idiv({node.name}, …)` for integer division",
             )
-
-
-def _late_conditions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    for node, condition in analyze_queries(context.program).late(body):
-        text = expr_text(condition)
-        yield advice(
-            "A360",
-            f"this query scans every row, because `{text}` is not the first condition",
-            node,
-            f"start the lambda with `{text} && …` so that it can use an index",
-        )
 
 
 def _format_assignment(node: n.Assign) -> str:

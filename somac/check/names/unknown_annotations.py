@@ -24,12 +24,12 @@ from ...resolve.access_control import (
 )
 from ...resolve.jobs import OUTSIDE
 from ...resolve.routes import is_route_annotation
-from ...resolve.scale_settings import SINGLE_SHARD
+from ...resolve.scale_settings import BOUNDED, SCAN, SINGLE_SHARD
 from ..context import CheckContext, advice, error
 from ..storage.slot_properties import PropertyTable, misspelt_property, wrong_value
 from .duplicate_declarations import signatures
 
-OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, *KINDS)
+OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, SCAN, BOUNDED, *KINDS)
 OF_PYTHON = ("python", "pure", "process", "timeout")
 """Additional annotations of Python handlers, which the grammar has already parsed."""
 OF_MACHINES = ("max_instances",)

@@ -8,14 +8,18 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import NamedTuple
 
+from somart.model.query import key_columns
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
+from ...frontend.builtin_types import tuple_key
 from ...frontend.builtins import HIGHER_ORDER, Effect
 from ...frontend.limits import SHARD_KEY_SIZE
 from ...frontend.printer import expr_text
+from ...plan.conditions import Comparison, conjuncts
+from ...plan.pipelines import pipelines_of
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls, literal_string
-from ...resolve.key_queries import key_queries, tuple_key
 from ...resolve.name_resolution import BuiltinCall, Resolution
 from ...resolve.scopes import Var
 from ...typecheck import infer
@@ -167,15 +171,23 @@ class BodyTerms:
                     return name, args, target.builtin.effects
         return None
 
-    def _prefixes(self) -> Mapping[int, n.Expr]:
+    def _prefixes(self) -> Mapping[int, n.Node]:
         """Find the reads that start with `k[0] == w`. Any other `w` may fall back to a scan."""
         found = {}
-        for query in key_queries(self._resolution, self._body):
-            types, first = tuple_key(query.slot[1]), query.conditions[0]
-            plain = isinstance(first.value, n.Name | n.Int) or literal_string(first.value)
-            is_prefix = types and plain and (first.column, first.op) == ("0", "==")
-            if is_prefix and self.has_type(first.value, types[0]):
-                found[id(query.read)] = first.value
+        pipelines = pipelines_of(self._resolution.program)
+        for read, stage in pipelines.of(self._body).applied_stages():
+            source, first = pipelines.code.source(self._body, read), conjuncts(stage.condition)[0]
+            types = tuple_key(source.slot[1]) if source else ()
+            if (
+                types
+                and isinstance(first, Comparison)
+                and first[:2] == (key_columns(types)[0], "==")
+            ):
+                body, value, bound = first.operand
+                plain = isinstance(value, n.Name | n.Int) or literal_string(value)
+                is_own = body.root is self._body.root and self._scopes.var(value) not in bound
+                if plain and is_own and self.has_type(value, types[0]):
+                    found[id(read)] = value
         return found
 
     # --- Expressions ------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from itertools import combinations, takewhile
 from typing import Any, NamedTuple
 
 from ...frontend import nodes as n
+from ...frontend.builtin_types import tuple_key
 from ...frontend.builtins import Effect
 from ...frontend.limits import SHARD_KEYS_TRACKED
 from ...frontend.program import Program, sections
@@ -21,7 +22,6 @@ from ...resolve.bodies import Body
 from ...resolve.callgraph import CallEdge, call_graph
 from ...resolve.effects import Operation, effects_of
 from ...resolve.jobs import JobCall, is_unique, job_calls
-from ...resolve.key_queries import tuple_key
 from ...resolve.name_resolution import FoundSlot
 from ...resolve.rule_reads import Read, enforced_rules, rule_reads
 from ...resolve.scale_settings import (

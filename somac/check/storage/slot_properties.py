@@ -6,15 +6,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from ...frontend import nodes as n
-from ...frontend.builtin_types import formatted_types
+from ...frontend.builtin_types import formatted_types, tuple_key
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.lazy_dataclass import Frozen
 from ...frontend.program import Program, sections
 from ...frontend.spelling import misspelt, nearest
-from ...resolve.index_queries import INDEXED
-from ...resolve.key_queries import tuple_key
 from ...resolve.scale_settings import REFERENCE
-from ...resolve.unique_fields import UNIQUE
+from ...resolve.unique_fields import INDEXED, UNIQUE
 
 UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 

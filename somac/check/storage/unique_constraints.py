@@ -9,7 +9,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import slots_of
 from ...frontend.spelling import nearest
 from ...resolve.scale_settings import consistency_of, is_replicated
-from ...resolve.unique_fields import can_enforce_unique, fields_of, unique_fields
+from ...resolve.unique_fields import can_enforce_unique, field_path, fields_of, unique_fields
 from ..context import CheckContext, warning
 from .slot_properties import implied_properties
 
@@ -37,15 +37,26 @@ def check_unique(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _unknown_fields(slot: n.Slot, prop: n.Property, context: CheckContext) -> Iterator[Diagnostic]:
-    row = slot.type.args[-1].name if slot.type.args else ""
-    record = context.program.records.get(row)
-    if record is None and row not in _SCALARS:
-        return
-    known = [field.name for field in record.fields] if record else []
-    for name in fields_of(prop):
+    for field in fields_of(prop):
+        if found := _problem(slot, field, context):
+            yield warning("W109", f"unique on '{slot.name}': {found[0]}", prop, found[1])
+
+
+def _problem(slot: n.Slot, field: str, context: CheckContext) -> tuple[str, str] | None:
+    """Return why the rows of a slot cannot have a field, and the fix."""
+    records, (names, is_lowercase) = context.program.records, field_path(field)
+    owner = slot.type.args[-1].name if slot.type.args else ""
+    for depth, name in enumerate(names):
+        if owner not in (*records, *_SCALARS) and not (depth and owner in ("String", "List")):
+            return None
+        known = (
+            {one.name: one.type.name for one in records[owner].fields} if owner in records else {}
+        )
         if name not in known:
             near = nearest(name, known)
             fix = f"write `{near}`" if near else f"name a field of the rows of '{slot.name}'"
-            yield warning(
-                "W109", f"unique on '{slot.name}': {row} has no field '{name}'", prop, fix
-            )
+            return f"{owner} has no field '{name}'", fix
+        owner = known[name]
+    if is_lowercase and owner in (*records, *context.program.sums, *_SCALARS, "List", "Map"):
+        return f"`lowercase` takes a String, got {owner}", f"write `{'.'.join(names)}`"
+    return None

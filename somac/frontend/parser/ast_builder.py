@@ -785,8 +785,11 @@ class AstBuilder:
         self, tree: ParseTree
     ) -> n.Int | n.Float | n.Str | n.Bool | n.Percent | n.Duration:
         child = tree.kids[0]
-        if child.name == "name":
-            return n.Str(word(child), (word(child),), span=self.span(tree))
+        if child.name in ("field_path", "lowercase_field"):
+            path = child if child.name == "field_path" else child.kids[-1]
+            text = ".".join(map(word, path.kids))
+            text = text if path is child else f"lowercase({text})"
+            return n.Str(text, (text,), span=self.span(tree))
         value: n.Int | n.Float | n.Str | n.Bool | n.Percent | n.Duration = self.build(child)
         return value
 

@@ -1,0 +1,111 @@
+"""The cost verdict of each handler, and the checks of `[scan]`, `[bounded]` and sort keys."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache
+
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program
+from ...plan.code import text_of
+from ...plan.costs import ProgramCosts
+from ...plan.pipelines import pipelines_of
+from ...plan.program_plans import plans_of
+from ...plan.verdicts import Verdict
+from ...resolve.bodies import Body
+from ...resolve.callgraph import call_graph
+from ...resolve.jobs import internal_handlers
+from ...resolve.routes import START_HOOKS, is_published
+from ...resolve.scale_settings import BOUNDED, SCAN
+from ...typecheck.orders import KEYED
+from ..context import CheckContext, advice, error
+from .slot_properties import implied_properties, property_table
+
+
+def costs_of(program: Program) -> ProgramCosts:
+    """Return the program's costs, creating and caching them on first use."""
+    found = program.analyses.get(ProgramCosts)
+    if not isinstance(found, ProgramCosts):
+        table = property_table(program)
+
+        @cache
+        def properties(slot: n.Slot) -> tuple[str, ...]:
+            return *(one.name for one in slot.properties), *implied_properties(slot, table)
+
+        found = program.analyses[ProgramCosts] = ProgramCosts(plans_of(program), properties)
+    return found
+
+
+def cost_verdicts(program: Program) -> list[Verdict]:
+    """Return the verdicts of the timers and handlers, except the helpers that are inlined."""
+    costs = costs_of(program)
+    return [
+        Verdict(body.cell.name, body.name, (body.handler or body.root).span, costs.of(body))
+        for body in costs.plans.bodies
+        if body.is_entry and program.slots
+    ]
+
+
+def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check the queries of each body, and the cost of each handler."""
+    program, internal = context.program, internal_handlers(context.program)
+    for body in call_graph(program).bodies:
+        yield from _late_conditions(program, body)
+        yield from _sort_keys(program, body)
+        if body.handler is None or not body.is_entry:
+            continue
+        is_served = body.name[0] != "_" and id(body.root) not in internal
+        is_served &= is_published(body.handler) or body.name not in ("run", *START_HOOKS)
+        if BOUNDED in body.handler.annotations:
+            yield from _unbounded(program, body)
+        elif program.edition is not None and is_served:
+            yield from _scans(program, body)
+
+
+def _scans(program: Program, body: Body) -> Iterator[Diagnostic]:
+    for cause in costs_of(program).of(body).causes:
+        if cause.warns:
+            message = f"handler '{body.name}' {cause.text}: a request may read all of its rows"
+            fix = (
+                "filter by a field or limit the result with `take`, or acknowledge the scan with"
+                f" `[{SCAN}]` on '{body.name}'"
+            )
+            yield advice("A470", message, n.Node(span=cause.span), fix)
+
+
+def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
+    if (cause := costs_of(program).of(body).cause) is None:
+        return
+    problem = f"it {cause.text}"
+    fix = (
+        f"limit each query with `take` after conditions that an index serves, or remove `{BOUNDED}`"
+    )
+    if not cause.growth:
+        problem = f"only {cause.text}: a negative count selects all rows"
+        fix = "constrain the parameter, as in `limit: Int [ge(0), le(100)]`, or use `clamp`"
+    message = f"handler '{body.name}' is [{BOUNDED}], but {problem}"
+    yield error("E471", "other", message, n.Node(span=cause.span), fix)
+
+
+def _late_conditions(program: Program, body: Body) -> Iterator[Diagnostic]:
+    for _, stage in pipelines_of(program).of(body).stages.values():
+        for text in map(text_of, stage.late[:1]):
+            yield advice(
+                "A360",
+                f"this query scans every row, because `{text}` is not the first condition",
+                stage.node.right if isinstance(stage.node, n.Pipe) else stage.node,
+                f"start the lambda with `{text} && …` so that it can use an index",
+            )
+
+
+def _sort_keys(program: Program, body: Body) -> Iterator[Diagnostic]:
+    code = pipelines_of(program).code
+    for node in code.resolution.nodes(body):
+        name, args = code.builtin(body, node)
+        for key in args[1:] if name in KEYED else ():
+            function = code.function(body, key)
+            if function and code.effects_in(body, function) & Effect.CHANGES:
+                message = f"a key of `{name}` must not change anything"
+                yield error("E472", "other", message, key, "compute the keys with `map` first")

@@ -1,0 +1,280 @@
+"""Lowers the queries of one instance of a routine to calls of `somart.std.queries.Query`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Protocol
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
+from ..plan.columns import Term, inlined_terms
+from ..plan.conditions import Comparison, Condition, Junction, Split
+from ..plan.pipelines import Instance, Run, pipelines_of
+from ..plan.stages import Stage
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
+from ..resolve.scopes import Var
+from ..typecheck.model import ANY
+from ..typecheck.orders import KEYED, SortKey, enums_in, sort_keys, typed_fields
+from . import type_inference as k
+from .code_writer import CodeWriter
+from .effect_analysis import EffectAnalysis
+from .literals import string
+from .py_expr import PyExpr
+from .routines import Routine, Routines
+
+
+class Lowering(Protocol):
+    """The part of `RoutineLowering` that a query uses."""
+
+    routine: Routine
+    routines: Routines
+    effects: EffectAnalysis
+    out: CodeWriter
+    substitutes: dict[int, PyExpr]
+
+    def expr(self, node: n.Node) -> PyExpr: ...
+    def unplanned(self, node: n.Node) -> PyExpr: ...
+    def operands(self, nodes: Sequence[n.Node]) -> list[PyExpr]: ...
+    def kind(self, node: n.Node) -> str: ...
+    def py(self, var: Var) -> str: ...
+    def temp(self, hint: str) -> str: ...
+    def use(self, name: str) -> str: ...
+    def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr: ...
+    def slot_path(self, cell: n.Cell, slot: n.Slot) -> str: ...
+    def inlining(self, body: Body) -> Lowering: ...
+    def copy_call(self, copy: Instance, args: Sequence[n.Expr]) -> PyExpr: ...
+
+
+class QueryLowering:
+    """Lowers the nodes that the planner has made part of a query, and typed sorts."""
+
+    def __init__(self, lowering: Lowering, instance: Instance) -> None:
+        self._lowering, self._instance, self._body = lowering, instance, instance.body
+        self._code = pipelines_of(lowering.routines.program).code
+        self._types = self._code.types
+
+    def __contains__(self, node: object) -> bool:
+        instance, run = self._instance, self._instance.runs.get(id(node))
+        if run is not None:
+            return bool(run.last) or not self._code.source(self._body, run.node)
+        if id(node) in instance.deferred:
+            return not isinstance(node, n.Name | n.IfExpr | n.Match)
+        return id(node) in instance.calls
+
+    def stream(self, loop: n.For) -> Run | None:
+        """Return the query from which a loop takes its items page by page, if there is one."""
+        run = self._instance.runs.get(id(loop.iterable))
+        return run if run and run.last and run.last.method == "loop" else None
+
+    def lower(self, node: n.Node) -> PyExpr:
+        """Lower a node that is `in` this object."""
+        lowering, run = self._lowering, self._instance.runs.get(id(node))
+        value = self._value(node)
+        if run is None:
+            return value
+        text = self._as_query(node, value)
+        if run.last is not None:
+            text += self._consumer(run.last)
+            if run.last.method == "loop":
+                return PyExpr(text, k.LIST)
+        waits = lowering.effects.query_waits(run)
+        kind = k.ANY if self._types.conversion(node) else lowering.kind(node) or k.ANY
+        return lowering.awaited(f"{text}.run{'_async' * waits}()", waits, kind)
+
+    def _value(self, node: n.Node) -> PyExpr:
+        lowering, instance = self._lowering, self._instance
+        if isinstance(node, n.Pipe):
+            lowering.out.span = node.right.span
+        if source := self._code.source(self._body, node):
+            slot = lowering.slot_path(*source.slot)
+            return PyExpr(f"{lowering.use('std')}.query({slot}, {string(source.part)})")
+        if id(node) in instance.calls:
+            return lowering.copy_call(
+                instance.calls[id(node)], self._code.call(self._body, node)[1]
+            )
+        if id(node) not in instance.stages:
+            return lowering.unplanned(node)
+        given, stage = instance.stages[id(node)]
+        rows, *values = lowering.operands((given, *stage.args))
+        args = [one.text for one in values]
+        if stage.keys:
+            texts = dict(zip(map(id, stage.args), args, strict=True))
+            args = [self._key(key, texts, columns) for key, columns in stage.keys]
+        if stage.keys or stage.method == "agg":
+            args.insert(0, self._order(given, [key.by for key, _ in stage.keys] or stage.args))
+        return PyExpr(self._as_query(given, rows) + self._method(stage, args))
+
+    def _as_query(self, node: n.Node, value: PyExpr) -> str:
+        """Return a query for a value that, on another path, may be an ordinary List."""
+        is_query = id(node) in self._instance.stages or self._code.source(self._body, node)
+        return value.text if is_query else f"{self._lowering.use('std')}.query({value.text})"
+
+    def _consumer(self, stage: Stage) -> str:
+        if not stage.args:
+            return self._method(stage, [])
+        lowering, (condition,) = self._lowering, stage.args
+        row = lowering.routine.scopes.variables[id(stage.node)]
+        term = Term(self._body, condition)
+        params = [lowering.py(row), *self._captures(term, row)]
+        test = self._function(params, lambda: lowering.expr(condition))
+        batched = ", batched=True" * lowering.effects.of(lowering.routine, condition).waits
+        return self._method(
+            stage, [f"{lowering.use('Lambda')}({string(row.name)}, {test}{batched})"]
+        )
+
+    def _method(self, stage: Stage, args: list[str]) -> str:
+        if stage.condition is not None and not stage.keys:
+            args.append(f"condition={self._condition(stage.condition)}")
+        args += [f"{name}={_literal(value)}" for name, value in stage.options.items() if value]
+        return f".{stage.method}({', '.join(args)})"
+
+    # --- conditions -------------------------------------------------------------------------------
+
+    def _condition(self, condition: Condition) -> str:
+        if isinstance(condition, Comparison):
+            parts = [*map(string, condition[:2]), self._operand(condition.operand)]
+        elif isinstance(condition, Junction):
+            parts = [string(condition.op), *map(self._condition, condition.parts)]
+        elif isinstance(condition, Split):
+            parts = ['"if"', self._operand(condition.test), *map(self._condition, condition[1:])]
+        else:
+            return str(condition)
+        return f"({', '.join(parts)})"
+
+    def _operand(self, term: Term) -> str:
+        """Lower an operand. One that may fail or wait becomes a function."""
+        parts = list(inlined_terms(self._code, term))
+        if all(map(self._is_plain, parts)):
+            return self._term(term).text
+        function = self._function(self._captures(term), lambda: self._term(term))
+        if any(self._code.effects_in(one.body, one.node) & Effect.CLOCK for one in parts):
+            return f"{self._lowering.use('std')}.unrecorded({function})"
+        return function
+
+    def _is_plain(self, term: Term) -> bool:
+        node = term.node
+        if isinstance(node, n.Binary) and node.op in ("==", "!=") and node.right == n.Unit():
+            node = node.left
+        if self._types.conversion(node) is not None:
+            return False
+        if not isinstance(node, n.Name):
+            return isinstance(node, n.Int | n.Bool | n.Unit) or literal_string(node) is not None
+        var = self._code.resolution.scopes(term.body).var(node)
+        return node.name in self._code.program.variants if var is None else var.origin != "assigned"
+
+    def _names(self, term: Term) -> Iterator[tuple[n.Node, Var]]:
+        scopes = self._code.resolution.scopes(term.body)
+        return ((node, var) for node in walk(term.node) if (var := scopes.var(node)))
+
+    def _term(self, term: Term) -> PyExpr:
+        lowering = self._lowering
+        if term.body.root is not self._body.root:
+            lowering = lowering.inlining(term.body)
+        inlined = {
+            id(node): self._term(inner)
+            for node, var in self._names(term)
+            if isinstance(inner := term.bound.get(var), Term)
+        }
+        lowering.substitutes.update(inlined)
+        found = lowering.expr(term.node)
+        for key in inlined:
+            del lowering.substitutes[key]
+        return found
+
+    def _captures(self, term: Term, row: Var | None = None) -> list[str]:
+        """Return default arguments for the variables that may change before a query is run."""
+        found = {}
+        for one in inlined_terms(self._code, term):
+            inner = {var for node, var in self._names(one) if not isinstance(node, n.Name | n.Call)}
+            for _, var in self._names(one):
+                if (var.writes > 1 or var.loops) and var not in {row, *inner, *one.bound}:
+                    found[var] = "{0}={0}".format(self._lowering.py(var))
+        return list(found.values())
+
+    def _function(self, params: list[str], lower: Callable[[], PyExpr]) -> str:
+        lowering, out = self._lowering, self._lowering.out
+        with out.capture() as lines:
+            value = lower()
+        waits = any("await " in text for text in (value.text, *(line.text for line in lines)))
+        if not (lines or waits or any("=" in one for one in params)):
+            return f"lambda{' ' * bool(params)}{', '.join(params)}: {value.text}"
+        name, kind = lowering.temp("operand"), lowering.use("Value")
+        typed = (x.replace("=", f": {kind} = ") if "=" in x else f"{x}: {kind}" for x in params)
+        with out.suite(f"{'async ' * waits}def {name}({', '.join(typed)}) -> {kind}:"):
+            out.replay(lines)
+            out.add(f"return {value.text}")
+        return name
+
+    # --- orders -----------------------------------------------------------------------------------
+
+    def ordered(self, name: str, args: Sequence[n.Expr], waits: bool, kind: str) -> PyExpr | None:
+        """Lower a builtin that sorts or groups a List, unless its keys are untyped."""
+        if name == "sort" and self._types.of(args[0]).element.kind in ("Variant", "List"):
+            return self._sorted_items(args, kind)
+        if name not in (*KEYED, "agg") or len(args) < 2 + (name == "agg"):
+            return None
+        lowering, keys = self._lowering, sort_keys(self._types.declarations, args, self._types.of)
+        by = (
+            [key.by for key in keys]
+            if name == "sort_by"
+            else args[1 : None if name == "agg" else 2]
+        )
+        has_lambda = any(self._types.of(one).kind == "Lambda" for one in by)
+        if not (self._fields(args[0], by) or has_lambda or (name == "sort_by" and keys[1:])):
+            return None
+        rows, *texts = (one.text for one in lowering.operands(args))
+        order = self._order(args[0], by)
+        if name == "agg":
+            return PyExpr(f"std.agg({rows}, {', '.join(texts)}, order={order})", kind)
+        function, listed = "extreme_by", [texts[0], string(name)]
+        if name == "sort_by":
+            by_node = dict(zip(map(id, args[1:]), texts, strict=True))
+            function, listed = "sort_by_keys", [self._key(key, by_node) for key in keys]
+        text = f"std.{function}{'_async' * waits}({rows}, {order}, {', '.join(listed)})"
+        return lowering.awaited(text, waits, kind)
+
+    def _sorted_items(self, args: Sequence[n.Expr], kind: str) -> PyExpr | None:
+        if self._code.program.edition is None:
+            return None
+        rows, direction, *_ = *(one.text for one in self._lowering.operands(args)), "None"
+        order = self.order_of(enums_in(self._types.declarations, self._types.of(args[0]).element))
+        return PyExpr(f"std.sort_by_keys({rows}, {order}, (lambda x: x, {direction}))", kind)
+
+    def _key(self, key: SortKey, texts: dict[int, str], columns: Sequence[str] = ()) -> str:
+        direction = key.direction and literal_string(key.direction)
+        word = texts.get(id(key.direction)) or string(direction or "asc")
+        return f"({', '.join([texts[id(key.by)], word, *map(string, columns)])})"
+
+    def _fields(self, rows: n.Expr, keys: Sequence[n.Expr]) -> dict[str, str]:
+        """Return the typed fields that keys, or the measures of `agg`, may name."""
+        fields = typed_fields(self._types.declarations, self._types.of(rows).element)
+        named = [literal_string(key) for key in keys if self._types.of(key).kind != "Lambda"]
+        used = {*named, *(name.rpartition(":")[0] for name in named if name)}
+        return {name: one.kind for name, one in fields.items() if name in used or None in used}
+
+    def _order(self, rows: n.Expr, keys: Sequence[n.Expr]) -> str:
+        declarations, fields = self._types.declarations, self._fields(rows, keys)
+        declared = typed_fields(declarations, self._types.of(rows).element)
+        types = [declared[name] for name in fields]
+        for key in keys:
+            if isinstance(key, n.Lambda) and not isinstance(key.body, n.Block):
+                types.append(self._types.of(key.body))
+            elif self._types.of(key).kind == "Lambda":
+                types.append(ANY)
+        return self.order_of([x for one in types for x in enums_in(declarations, one)], fields)
+
+    def order_of(self, enums: Sequence[str], fields: dict[str, str] | None = None) -> str:
+        """Return a `somart.std.sorting.Order`."""
+        variants = {name: tuple(self._code.program.sums[name]) for name in enums}
+        args = [_literal(fields or {}), *([_literal(variants)] if variants else [])]
+        return f"{self._lowering.use('std')}.Order({', '.join(args)})"
+
+
+def _literal(value: object) -> str:
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{string(a)}: {_literal(b)}" for a, b in value.items()) + "}"
+    if isinstance(value, tuple):
+        return f"({', '.join(map(_literal, value))}{',' * (len(value) == 1)})"
+    return string(value) if isinstance(value, str) else str(value)

@@ -1,0 +1,5 @@
+"""Query plans, indexes and cost verdicts (decision 074).
+
+`pipelines` follows each read of a slot through variables and helpers, `program_plans` chooses the
+indexes, and `costs` adds up what a handler reads.
+"""

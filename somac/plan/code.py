@@ -1,0 +1,145 @@
+"""What the planner needs to know about code: what it calls, and whether it only reads."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.builtins import Effect
+from ..frontend.printer import expr_text
+from ..frontend.program import Program
+from ..frontend.slot_operations import OPERATIONS
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import calls
+from ..resolve.effects import Operation, effects_of
+from ..resolve.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
+from ..resolve.scopes import Var
+from ..typecheck import infer
+
+Args = tuple[n.Expr, ...]
+
+
+class Source(NamedTuple):
+    """A read of the "values", "keys" or "list" of a slot."""
+
+    slot: FoundSlot
+    part: str
+
+
+def text_of(node: n.Node) -> str:
+    """Return an expression on one line."""
+    return " ".join(expr_text(node).split()) if isinstance(node, n.Expr) else "…"
+
+
+class Code:
+    """The analyses of one program, and questions that combine them."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.effects = effects_of(program)
+        self.graph, self.resolution = self.effects.graph, self.effects.resolution
+        self.types = infer(program)
+        self._summaries: dict[int, Effect] = {}
+
+    def source(self, body: Body, node: n.Node) -> Source | None:
+        """Return the slot whose rows `node` lists, if it does."""
+        if not isinstance(node, n.Field | n.Method) or children(node)[1:]:
+            return None
+        operation = OPERATIONS.get(node.name)
+        if operation is None or operation.result != "List":
+            return None
+        slot = self.resolution.slot(body, node.target)
+        return slot and Source(slot, operation.name)
+
+    def call(self, body: Body, node: n.Node) -> tuple[Target | None, Args]:
+        """Return what a call or pipe calls, and its arguments."""
+        if isinstance(node, n.Call | n.Pipe) and id(node) not in self.resolution.scopes(body).piped:
+            for name, args, callee in calls([node]):
+                return self.resolution.call(body, callee, name, args), args
+        return None, ()
+
+    def builtin(self, body: Body, node: n.Node) -> tuple[str, Args]:
+        """Return the name of the builtin that `node` calls, or "", and its arguments."""
+        target, args = self.call(body, node)
+        return (target.builtin.name, args) if isinstance(target, BuiltinCall) else ("", ())
+
+    def helper(self, body: Body, node: n.Node) -> tuple[Body | None, Args]:
+        """Return the handler that `node` calls, if it can be inlined, and the arguments."""
+        target, args = self.call(body, node)
+        if not isinstance(target, HandlerCall) or not target.body.takes(len(args)):
+            return None, ()
+        callee = target.body
+        is_plain = not callee.native and not self.effects.summary(callee) & Effect.COMMIT
+        return (callee, args) if is_plain and id(callee.root) not in self.recursive else (None, ())
+
+    @cached_property
+    def recursive(self) -> set[int]:
+        """The ids of the roots of the bodies that may call themselves."""
+        return {
+            id(body.root)
+            for group in self.graph.components()
+            for body in group
+            if len(group) > 1 or any(one.root is body.root for one in self.graph.callees(body))
+        }
+
+    def variable(self, body: Body, node: n.Node) -> Var | None:
+        return self.resolution.scopes(body).var(node)
+
+    def definition(self, body: Body, var: Var | None) -> n.Expr | None:
+        """Return the value of a variable that is declared with `let` and never assigned."""
+        if var is None or var.origin != "let" or var.writes != 1:
+            return None
+        scopes = self.resolution.scopes(body)
+        lets = (one for one in self.resolution.nodes(body) if isinstance(one, n.Let))
+        return next((one.value for one in lets if scopes.var(one) is var), None)
+
+    def function(self, body: Body, node: n.Node) -> n.Lambda | None:
+        """Return the lambda that `node` is, or that the variable which it names or calls holds."""
+        if isinstance(node, n.Lambda):
+            return node
+        found = self.definition(body, self.resolution.scopes(body).var(node))
+        return found if isinstance(found, n.Lambda) else None
+
+    # --- effects ----------------------------------------------------------------------------------
+
+    def effects_at(self, body: Body, node: n.Node) -> Effect:
+        """Return the effects of one node and of what it calls, without those of its operands."""
+        own = self.effects.at(body, node)
+        found = Effect.NONE if own is None else self._resolved(own)
+        for edge in self.graph.edges_at(body, node):
+            found |= self._summary(edge.callee)
+        return found
+
+    def effects_in(self, body: Body, node: n.Node) -> Effect:
+        """Return the effects of evaluating `node`."""
+        found = Effect.NONE
+        for one in walk(node, self.resolution.scopes(body).runs):
+            found |= self.effects_at(body, one)
+        return found
+
+    def only_reads(self, body: Body, node: n.Node) -> bool:
+        """Return whether `node` may be evaluated later, several times or not at all."""
+        is_recursive = id(body.root) in self.recursive and self.graph.returns(body, node)
+        return self.effects_in(body, node) in Effect.REPEATABLE and not is_recursive
+
+    def _summary(self, body: Body) -> Effect:
+        if id(body.root) not in self._summaries:
+            found = self._summaries[id(body.root)] = self.effects.summary(body)
+            found &= Effect.IMPURE
+            for operation, _ in self.effects.reached(body, Effect.INDIRECT_CALL):
+                found |= self._resolved(operation)
+            self._summaries[id(body.root)] = found
+        return self._summaries[id(body.root)]
+
+    def _resolved(self, operation: Operation) -> Effect:
+        """Return the effects of an operation, with those of a known lambda for its call."""
+        body, node, effects, name, args, _ = operation
+        if effects is not Effect.INDIRECT_CALL:
+            return effects
+        if name == "map" and isinstance(args[0], n.Str):  # a record literal
+            return Effect.NONE
+        called = node if self.resolution.scopes(body).var(node) else args[-1]
+        function = self.function(body, called)
+        return effects if function is None else self.effects_in(body, function)

@@ -1,0 +1,355 @@
+"""Reduces the lambda of a filter to comparisons of columns, and splits on row-independent tests.
+
+The result is equivalent to the lambda, except where it is None: only the lambda decides that part.
+`somart/std/query_conditions.py` evaluates it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from functools import reduce
+from typing import NamedTuple
+
+from somart.model import query as q
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
+from ..frontend.limits import QUERY_CONDITION_PARTS
+from ..frontend.operators import COMPARISONS
+from ..resolve.call_syntax import is_plain
+from ..typecheck import model as t
+from .code import text_of
+from .columns import ColumnFinder, Path, Term
+
+_MIRRORED = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
+_NEGATED = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
+_BINDERS = (n.Let, n.Assign, n.For, n.Binding, n.PrefixPattern, n.Lambda)
+_READS = Effect.READ_SLOT | Effect.READ_STATE
+
+
+class Comparison(NamedTuple):
+    column: str
+    op: str
+    operand: Term
+
+
+class Junction(NamedTuple):
+    """All (`&&`) or any (`||`) of several conditions."""
+
+    op: str
+    parts: tuple[Condition, ...]
+
+
+class Split(NamedTuple):
+    """One of two conditions, as a `test` that is the same for all rows decides."""
+
+    test: Term
+    then: Condition
+    otherwise: Condition
+
+
+Condition = Comparison | Junction | Split | bool | None
+
+
+def junction(op: str, parts: Sequence[Condition]) -> Condition:
+    """Join conditions. A split takes in those after it, whose operands may rely on its test."""
+    neutral = op == "&&"
+    flat: list[Condition] = []
+    for part in parts:
+        flat += part.parts if isinstance(part, Junction) and part.op == op else [part]
+    found: list[Condition] = []
+    for at, part in enumerate(flat):
+        if isinstance(part, Split) and (not neutral) in part[1:]:
+            found.append(Split(part.test, *(junction(op, [x, *flat[at + 1 :]]) for x in part[1:])))
+            break
+        if part is (not neutral):
+            return part
+        if part is not neutral and (part is not None or None not in found):
+            found.append(part)
+    return Junction(op, tuple(found)) if found[1:] else found[0] if found else neutral
+
+
+def parts_of(condition: Condition) -> Iterator[Condition]:
+    """Yield a condition and all conditions in it."""
+    yield condition
+    if isinstance(condition, Junction | Split):
+        for part in condition.parts if isinstance(condition, Junction) else condition[1:]:
+            yield from parts_of(part)
+
+
+def operands_of(condition: Condition) -> Iterator[Term]:
+    """Yield the expressions that are evaluated once, before any row is read."""
+    for part in parts_of(condition):
+        if isinstance(part, Comparison | Split):
+            yield part.operand if isinstance(part, Comparison) else part.test
+
+
+def conjuncts(condition: Condition) -> tuple[Condition, ...]:
+    if isinstance(condition, Junction) and condition.op == "&&":
+        return condition.parts
+    return (condition,)
+
+
+def test_of(split: Split) -> tuple[Hashable, bool]:
+    """Return what identifies the test of a split, and whether the split negates that."""
+    body, node, bound = split.test
+    is_negated = isinstance(node, n.Binary) and node.op == "!="
+    plain = n.Binary("==", node.left, node.right) if isinstance(node, n.Binary) else node
+    inlined = tuple(id(one) for one in bound.values() if isinstance(one, Term))
+    return (id(body.root), text_of(plain if is_negated else node), inlined), is_negated
+
+
+def clauses_of(condition: Condition, outcomes: Mapping[Hashable, bool]) -> q.Clauses:
+    """Return the clauses that the runtime gets if the tests have these outcomes."""
+    if isinstance(condition, Comparison):
+        return [(condition,)]
+    if isinstance(condition, Junction):
+        parts = (clauses_of(one, outcomes) for one in condition.parts)
+        if condition.op == "&&":
+            return reduce(q.both, parts, q.ALWAYS)
+        return reduce(q.either, parts, q.NEVER)
+    if isinstance(condition, Split):
+        test, is_negated = test_of(condition)
+        if test not in outcomes:
+            return q.UNKNOWN
+        holds = outcomes[test] != is_negated
+        return clauses_of(condition.then if holds else condition.otherwise, outcomes)
+    return q.UNKNOWN if condition is None else q.ALWAYS if condition else q.NEVER
+
+
+class ConditionReader:
+    """Reads the test that `scope`, a lambda or a loop, applies to each row.
+
+    If the scope `writes`, memory may differ from row to row.
+    """
+
+    def __init__(self, columns: ColumnFinder, scope: Term, writes: bool = False) -> None:
+        self._columns, self._code = columns, columns.code
+        self._scope, self._writes = scope, writes
+        self._varying = self._declared_in(scope)
+        self._parts_left = QUERY_CONDITION_PARTS
+        self.late: list[n.Node] = []
+        """The comparisons that are unused only because something that may fail precedes them."""
+
+    def read(self, term: Term, holds: bool = True) -> Condition:
+        """Return the condition under which a term is true, or with `holds` unset, false."""
+        self._parts_left -= 1
+        if self._parts_left < 0:
+            return None
+        match term.node:
+            case n.Bool(value):
+                return value == holds
+            case n.Unary("!", operand):
+                return self.read(term.at(operand), not holds)
+            case _ if self.is_invariant(term):
+                return Split(term, holds, not holds)
+            case n.Binary("&&" | "||" as op, left, right):
+                return self._junction((op == "&&") == holds, term.at(left), term.at(right), holds)
+            case n.Binary(op, left, right) if op in COMPARISONS:
+                return self._comparison(term.at(left), op, term.at(right), holds)
+            case n.IfExpr(test, then, otherwise):
+                return self._choice(term.at(test), term.at(then), term.at(otherwise), holds)
+            case n.Block((n.If(test, then, otherwise), *rest)):
+                first, second = (term.at(_followed(one, rest)) for one in (then, otherwise))
+                return self._choice(term.at(test), first, second, holds)
+            case n.Match(sugar=False) as node:
+                return self._match(term, node, holds)
+        if (inner := self._columns.inlined(term)) is not None:
+            return self.read(inner, holds)
+        path = self._columns.path(term)
+        if path is not None and path.type.kind == "Bool" and (holds or not path.type.absence):
+            return self.compare(path, q.EQUAL, term.at(n.Bool(holds)))
+        return self._call(term) if holds else None
+
+    def _junction(self, needs_both: bool, left: Term, right: Term, holds: bool) -> Condition:
+        first, second = self.read(left, holds), self.read(right, holds)
+        if None in parts_of(first) and (self._columns.exact_errors or self._writes):
+            self.late += [right.node] if needs_both and isinstance(second, Comparison) else []
+            second = None
+        return junction("&&" if needs_both else "||", [first, second])
+
+    def _choice(self, test: Term, then: Term, otherwise: Term, holds: bool) -> Condition:
+        first, second = self.read(then, holds), self.read(otherwise, holds)
+        if self.is_invariant(test):
+            return Split(test, first, second)
+        if self._columns.exact_errors or self._writes:
+            return None
+        taken = True if second is True else self.read(test)
+        skipped = True if first is True else self.read(test, False)
+        return junction("||", [junction("&&", [taken, first]), junction("&&", [skipped, second])])
+
+    def _match(self, term: Term, node: n.Match, holds: bool) -> Condition:
+        """Read a `match` on constants as a chain of `if`."""
+        if not node.arms or (arm := node.arms[0]).guard is not None:
+            return None
+        is_last = len(node.arms) == 1 and isinstance(arm.patterns[0], n.Wildcard | n.Binding)
+        if is_last:
+            var = self._columns.var(term, arm.patterns[0])
+            inner = term.binding(var, term.at(node.subject)) if var else term
+            return self.read(inner.at(arm.body), holds)
+        tests: list[n.Expr] = []
+        for pattern in arm.patterns:
+            if (value := _constant(pattern)) is None:
+                return None
+            tests.append(n.Binary("==", node.subject, value))
+        test = reduce(lambda a, b: n.Binary("||", a, b), tests)
+        rest = n.Match(node.subject, node.arms[1:]) if node.arms[1:] else n.Bool(False)
+        return self._choice(term.at(test), term.at(arm.body), term.at(rest), holds)
+
+    # --- comparisons ------------------------------------------------------------------------------
+
+    def _comparison(self, left: Term, op: str, right: Term, holds: bool) -> Condition:
+        if self.is_invariant(left):
+            left, op, right = right, _MIRRORED.get(op, op), left
+        if not self.is_invariant(right):
+            return None
+        left = self._columns.expanded(left)
+        if isinstance(left.node, n.ListLit):
+            return self._tuples(left, left.node.items, op, right) if holds else None
+        path = self._columns.path(left)
+        if path is None:
+            return None
+        sides = path.type, self._code.types.of(right.node)
+        is_total = all(
+            one.kind in ("Int", "Decimal", "String") and not one.absence for one in sides
+        )
+        if not holds and op in _MIRRORED and not is_total:
+            return None  # with `()` or NaN, a comparison and its opposite are both false
+        return self.compare(path, op if holds else _NEGATED[op], right)
+
+    def compare(self, path: Path, op: str, operand: Term) -> Condition:
+        """Return the condition `path op operand`."""
+        column, value = self._columns.column(path), self._constant_of(operand)
+        if q.is_state(column):
+            is_usable = op in (q.EQUAL, q.IN) and not self._writes
+            return Comparison(column, op, operand) if is_usable else None
+        if isinstance(value, n.Unit) and op in (q.EQUAL, q.UNEQUAL) and column != q.TUPLE_KEY:
+            return Comparison(column, op if op == q.EQUAL else q.PRESENT, operand)
+        if path.type.kind == "Variant" and op not in (q.EQUAL, q.IN):
+            return self._variants(path, op, operand)
+        if op == q.UNEQUAL:
+            if path.type.kind == "Bool" and not path.type.absence and isinstance(value, n.Bool):
+                return Comparison(column, q.EQUAL, operand.at(n.Bool(not value.value)))
+            is_checked = path.type.dynamic and not self._columns.exact_errors
+            return Comparison(column, op, operand) if is_checked else None
+        if column == q.TUPLE_KEY:
+            is_usable = op != q.IN and all(one.kind != "Variant" for one in path.type.parts)
+        else:
+            is_usable = path.type.kind in ("Any", "Variant", *t.SCALARS)
+        found = Comparison(column, op, operand) if is_usable else None
+        is_by_name = path.type.kind == "Variant" and not self._columns.enum(path)
+        return junction("&&", [found, None]) if is_by_name else found
+
+    def _constant_of(self, term: Term) -> n.Node:
+        inner = self._columns.inlined(term) if isinstance(term.node, n.Name) else None
+        return term.node if inner is None else self._constant_of(inner)
+
+    def _variants(self, path: Path, op: str, operand: Term) -> Condition:
+        """Return `!=` or an ordering as the List of the variants that satisfy it."""
+        program, value = self._code.program, self._constant_of(operand)
+        names = [name for name, one in program.variants.items() if one.type_name == path.type.name]
+        if not (self._columns.enum(path) and isinstance(value, n.Name) and value.name in names):
+            return None
+        if op != q.UNEQUAL and not program.since("2028"):
+            return None
+        at, signs = names.index(value.name), "<>" if op == q.UNEQUAL else op
+        groups = {"<": names[:at], "=": [value.name], ">": names[at + 1 :]}
+        values: list[n.Expr] = [n.Name(name) for sign in signs for name in groups.get(sign, ())]
+        values += [n.Unit()] if op == q.UNEQUAL and path.type.absence else []
+        return self.compare(path, q.IN, operand.at(n.ListLit(tuple(values))))
+
+    def _tuples(self, left: Term, items: Sequence[n.Expr], op: str, right: Term) -> Condition:
+        """Expand `(a, b) > (x, y)` to `a > x || a == x && b > y`."""
+        values: Sequence[n.Expr] = ()
+        if isinstance(right.node, n.ListLit):
+            values = right.node.items
+        elif isinstance(right.node, n.Name | n.Field):
+            positions = range(len(self._code.types.of(right.node).parts))
+            values = [n.Method(right.node, n.INDEX, (n.Int(at),)) for at in positions]
+        is_tuple = isinstance(left.node, n.ListLit) and left.node.is_tuple
+        if not is_tuple or len(values) != len(items) or op not in _MIRRORED:
+            return None
+        found: Condition = "=" in op
+        for item, value in reversed(list(zip(items, values, strict=True))):
+            beyond, tied = (
+                self._comparison(left.at(item), sign, right.at(value), True)
+                for sign in (op[0], q.EQUAL)
+            )
+            found = junction("||", [beyond, junction("&&", [tied, found])])
+        return found
+
+    def _call(self, term: Term) -> Condition:
+        columns = self._columns
+        name, args = self._code.builtin(term.body, term.node)
+        if name not in (q.PREFIX, "contains", "any") or len(args) != 2:
+            return None
+        whole, part = map(term.at, args)
+        if name == "any":
+            return self._any(whole, part)
+        if self.is_invariant(part):
+            path = columns.path(whole)
+            path, op = (path, name) if name == q.PREFIX else (columns.items(path), q.EQUAL)
+            return path and self.compare(path, op, part)
+        path = columns.path(part) if name == "contains" and self._is_list(whole) else None
+        return path and self.compare(path, q.IN, whole)
+
+    def _is_list(self, term: Term) -> bool:
+        return self.is_invariant(term) and self._code.types.of(term.node).kind in ("List", "Any")
+
+    def _any(self, items: Term, test: Term) -> Condition:
+        """Read `r.tags |> any(t => t == x)`, and `wanted |> any(x => r.tag == x)` as IN."""
+        marker = test.at(n.ListLit(()))  # stands for one of the invariant items
+        is_in = self._is_list(items)
+        path = None if is_in else self._columns.items(self._columns.path(items))
+        inner = self._columns.applied(test, marker if is_in else path)
+        found = inner and self.read(inner)
+        if not isinstance(found, Comparison) or q.is_untyped(found.column):
+            return None
+        if is_in:
+            is_each = found.op == q.EQUAL and self._constant_of(found.operand) is marker.node
+            return Comparison(found.column, q.IN, items) if is_each else None
+        is_of_item = path and found.column.startswith(self._columns.column(path).rpartition(":")[0])
+        return found if is_of_item and found.op in (q.EQUAL, q.IN) else None
+
+    # --- operands ---------------------------------------------------------------------------------
+
+    def is_invariant(self, term: Term) -> bool:
+        """Return whether a term is the same for all rows, and can be evaluated before them."""
+        nodes = list(walk(term.node, self._code.resolution.scopes(term.body).runs))
+        if isinstance(term.node, n.Block) or any(
+            isinstance(one, n.Propagate | n.Return | n.Try | n.Assign) for one in nodes
+        ):
+            return False
+        free = {self._columns.var(term, one) for one in nodes} - self._declared_in(term) - {None}
+        is_foreign = term.body.root is not self._scope.body.root
+        for var in free:
+            value = term.bound.get(var)
+            if value is None and (is_foreign or var in self._varying):
+                return False
+            if value is not None and (isinstance(value, Path) or not self.is_invariant(value)):
+                return False
+        is_inlined = is_foreign or not free.isdisjoint(term.bound)
+        calls = (one for one in nodes if isinstance(one, n.Call) and self._columns.var(term, one))
+        if is_inlined and (self._declared_in(term) or any(calls)):
+            return False  # its variables could hide those of the scope
+        excluded = _READS if self._writes else Effect.READ_STATE if is_foreign else Effect.NONE
+        return self._code.effects_in(term.body, term.node) in Effect.REPEATABLE & ~excluded
+
+    def _declared_in(self, term: Term) -> set[object]:
+        return {self._columns.var(term, x) for x in walk(term.node) if isinstance(x, _BINDERS)}
+
+
+def _followed(branch: n.Block | n.If | None, rest: Sequence[n.Stmt]) -> n.Block:
+    """Return the statements of a branch, and those that follow its `if`."""
+    own = branch.statements if isinstance(branch, n.Block) else (branch,) if branch else ()
+    return n.Block((*own, *rest))
+
+
+def _constant(pattern: n.Pattern) -> n.Expr | None:
+    if isinstance(pattern, n.LiteralPattern):
+        value = pattern.value
+        return None if isinstance(value, n.Str) and not is_plain(value) else value
+    if isinstance(pattern, n.VariantPattern) and pattern.shape == "unit":
+        return n.Name(pattern.name)
+    return None

@@ -1,0 +1,398 @@
+"""Adds up the reads of a handler, from the plans of its queries and through all that it calls."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from functools import reduce
+
+from somart.base import limits
+from somart.model import query as q
+from somart.model.query_plan import Plan
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children
+from ..frontend.builtins import HIGHER_ORDER, Effect
+from ..frontend.program import sections
+from ..resolve.batched_reads import batched_reads, may_stop
+from ..resolve.bodies import Body, rule_body
+from ..resolve.effects import Operation
+from ..resolve.jobs import is_outside
+from ..resolve.name_resolution import FoundSlot, LocalCall
+from ..resolve.rule_reads import enforced_rules, rule_reads
+from ..resolve.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
+from ..resolve.unique_fields import UNIQUE, can_enforce_unique, unique_fields
+from ..typecheck.orders import KEYED
+from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
+from .code import text_of
+from .columns import inlined_terms, is_spread
+from .conditions import operands_of, parts_of
+from .descriptions import Extent, column_text, extent_of, selection_text
+from .pipelines import Instance, Pipeline, Run
+from .program_plans import Case, ProgramPlans, cases_of
+from .stages import Demand
+from .verdicts import Cause, Cost, Growth
+
+_FREE = Cost()
+_BOOKKEEPING = {
+    Effect.READ_STATE: 1,
+    Effect.WRITE_STATE: 3,
+    Effect.NEXT_ID: 1,
+    Effect.READ_JOBS: 3,
+    Effect.ENQUEUE: 3,
+}
+"""The most rows of the runtime's own tables that one operation reads."""
+_READS_OLD_ROW = frozenset({"ttl", "retain", "immutable", "versioned", "capacity", UNIQUE})
+_UNIT = n.Unit()
+
+
+def _either(costs: Iterable[Cost]) -> Cost:
+    return reduce(Cost.__or__, costs, _FREE)
+
+
+def _unbounded(growth: Growth, text: str, node: n.Node, warns: bool = False) -> Cost:
+    return Cost(causes=(Cause(growth, text, node.span, warns),))
+
+
+class ProgramCosts:
+    """The costs of a program's bodies. `properties` gives those of a slot, also implied ones."""
+
+    def __init__(
+        self, plans: ProgramPlans, properties: Callable[[n.Slot], Collection[str]]
+    ) -> None:
+        self.plans, self.code, self.properties = plans, plans.code, properties
+        self.calls: dict[Instance, _CallCost] = {}
+        """The latest call of each instance, in which the stages that it has deferred are costed."""
+        self._known: dict[tuple[int, str], tuple[Cost, Amount | None]] = {}
+        self._active: set[int] = set()
+        self.has_shared_cells = any(is_shared(plans.program, one) for one in plans.program.live)
+
+    def of(self, body: Body) -> Cost:
+        """Return the cost of calling a body from outside."""
+        return self.of_call(self.plans.pipelines.of(body), ())[0]
+
+    def of_call(self, instance: Instance, args: Sequence[Amount]) -> tuple[Cost, Amount | None]:
+        """Return the cost of a call, and bounds on its result."""
+        body, key = instance.body, (id(instance), repr(args))
+        if body.native or id(body.root) in self._active:
+            return _FREE, None
+        if key not in self._known or instance.params or instance.result:
+            self._active.add(id(body.root))
+            call = self.calls[instance] = _CallCost(self, instance, args)
+            cost = call.of(body.root)
+            self._active.remove(id(body.root))
+            is_recursive = id(body.root) in self.code.recursive
+            if is_recursive and self.code.effects.summary(body) & (Effect.READ_SLOT | Effect.STATE):
+                text = f"reads until the recursion of {body.name} ends"
+                cost += _unbounded(Growth.PAGE, text, body.root)
+            if body.handler is not None and SCAN in body.handler.annotations:
+                cost = replace(cost, causes=tuple(x._replace(warns=False) for x in cost.causes))
+            self._known[key] = cost, None if is_recursive else call.result()
+        return self._known[key]
+
+    def reads(self, slot: FoundSlot, rows: Bound, round_trips: Bound) -> Cost:
+        is_remote = is_shared_slot(self.code.program, slot[0], self.properties(slot[1]))
+        return Cost(rows, round_trips if is_remote else ZERO)
+
+    def scan(self, slot: n.Slot, node: n.Node) -> Cost:
+        is_persistent = "persistent" in self.properties(slot)
+        return _unbounded(Growth.SLOT, f"grows with the slot {slot.name}", node, is_persistent)
+
+
+class _CallCost:
+    """The cost of one call of an instance."""
+
+    def __init__(self, costs: ProgramCosts, instance: Instance, args: Sequence[Amount]) -> None:
+        self._costs, self._code = costs, costs.code
+        self._instance, self._body = instance, instance.body
+        self._scopes = costs.code.resolution.scopes(instance.body)
+        self._batching = batched_reads(costs.code.program)
+        given = zip(self._scopes.function.variables[: len(self._body.params)], args, strict=False)
+        self.amounts = Amounts(costs.code, instance, dict(given))
+        self._prefetched: list[Bound] = []  # the lookups that each enclosing loop batches
+        self._known: dict[int, Cost] = {}
+
+    def result(self) -> Amount | None:
+        if self._code.types.result(self._body).kind not in ("List", "Int"):
+            return None
+        flow = self._costs.plans.pipelines.demands(self._body, Demand.ALL).flow
+        results = flow.results[id(self._body.root)]
+        return largest(map(self.amounts.of, results)) if results else None
+
+    def of(self, node: n.Node | None) -> Cost:
+        if node is None or not self._scopes.runs(node):
+            return _FREE
+        if id(node) not in self._known:
+            cost, run = self._own(node), self._instance.runs.get(id(node))
+            self._known[id(node)] = cost + _query_cost(self._costs, run) if run else cost
+        return self._known[id(node)]
+
+    def _all(self, nodes: Iterable[n.Node | None]) -> Cost:
+        return sum(map(self.of, nodes), _FREE)
+
+    def _own(self, node: n.Node) -> Cost:
+        match node:
+            case n.If(test, then, otherwise) | n.IfExpr(test, then, otherwise):
+                return self.of(test) + (self.of(then) | self.of(otherwise))
+            case n.Match(subject, arms):
+                tests = self._all([subject, *(arm.guard for arm in arms)])
+                return tests + _either(self.of(arm.body) for arm in arms)
+            case n.For():
+                return self.of(node.iterable) + self._loop(node, node.iterable)
+            case n.Each():
+                rest = self.of(node.iterable) + self._loop(node.loop, node.iterable, Cost(ONE, ONE))
+                return rest + self.of(node.rest and node.rest.body)
+            case n.While():
+                return self._until(self._all(children(node)), "the loop ends", node)
+            case n.Let(value=n.Lambda()) if self._code.function(self._body, node):
+                return _FREE  # it is costed where it is used
+            case n.Lambda() | n.Name() if function := self._code.function(self._body, node):
+                return self._until(self.of(function.body), "the calls of a lambda end", node)
+        return self._operands(node) + self._callees(node) + self._operation(node)
+
+    def _until(self, cost: Cost, end: str, node: n.Node) -> Cost:
+        return cost and cost + _unbounded(Growth.PAGE, f"reads until {end}", node)
+
+    # --- repetition -------------------------------------------------------------------------------
+
+    def _loop(self, loop: n.For, items: n.Expr, extra: Cost = _FREE) -> Cost:
+        self._prefetched.append(ZERO)
+        once = self.of(loop.body) + extra
+        ahead, run = self._prefetched.pop(), self._instance.runs.get(id(items))
+        if not once:
+            return _FREE
+        is_single = run and run.last and run.last.method == "matching"
+        times = ONE if is_single else self.amounts.of(items).size
+        batches = (ahead * times).pages(limits.READ_BATCH_ITEMS) + Bound.of(2 * may_stop(loop))
+        return self._times(once, times, loop) + Cost(ZERO, batches if ahead else ZERO)
+
+    def _times(self, once: Cost, times: Bound, node: n.Node) -> Cost:
+        found = Cost(once.rows * times, once.round_trips * times, once.causes)
+        for symbol in (*times.open, *found.rows.open) if once else ():
+            slot = self._code.resolution.find_slot(self._body.cell, symbol.slot)
+            text = f"grows with {symbol.text}"
+            found += self._costs.scan(slot[1], node) if slot else _unbounded(Growth.KEY, text, node)
+        return found
+
+    def applied(self, argument: n.Expr, times: Bound, name: str) -> Cost:
+        """Return the cost of the builtin `name` calling an argument, if that is a lambda."""
+        function = self._code.function(self._body, argument)
+        once = self.of(function and function.body)
+        found = self._times(once, times, argument)
+        if not (function and once.round_trips) or name == "reduce":
+            return found
+        if not self._batching.is_batched(self._body, function):
+            return found
+        batches = (times * once.rows).pages(limits.READ_BATCH_ITEMS)
+        batches += Bound.of(2 * (name in ("any", "all", "find")))  # these start with small ones
+        return replace(found, round_trips=once.round_trips * batches)
+
+    def _operands(self, node: n.Node) -> Cost:
+        """Return the cost of a node's children, with the lambdas that it applies."""
+        code, body = self._code, self._body
+        name, args = code.builtin(body, node)
+        if name in (*HIGHER_ORDER, *KEYED) and args and not isinstance(args[0], n.Str):
+            functions = {id(arg): one for arg in args if (one := code.function(body, arg))}
+            cost = self._all(arg for arg in args if id(arg) not in functions)
+            for one in () if id(node) in self._instance.stages else functions.values():
+                if self.of(one.body):
+                    cost += self.applied(one, self.amounts.of(args[0]).size, name)
+            return cost
+        target = code.call(body, node)[0]
+        called = code.definition(body, target.var) if isinstance(target, LocalCall) else None
+        return self._all([*children(node), called.body if isinstance(called, n.Lambda) else None])
+
+    # --- calls and single reads -------------------------------------------------------------------
+
+    def _callees(self, node: n.Node) -> Cost:
+        found = _FREE
+        for edge in self._code.graph.edges_at(self._body, node):
+            copy, handler = self._instance.calls.get(id(node)), edge.callee.handler
+            omitted = handler.params[len(edge.args) :] if handler else ()
+            args = [
+                self.amounts.of(x) for x in (*edge.args, *(p.default or _UNIT for p in omitted))
+            ]
+            if id(edge.callee.root) in self._code.recursive:
+                args = []
+            callee = copy or self._costs.plans.pipelines.of(edge.callee)
+            cost, result = self._costs.of_call(callee, args)
+            if result is not None and edge.kind == "call":
+                self.amounts.known[id(node)] = result
+            found = found | cost if edge.computed else found + cost
+        return found
+
+    def _operation(self, node: n.Node) -> Cost:
+        found = self._code.effects.at(self._body, node)
+        if found is None or self._code.source(self._body, node):
+            return _FREE
+        if found.slot is not None:
+            cost = self._slot_operation(found, found.slot)
+        elif found.effects & Effect.CANCEL:
+            cost = _unbounded(Growth.KEY, "grows with the pending jobs", node)
+        else:
+            rows = Bound.of(sum(x for effect, x in _BOOKKEEPING.items() if effect & found.effects))
+            cost = Cost(rows, rows if self._costs.has_shared_cells else ZERO)
+        is_lookup = self._prefetched and cost.round_trips == ONE and not is_outside(self._body)
+        if is_lookup and self._batching.is_prefetched(self._body, node):
+            self._prefetched[-1] += ONE
+            cost = replace(cost, round_trips=ZERO)
+        return cost + self._rules(found) if found.effects & Effect.WRITE_DATA else cost
+
+    def _slot_operation(self, operation: Operation, slot: FoundSlot) -> Cost:
+        name, properties = operation.name, self._costs.properties(slot[1])
+        if name in ("values", "keys", "list"):  # as a Map in a guard, or with stray arguments
+            return self._costs.scan(slot[1], operation.node)
+        rows = {"get": 1, "has": 1, "delete": 1, "len": 2}.get(name, 0)
+        if operation.effects & Effect.WRITE_SLOT:
+            blocks = sections(slot[0], n.Memory)
+            has_invariants = any(one.invariants and slot[1] in one.slots for one in blocks)
+            rows += 3 * has_invariants
+        if name in ("set", "append"):
+            rows += any(one in _READS_OLD_ROW or one.startswith("max_") for one in properties)
+            rows += 2 * len(unique_fields(self._code.program, slot[1]))
+            rows += 2 * ("capacity" in properties) + 2 * ("evict" in properties)
+        return self._costs.reads(slot, Bound.of(rows), Bound.of(rows))
+
+    def _rules(self, write: Operation) -> Cost:
+        """Return the cost of the enforced rules that a write makes the commit evaluate."""
+        program, found = self._code.program, _FREE
+        for cell in program.all_cells:
+            for rule in enforced_rules(cell):
+                kinds = {
+                    read.rows
+                    for read in rule_reads(program, cell, rule).reads
+                    if (write.slot and write.slot[1] is read.member)
+                    or (write.effects & Effect.WRITE_STATE and isinstance(read.member, n.Machine))
+                }
+                if kinds:  # for the entities that the old and the new row belong to
+                    once = self._costs.of(rule_body(cell, rule)) + Cost(Bound.of(2), Bound.of(2))
+                    found += once + once
+        return found
+
+
+def _query_cost(costs: ProgramCosts, run: Run) -> Cost:
+    found = _either(_QueryCost(costs, case).cost() for case in cases_of(run))
+    for pipeline in run.pipelines:
+        if pipeline.source is None:
+            size = costs.calls[pipeline.instance].amounts.of(pipeline.read).size
+            found |= _lambdas(costs, pipeline, size, skipped=0)
+    return found
+
+
+def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int) -> Cost:
+    """Return the cost of a pipeline's lambdas, except for the first `skipped` filters."""
+    found = _FREE
+    for instance, stage in pipeline.stages:
+        call, is_filter = costs.calls[instance], stage.steps[0][0].name == "filter"
+        is_replaced, skipped = is_filter and skipped > 0, skipped - is_filter
+        terms = (x for one in operands_of(stage.condition) for x in inlined_terms(costs.code, one))
+        effects = (costs.code.effects_in(term.body, term.node) for term in terms)
+        # The operands are parts of the lambda, so each costs at most as much as one call of it.
+        operands = Bound.of(sum(bool(one & (Effect.READ_SLOT | Effect.STATE)) for one in effects))
+        times = operands if is_replaced and not stage.keys else rows + operands
+        if stage.method == "flatten":
+            rows = Bound.of(Symbol("the items of the rows", open=True))
+        for arg in stage.args if times else ():
+            found += call.applied(arg, times, stage.method)
+    return found
+
+
+class _QueryCost:
+    """The cost of one case of a query."""
+
+    def __init__(self, costs: ProgramCosts, case: Case) -> None:
+        self._costs, self._case, self._slot = costs, case, case.source.slot
+        self._plan: Plan = costs.plans.plan(case)
+        self._route, self._read = self._plan.routes[0], case.pipeline.read
+
+    def cost(self) -> Cost:
+        pipeline, route = self._case.pipeline, self._route
+        found = self._reads()
+        for symbol in () if found.growth else found.rows.open:
+            found += _unbounded(Growth.KEY, f"grows with {symbol.text}", self._read)
+        rows = ONE if found.growth else found.rows
+        filters = [step.name for step in pipeline.steps[: self._plan.head]].count("filter")
+        is_trusted = route.exact and all(one.index for one in route.accesses or ())
+        found += _lambdas(self._costs, pipeline, rows, filters * is_trusted)
+        is_log = self._case.source.part == "list"
+        return found + self._costs.reads(self._slot, ONE, ONE) if is_log else found
+
+    def _reads(self) -> Cost:
+        extent, ranges, name = extent_of(self._plan), self._ranges(), self._slot[1].name
+        if extent is Extent.COUNT or self._is_unique():
+            return self._costs.reads(self._slot, ranges, ONE if extent is Extent.COUNT else ranges)
+        if extent is Extent.FIRST:
+            limit, assumed = self._limit()
+            pages = limit.pages(limits.ROWS_PER_PAGE)
+            return self._costs.reads(self._slot, limit * ranges, pages) + assumed
+        if (capacity := capacity_of(self._slot)) is not None and not is_spread(self._slot):
+            passes = 3 if self._route.races or extent is Extent.GROUPS else 1
+            rows = Bound.of(passes * capacity) * ranges
+            small = passes * capacity.bit_length() if extent is Extent.UNTIL_FULL else passes
+            trips = rows.pages(limits.ROWS_PER_PAGE) + Bound.of(small)
+            return self._costs.reads(self._slot, rows, trips)
+        if extent is Extent.ALL:
+            return self._costs.scan(self._slot[1], self._read)
+        if extent is Extent.UNTIL_FULL:
+            return _unbounded(Growth.PAGE, f"reads {name} until the page is full", self._read)
+        text = f"the rows of {name}{selection_text(self._case, self._route.accesses)}"
+        if extent is Extent.GROUPS:
+            text = f"the distinct values of {column_text(self._plan.grouped)} in {name}"
+        return _unbounded(Growth.KEY, f"grows with {text}", self._read)
+
+    def _ranges(self) -> Bound:
+        found = ZERO
+        for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False):
+            lists = [clause[at] for at in access.equal if clause[at][1] == q.IN]
+            found += self._length(lists[0]) if lists else ONE
+        return found or ONE
+
+    def _length(self, comparison: q.Comparison) -> Bound:
+        """Return a bound on the length of the List of an IN."""
+        operand = comparison[2]
+        while inner := operand.bound.get(self._costs.code.variable(operand.body, operand.node)):
+            operand = inner
+        if isinstance(operand.node, n.ListLit):
+            return Bound.of(len(operand.node.items))
+        for instance, stage in self._case.pipeline.stages:
+            is_own = any(one is comparison for one in parts_of(stage.condition))
+            if is_own and instance.body.root is operand.body.root:
+                return self._costs.calls[instance].amounts.of(operand.node).size
+        return Bound.of(Symbol(f"len({text_of(operand.node)})", open=True))
+
+    def _is_unique(self) -> bool:
+        """Return whether each range has at most one row. `unique` allows many with `()`."""
+        plans, types = self._costs.plans, self._costs.code.types
+        keys = [self._plan.layout.key]
+        cell, slot = self._slot
+        is_enforced = can_enforce_unique(cell, is_replicated(cell, self._costs.properties(slot)))
+        if is_enforced and unique_fields(plans.program, slot):
+            keys += [one.columns for one in plans.declared(self._slot, UNIQUE)]
+        for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False):
+            fixed = set()
+            for column, op, operand in (clause[at] for at in access.equal):
+                value = types.of(operand.node).element if op == q.IN else types.of(operand.node)
+                if not (value.absence or value.dynamic or value.kind == "Unit"):
+                    fixed.add(column)
+            if not any(map(fixed.issuperset, keys)):
+                return False
+        return bool(self._route.accesses) and not self._route.races and not self._plan.groups
+
+    def _limit(self) -> tuple[Bound, Cost]:
+        """Return the rows up to the end of the page. A negative count would mean all rows."""
+        found, assumed = ZERO, _FREE
+        for instance, stage in self._case.pipeline.stages:
+            method, args, amounts = stage.method, stage.args, self._costs.calls[instance].amounts
+            if method in ("item", "slice") and isinstance(args[0], n.Int) and len(args) == 1:
+                found += Bound.of(max(args[0].value + 1, -args[0].value))
+            elif method in ("drop", "nth"):
+                found += amounts.of(args[0]).most + Bound.of(method == "nth")
+            elif method in ("take", "top", "bottom", "slice"):
+                found += amounts.of(args[-1]).most
+                for arg in (one for one in args if not amounts.of(one).is_natural):
+                    if isinstance(arg, n.Int):
+                        return found, self._costs.scan(self._slot[1], self._read)
+                    assumed += _unbounded(Growth.BOUNDED, f"if {text_of(arg)} >= 0", arg)
+            elif stage.ends:
+                found += ONE
+        return found, assumed

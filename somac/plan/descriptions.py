@@ -1,0 +1,71 @@
+"""How much a plan reads, and its columns and conditions as a program would write them."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from somart.model import query as q
+from somart.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, STATE, parse_index
+from somart.model.query_plan import Access, Plan
+
+from .code import text_of
+from .columns import Term
+from .program_plans import Case
+
+
+class Extent(Enum):
+    """What the first route of a plan reads."""
+
+    COUNT = auto()  # a number for each range
+    GROUPS = auto()  # the distinct keys of a range
+    FIRST = auto()  # as many rows of each range as the query's limit
+    UNTIL_FULL = auto()  # rows until enough of them have passed a test
+    RANGES = auto()
+    ALL = auto()
+
+
+def extent_of(plan: Plan) -> Extent:
+    route = plan.routes[0]
+    if plan.groups is not None:
+        return Extent.GROUPS
+    if plan.counts_entries(route):
+        return Extent.COUNT
+    is_ordered = route.sorts or (plan.order == () and route.order is not None)
+    if plan.goal in ("page", "exists") and (is_ordered or plan.any_order):
+        is_plain = all(step.name in ("map", "drop", "take", "exists") for step in plan.tail)
+        return Extent.FIRST if route.exact and is_plain and not route.races else Extent.UNTIL_FULL
+    is_narrowed = route.accesses and all(one.used for one in route.accesses)
+    return Extent.RANGES if is_narrowed else Extent.ALL
+
+
+def column_text(column: str) -> str:
+    """Return a column as an expression over the fields of a row."""
+    (found,) = parse_index(column).columns
+    text = ""
+    for name, *args in found.steps:
+        if name in (FIELD, OPTIONAL_FIELD):
+            text = f"{text}.{args[0]}" if text else args[0]
+        elif name == "key":
+            text = f"key{args or ''}"
+        elif name == ITEMS:
+            text = f"{text or 'value'}[]"
+        elif name in ("lowercase", "uppercase", "split", STATE):
+            text = f"{'get_status' if name == STATE else name}({text or 'value'})"
+    return (text or "value") + q.DESCENDING * found.descending
+
+
+def selection_text(case: Case, accesses: tuple[Access, ...] | None) -> str:
+    """Return " with …" for the comparisons that select ranges, or "" if there are none."""
+    clauses = (
+        " and ".join(_comparison_text(*clause[at]) for at in sorted(access.used))
+        for access, clause in zip(accesses or (), case.clauses, strict=False)
+    )
+    texts = dict.fromkeys(clauses)
+    return f" with {' or '.join(texts)}" if texts and all(texts) else ""
+
+
+def _comparison_text(column: str, op: str, operand: Term) -> str:
+    name, value = column_text(column), text_of(operand.node)
+    if op == q.PREFIX:
+        return f"{op}({name}, {value})"
+    return f"{name} {q.UNEQUAL if op == q.PRESENT else op} {value}"

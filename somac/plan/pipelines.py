@@ -1,0 +1,359 @@
+"""Follows each read of a slot through calls, variables, branches and helpers to where it is run.
+
+A query is deferred for as long as a later stage can make it cheaper and nothing can change its
+result. A helper that takes or returns a deferred query is compiled again for that call.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from somart.model.query import EQUAL, Step, head_length, with_step
+
+from ..frontend import nodes as n
+from ..frontend.builtins import Effect
+from ..frontend.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
+from ..frontend.program import Program
+from ..resolve.bodies import Body
+from ..resolve.scopes import Var
+from .code import Args, Code, Source
+from .columns import ColumnFinder, Term
+from .conditions import Comparison, conjuncts
+from .data_flow import DataFlow
+from .stages import PASSING, TESTS, Call, Demand, Stage, StageBuilder, loop_test, query_call
+
+
+class Pipeline(NamedTuple):
+    """The stages applied to `read`, which is an ordinary List if there is no `source`.
+
+    The read and each stage come with the instance that evaluates them.
+    """
+
+    source: Source | None
+    instance: Instance
+    read: n.Node
+    stages: tuple[tuple[Instance, Stage], ...] = ()
+    steps: tuple[Step, ...] = ()
+
+    def then(self, instance: Instance, stage: Stage) -> Iterator[Pipeline]:
+        for added in stage.steps:
+            steps = self.steps
+            for step in added:
+                steps = with_step(steps, step, lambda one: one.name)
+            yield self._replace(stages=(*self.stages, (instance, stage)), steps=steps)
+
+
+Pipelines = tuple[Pipeline, ...]
+"""The alternatives that one value may be."""
+
+
+class Run(NamedTuple):
+    """The query that is run at `node`. `last` is the stage that its consumer adds, if any."""
+
+    node: n.Node
+    pipelines: Pipelines
+    last: Stage | None = None
+
+
+@dataclass(eq=False, repr=False)
+class Instance:
+    """A body as it is compiled for the queries in `params`. The other keys are ids of nodes.
+
+    The value of a `deferred` node is a query, and so is the body's own if there is a `result`.
+    """
+
+    body: Body
+    params: Mapping[Var, Pipelines] = field(default_factory=dict)
+    result: Pipelines = ()
+    deferred: dict[int, Pipelines] = field(default_factory=dict)
+    stages: dict[int, tuple[n.Expr, Stage]] = field(default_factory=dict)  # each after its input
+    runs: dict[int, Run] = field(default_factory=dict)
+    calls: dict[int, Instance] = field(default_factory=dict)
+
+    def applied_stages(self) -> list[tuple[n.Node, Stage]]:
+        """Return all stages, including those of loops, each after its input."""
+        return [*self.stages.values(), *((x.node, x.last) for x in self.runs.values() if x.last)]
+
+    def with_copies(self) -> Iterator[Instance]:
+        """Yield this instance, and those of the helpers that were compiled for its calls."""
+        yield self
+        for callee in self.calls.values():
+            yield from callee.with_copies()
+
+
+def pipelines_of(program: Program) -> ProgramPipelines:
+    """Return the program's pipelines, creating and caching them on first use."""
+    found = program.analyses.get(ProgramPipelines)
+    if not isinstance(found, ProgramPipelines):
+        found = program.analyses[ProgramPipelines] = ProgramPipelines(Code(program))
+    return found
+
+
+class ProgramPipelines:
+    """The instances of a program's bodies."""
+
+    def __init__(self, code: Code) -> None:
+        self.code = code
+        self.copies = 0
+        self._instances: dict[int, Instance] = {}
+        self._demands: dict[tuple[int, Demand], _Demands] = {}
+        reads = code.effects.in_bodies(code.graph.bodies, Effect.READ_SLOT)
+        listing = (one.body for one in reads if code.source(one.body, one.node))
+        self.listing = {id(body.root) for body in code.graph.reaching(listing)}
+        """The ids of the roots of the bodies that may list a slot."""
+
+    def of(self, body: Body) -> Instance:
+        """Return the instance that takes and returns ordinary values."""
+        if id(body.root) not in self._instances:
+            instance = self._instances[id(body.root)] = Instance(body)
+            if id(body.root) in self.listing and not body.native and body.cell.kind != "test":
+                _Tracer(self, instance, Demand.ALL).trace()
+        return self._instances[id(body.root)]
+
+    def demands(self, body: Body, returned: Demand) -> _Demands:
+        if (id(body.root), returned) not in self._demands:
+            self._demands[id(body.root), returned] = _Demands(self, body, returned)
+        return self._demands[id(body.root), returned]
+
+
+class _Demands:
+    """What the consumers in one body need, if its caller needs `returned` of its result."""
+
+    def __init__(self, program: ProgramPipelines, body: Body, returned: Demand) -> None:
+        self._program, self._code, self._body = program, program.code, body
+        self._returned, self._types = returned, program.code.types
+        self.flow = DataFlow(program.code, body)
+        self._variables: dict[Var, Demand] = {}
+        self._calls: dict[int, Call | None] = {}
+
+    def call(self, node: n.Node) -> Call | None:
+        if id(node) not in self._calls:
+            self._calls[id(node)] = query_call(self._code, self._body, node)
+        return self._calls[id(node)]
+
+    def of(self, node: n.Node) -> Demand:
+        """Return what the consumer of an expression needs."""
+        parent = self.flow.parent(node)
+        if parent is None or self._types.conversion(node) is not None:
+            return Demand.ALL
+        if (call := self.call(parent)) is not None and call.input is node:
+            return self.of(parent) if call.name in PASSING else call.demand
+        if isinstance(parent, n.Let | n.Assign):
+            return self.of_variable(self.flow.scopes.var(parent))
+        if isinstance(parent, n.For) and parent.iterable is node:
+            writes = self._code.effects_in(self._body, parent.body) & Effect.CHANGES
+            return Demand.ALL if writes and not loop_test(parent) else Demand.EACH
+        callee, args = self._code.helper(self._body, parent)
+        if callee is not None:
+            return self._of_argument(parent, callee, args, node)
+        owner = self.flow.owner(node)
+        if owner is None or not self._gives_lists(owner):
+            return Demand.ALL
+        return self._returned if owner is self._body.root else self.of(owner)
+
+    def _gives_lists(self, owner: n.Node) -> bool:
+        if owner is self._body.root:
+            whole = self._types.result(self._body)
+            if any(isinstance(one, n.Propagate) for one in self.flow.nodes):
+                return False
+        else:
+            whole = self._types.of(owner)
+        is_list = whole.kind == "List" and not whole.absence and not isinstance(owner, n.For)
+        return is_list and all(map(self._is_list, self.flow.results[id(owner)]))
+
+    def _is_list(self, node: n.Node) -> bool:
+        found = self._types.of(node)
+        return found.kind in ("List", "Never") and not found.absence
+
+    def _of_argument(self, call: n.Node, callee: Body, args: Args, node: n.Node) -> Demand:
+        at = next(at for at, arg in enumerate(args) if arg is node)
+        if self._program.copies >= QUERY_HELPER_COPIES or callee.handler is None:
+            return Demand.ALL
+        if self._types.conversion(callee.handler.params[at]) is not None or not all(
+            self._code.only_reads(self._body, later) for later in args[at + 1 :]
+        ):
+            return Demand.ALL
+        inner = self._program.demands(callee, self.of(call))
+        return inner.of_variable(inner.flow.scopes.function.variables[at])
+
+    def of_variable(self, var: Var | None) -> Demand:
+        """Return what the uses of a variable need. Each use of a deferred query runs it again."""
+        if var is None:
+            return Demand.ALL
+        if var not in self._variables:
+            self._variables[var] = Demand.SOME  # for `rows = rows |> …`
+            self._variables[var] = self._of_uses(var) if self._can_defer(var) else Demand.ALL
+        return self._variables[var]
+
+    def _of_uses(self, var: Var) -> Demand:
+        uses = self.flow.uses[var]
+        demands = [self.of(use) for use in uses]
+        whole = [use for use, one in zip(uses, demands, strict=True) if one < Demand.SOME]
+        value = self._code.definition(self._body, var)
+        if len(uses) == 1 or not whole:
+            return min(demands)
+        if len(whole) == 1 and (var.writes > 1 or self._is_alternative(var, *whole)):
+            return Demand.SOME
+        # One read can serve all uses, unless it would hold a whole slot in memory.
+        return min(demands) if value and self._code.source(self._body, value) else Demand.ALL
+
+    def _is_alternative(self, var: Var, use: n.Node) -> bool:
+        """Return whether a use and the other ones are not all evaluated by every call."""
+        others = (one for one in self.flow.uses[var] if one is not use)
+        return bool(self.flow.enclosing(var, use)) or all(
+            self.flow.enclosing(var, one) and not self.flow.repeaters(var, one) for one in others
+        )
+
+    def _can_defer(self, var: Var) -> bool:
+        flow = self.flow
+        if var.origin not in ("let", "param") or not flow.uses[var]:
+            return False
+        if self._code.effects.summary(self._body) & Effect.COMMIT:
+            return False  # `each` records the rows of a `let`, and may store its value
+        if any(var in one.copies for one in flow.scopes.functions.values()):
+            return False
+        return all(self._is_plain_write(var, one) for one in flow.writes[var]) and all(
+            isinstance(use, n.Name)
+            and not isinstance(flow.parent(use), n.Require | n.Not | n.AllOf | n.AnyOf)
+            and flow.is_undisturbed(var, use)
+            and (not flow.repeaters(var, use) or self._is_lookup(var, use))
+            for use in flow.uses[var]
+        )
+
+    def _is_plain_write(self, var: Var, write: n.Let | n.Assign) -> bool:
+        if isinstance(write, n.Assign) and (
+            write.op != "=" or self._code.resolution.update(self._body, write)
+        ):
+            return False
+        is_branch = all(isinstance(x, n.If | n.Match) for x in self.flow.enclosing(var, write))
+        is_list = var.writes == 1 or self._is_list(write.value)
+        return is_branch and is_list and self._types.conversion(write) is None
+
+    def _is_lookup(self, var: Var, use: n.Node) -> bool:
+        """Return whether a repeated use selects rows by an index, in a lambda that runs at once."""
+        code, body, parent = self._code, self._body, self.flow.parent(use)
+        for node in self.flow.repeaters(var, use):
+            name, args = code.builtin(body, self.flow.parent(node) or node)
+            is_applied = name in (*TESTS, "map") and not isinstance(args[0], n.Str)
+            if isinstance(node, n.Lambda) and not is_applied:
+                return False
+        rows = code.definition(body, var)
+        while rows and (call := self.call(rows)) and call.name == "filter":
+            rows = call.input
+        source, call = rows and code.source(body, rows), self.call(parent or use)
+        if not (source and parent and call and call.input is use and call.name in TESTS):
+            return False
+        columns = ColumnFinder(code, source)
+        stage = StageBuilder(columns, columns.row, Term(body, parent)).of_call(call, ("", ()))
+        parts = conjuncts(stage.condition) if stage else ()
+        return any(isinstance(one, Comparison) and one.op == EQUAL for one in parts)
+
+
+class _Tracer:
+    """Fills in one instance."""
+
+    def __init__(self, program: ProgramPipelines, instance: Instance, returned: Demand) -> None:
+        self._program, self._code = program, program.code
+        self._instance, self._body = instance, instance.body
+        self._demands = program.demands(instance.body, returned)
+        self._flow = self._demands.flow
+
+    def trace(self) -> None:
+        for node in self._flow.nodes:
+            if found := self._value(node):
+                self._deliver(node, found)
+        self._instance.result = self._merged(self._flow.results[id(self._body.root)])
+
+    def _value(self, node: n.Node) -> Pipelines:
+        """Return the pipelines of an expression whose value is a query."""
+        instance = self._instance
+        if source := self._code.source(self._body, node):
+            return (Pipeline(source, instance, node),)
+        if isinstance(node, n.IfExpr | n.Match):
+            return self._merged(self._flow.results[id(node)])
+        if isinstance(node, n.Name):
+            return self._variable(node)
+        call = self._demands.call(node) if instance.deferred else None
+        if call is None or id(call.input) not in instance.deferred:
+            return self._helper(node)
+        given = instance.deferred[id(call.input)]
+        stage = self._builder(node, given).of_call(call, self._following(node))
+        assert stage is not None  # only a call that proposes has none, and its input is run
+        instance.stages[id(node)] = call.input, stage
+        return self._extended(given, stage)
+
+    def _deliver(self, node: n.Node, found: Pipelines) -> None:
+        """Pass a query on to its consumer, or run it."""
+        instance, parent = self._instance, self._flow.parent(node)
+        ends = id(node) in instance.stages and instance.stages[id(node)][1].ends
+        call, last = parent and self._demands.call(parent), None
+        is_bare = self._code.source(self._body, node) is not None
+        # Mapping a whole slot page by page saves memory, even if all results are needed.
+        streams = is_bare and call and call.input is node and call.name in ("map", "pluck")
+        streams = streams and self._code.types.conversion(node) is None
+        if not ends and len(found) <= QUERY_ALTERNATIVES and (streams or self._demands.of(node)):
+            if isinstance(parent, n.For):
+                has_value = self._flow.owner(parent) is not None
+                last = self._builder(parent, found).of_loop(parent, has_value)
+            elif parent and call and call.proposes:
+                last = self._builder(parent, found).of_call(call, ("", ()))
+            else:
+                instance.deferred[id(node)] = found
+                return
+        instance.runs[id(node)] = Run(node, self._extended(found, last) if last else found, last)
+
+    def _extended(self, given: Pipelines, stage: Stage) -> Pipelines:
+        return tuple(one for before in given for one in before.then(self._instance, stage))
+
+    def _builder(self, node: n.Node, given: Pipelines) -> StageBuilder:
+        unmapped = (one for one in given if head_length(one.steps) == len(one.steps))
+        sources = [one.source for one in unmapped if one.source]
+        columns = ColumnFinder(self._code, (sources or [x.source for x in given if x.source])[0])
+        is_uniform = len({(id(one.slot[1]), one.part) for one in sources}) == 1
+        # `==` is loose in a guard.
+        row = columns.row if is_uniform and self._body.kind != "guard" else None
+        return StageBuilder(columns, row, Term(self._body, node))
+
+    def _following(self, node: n.Node) -> tuple[str, Args]:
+        """Return the builtin whose input `node` is, also through a variable with a single use."""
+        parent = self._flow.parent(node)
+        var = self._flow.scopes.var(parent) if isinstance(parent, n.Let) else None
+        if var is not None and var.writes == var.reads == len(self._flow.uses[var]) == 1:
+            return self._following(*self._flow.uses[var])
+        name, args = self._code.builtin(self._body, parent or node)
+        return (name, args) if args and args[0] is node else ("", ())
+
+    def _merged(self, nodes: Iterable[n.Node], more: Pipelines = ()) -> Pipelines:
+        instance, found = self._instance, more
+        for node in nodes:
+            found += instance.deferred.get(id(node), (Pipeline(None, instance, node),))
+        return found if any(one.source for one in found) else ()
+
+    def _variable(self, node: n.Name) -> Pipelines:
+        instance, var = self._instance, self._flow.scopes.var(node)
+        writes = self._flow.writes[var] if var is not None else ()
+        is_query = var in instance.params or any(id(x.value) in instance.deferred for x in writes)
+        if var is None or not is_query:
+            return ()
+        reaching = self._flow.reaching(var, node)
+        given = instance.params.get(var, ()) if None in reaching else ()
+        return self._merged((one.value for one in reaching if one), given)
+
+    def _helper(self, node: n.Node) -> Pipelines:
+        program, deferred = self._program, self._instance.deferred
+        callee, args = self._code.helper(self._body, node)
+        if callee is None:
+            return ()
+        pairs = zip(self._code.resolution.scopes(callee).function.variables, args, strict=False)
+        params = {var: deferred[id(arg)] for var, arg in pairs if id(arg) in deferred}
+        may_list = id(callee.root) in program.listing and program.copies < QUERY_HELPER_COPIES
+        if not params and not (may_list and self._demands.of(node)):
+            return ()
+        program.copies += 1
+        copy = Instance(callee, params)
+        _Tracer(program, copy, self._demands.of(node)).trace()
+        if params or copy.result:
+            self._instance.calls[id(node)] = copy
+        return copy.result

@@ -1,0 +1,173 @@
+"""The indexes that a program's queries need, and the plan of each query over them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import product
+from typing import NamedTuple
+
+from somart.model import query as q
+from somart.model.query_plan import Index, Layout, Plan, shape_of
+
+from ..frontend import nodes as n
+from ..frontend.builtin_types import has_int_keys, tuple_key
+from ..frontend.limits import QUERY_INDEXES, QUERY_SPLITS
+from ..frontend.program import Program
+from ..resolve.bodies import Body
+from ..resolve.jobs import job_calls
+from ..resolve.name_resolution import FoundSlot
+from ..resolve.routes import is_published, unrouted_handlers
+from ..resolve.scale_settings import shards_of
+from ..resolve.unique_fields import INDEXED, field_path, fields_of
+from ..typecheck import model as t
+from .code import Source
+from .columns import ColumnFinder
+from .conditions import Split, clauses_of, parts_of, test_of
+from .pipelines import Instance, Pipeline, Run, pipelines_of
+
+
+class Case(NamedTuple):
+    """A pipeline with one outcome of the tests that it splits on."""
+
+    source: Source
+    pipeline: Pipeline
+    clauses: q.Clauses
+
+
+def plans_of(program: Program) -> ProgramPlans:
+    """Return the program's plans, creating and caching them on first use."""
+    found = program.analyses.get(ProgramPlans)
+    if not isinstance(found, ProgramPlans):
+        found = program.analyses[ProgramPlans] = ProgramPlans(program)
+    return found
+
+
+def cases_of(run: Run) -> Iterator[Case]:
+    """Yield the cases of the query at `run` that read a slot."""
+    for pipeline in run.pipelines:
+        if pipeline.source is None:
+            continue
+        filters = [s.condition for _, s in pipeline.stages if s.steps[0][0].name == "filter"]
+        head = pipeline.steps[: q.head_length(pipeline.steps)]
+        conditions = filters[: [step.name for step in head].count("filter")]
+        splits = (x for one in conditions for x in parts_of(one) if isinstance(x, Split))
+        tests = list(dict.fromkeys(test_of(one)[0] for one in splits))[:QUERY_SPLITS]
+        seen = set()
+        for outcomes in product((True, False), repeat=len(tests)):
+            clauses = q.ALWAYS
+            for one in conditions:
+                clauses = q.both(clauses, clauses_of(one, dict(zip(tests, outcomes, strict=True))))
+            identity = tuple(tuple(map(id, clause)) for clause in clauses)
+            if clauses and identity not in seen:
+                seen.add(identity)
+                yield Case(pipeline.source, pipeline, clauses)
+
+
+class ProgramPlans:
+    """The plans of a program. `runs` are its queries, each with the body that it is planned for."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.pipelines = pipelines_of(program)
+        self.code = self.pipelines.code
+        self._layouts: dict[int, Layout] = {}
+        self.helpers = {id(one.body) for one in unrouted_handlers(program) if not is_published(one)}
+        self.bodies = self._used_bodies()
+        self.runs: list[tuple[Body, Instance, Run]] = [
+            (body, instance, run)
+            for body in self.bodies
+            for instance in self.pipelines.of(body).with_copies()
+            for run in instance.runs.values()
+        ]
+        self._derive_indexes()
+        self._drop_unused_indexes()
+
+    def is_helper(self, body: Body) -> bool:
+        """Return whether a body is a handler that no request can call."""
+        return body.kind == "handler" and (body.name[0] == "_" or id(body.root) in self.helpers)
+
+    def _used_bodies(self) -> list[Body]:
+        """Return the bodies, except the helpers that every call has inlined."""
+        graph = self.code.graph
+        bodies = [one for one in graph.bodies if one.cell.kind != "test"]
+        jobs = (x for job in job_calls(self.program) for x in (job.callee, job.done, job.failed))
+        roots = (one for one in bodies if not self.is_helper(one) or not graph.callers(one))
+
+        def called(body: Body) -> Iterator[Body]:
+            for instance in self.pipelines.of(body).with_copies():
+                for node in self.code.resolution.nodes(instance.body):
+                    if id(node) not in instance.calls:
+                        yield from (edge.callee for edge in graph.edges_at(instance.body, node))
+
+        if not self.pipelines.listing:
+            return bodies
+        used = {id(one.root) for one in graph.reachable([*roots, *filter(None, jobs)], called)}
+        return [one for one in bodies if id(one.root) in used]
+
+    def plan(self, case: Case) -> Plan:
+        return Plan(self.layout(case.source.slot), case.pipeline.steps, shape_of(case.clauses))
+
+    def layout(self, found: FoundSlot) -> Layout:
+        """Return the key and the indexes of a slot."""
+        cell, slot = found
+        if id(slot) not in self._layouts:
+            whole = q.INT_KEY if has_int_keys(self.program, slot.type) else q.KEY
+            key = q.key_columns(tuple_key(slot)) or (whole,)
+            self._layouts[id(slot)] = Layout(
+                key, self.declared(found), slot.name in shards_of(cell)
+            )
+        return self._layouts[id(slot)]
+
+    def declared(self, found: FoundSlot, name: str = INDEXED) -> tuple[Index, ...]:
+        """Return the columns of each `indexed(…)` of a slot, or of another such property."""
+        columns, indexes = ColumnFinder(self.code, Source(found, "values")), []
+        for fields in filter(None, (fields_of(one, name) for one in found[1].properties)):
+            paths = []
+            for names, is_lowercase in map(field_path, fields):
+                path = columns.row
+                for one in names:
+                    path = columns.field(path, one)
+                paths.append(path.then(("lowercase",), t.STRING) if path and is_lowercase else path)
+            if all(paths):
+                indexes.append(Index(tuple(map(columns.column, filter(None, paths)))))
+        return tuple(dict.fromkeys(indexes))
+
+    def _derive_indexes(self) -> None:
+        """Add the longest indexes first, because their prefixes serve other queries too."""
+        wanted: list[tuple[Index, Case]] = []
+        for _, _, run in self.runs:
+            own = [(index, case) for case in cases_of(run) for index in self._missing(case)]
+            distinct = {index for index, _ in own}
+            if sum(not any(_is_prefix(a, b) for b in distinct) for a in distinct) > QUERY_INDEXES:
+                # Index one optional condition at a time, instead of each combination.
+                least = min(max(map(len, case.clauses)) for case in cases_of(run))
+                own = [one for one in own if max(map(len, one[1].clauses)) <= least + 1]
+            wanted += own
+        wanted.sort(key=lambda one: (-len(one[0].columns), -len(one[0].checked), one[0]))
+        for index, case in wanted:
+            layout = self.layout(case.source.slot)
+            if index in self._missing(case) and index not in layout.indexes:
+                indexes = (*layout.indexes, index)
+                self._layouts[id(case.source.slot[1])] = layout._replace(indexes=indexes)
+
+    def _drop_unused_indexes(self) -> None:
+        used: dict[int, set[Index]] = {}
+        for _, _, run in self.runs:
+            for case in cases_of(run):
+                indexes = *self.declared(case.source.slot), *self.plan(case).indexes
+                used.setdefault(id(case.source.slot[1]), set()).update(indexes)
+        for slot, needed in used.items():
+            layout = self._layouts[slot]
+            self._layouts[slot] = layout._replace(indexes=tuple(one for one in layout.indexes if one in needed))
+
+    def _missing(self, case: Case) -> list[Index]:
+        slot: n.Slot = case.source.slot[1]
+        if not case.pipeline.steps or (case.source.part == "list" and slot.type.name != "Map"):
+            return []
+        return list(self.plan(case).missing_indexes(self.declared(case.source.slot)))
+
+
+def _is_prefix(short: Index, long: Index) -> bool:
+    """Return whether `long` continues `short`, and so finds its rows as well."""
+    size = len(short.columns)
+    return size < len(long.columns) and (long.columns[:size], long.checked) == short

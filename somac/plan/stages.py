@@ -1,0 +1,347 @@
+"""The calls and loops that can be part of a query, and the steps that each stands for.
+
+A stage is a method of `somart.std.queries.Query`, which must add the same steps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import IntEnum
+from itertools import product
+from typing import NamedTuple
+
+from somart.model import query as q
+from somart.model.query import Step
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
+from ..resolve.batched_reads import may_stop
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
+from ..typecheck import model as t
+from ..typecheck.orders import DIRECTIONS, SortKey, sort_keys, typed_fields
+from .code import Args, Code
+from .columns import ColumnFinder, Path, Term
+from .conditions import Comparison, Condition, ConditionReader, parts_of
+
+Steps = tuple[Step, ...]
+
+
+class Demand(IntEnum):
+    """What a consumer needs of a List: ALL of it at once, EACH item in turn, or only SOME."""
+
+    ALL = 0
+    EACH = 1
+    SOME = 2
+
+
+_BUILTINS = {
+    # name: (the numbers of further arguments, its steps)
+    **dict.fromkeys(("take", "top", "item"), ((1,), "take")),
+    **dict.fromkeys(("any", "all"), ((1,), "filter exists")),
+    **dict.fromkeys(("map", "pluck"), ((1,), "map")),
+    **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), ((1,), "fold")),
+    "filter": ((1,), "filter"),
+    "filter_by": ((2, 3), "filter"),
+    "find": ((1,), "filter take"),
+    "count": ((1,), "filter count"),
+    "count_by": ((2,), "filter count"),
+    "len": ((0,), "count"),
+    "sort": ((0, 1), "sort"),
+    "sort_by": (range(1, 13), "sort"),
+    "reverse": ((0,), "reverse"),
+    "select": (range(1, 100), "map"),
+    "flatten": ((0,), "flatten"),
+    "drop": ((1,), "drop"),
+    "slice": ((1, 2), "drop take"),
+    "nth": ((1,), "drop take"),
+    "first": ((0,), "take"),
+    "last": ((0,), "reverse take"),
+    "bottom": ((1,), "reverse take"),
+    "distinct": ((0, 1), "distinct"),
+    "sum": ((0,), "fold"),
+    "reduce": ((2,), "fold"),
+    "agg": (range(2, 100), "fold"),
+}
+TESTS = ("filter", "find", "any", "all", "count")
+PASSING = ("sort", "sort_by", "reverse", "map", "pluck", "select", "flatten", "drop")
+"""The builtins that need as much of their input as their own consumer does."""
+_FOLDS = ("sum", "sum_by", "avg_by", "reduce")
+_PROPERTIES = {"len": "len", "length": "len", "first": "first", "last": "last"}
+
+
+class Call(NamedTuple):
+    """A builtin that a query can evaluate. If it `proposes`, its lambda has effects."""
+
+    name: str
+    input: n.Expr
+    args: Args
+    proposes: bool = False
+
+    @property
+    def demand(self) -> Demand:
+        return Demand.EACH if self.name in _FOLDS or self.proposes else Demand.SOME
+
+
+class Stage(NamedTuple):
+    """A call of `method` with `args`, then `keys` and `condition` if it takes them, and `options`.
+
+    `steps` has an alternative for each direction that is known only at run time. Nothing can
+    follow a stage that `ends` its query.
+    """
+
+    node: n.Node
+    method: str
+    args: Args
+    steps: tuple[Steps, ...]
+    ends: bool = True
+    condition: Condition = None
+    keys: tuple[tuple[SortKey, q.Columns], ...] = ()
+    options: Mapping[str, object] = {}
+    late: tuple[n.Node, ...] = ()
+
+
+def query_call(code: Code, body: Body, node: n.Node) -> Call | None:
+    """Return the builtin that `node` applies to a List, if a query can evaluate it."""
+    name, args = code.builtin(body, node)
+    match node:
+        case n.Field(target, name) | n.Method(target, "len" | "length" as name, ()):
+            name, args = _PROPERTIES.get(name, ""), (target,)
+        case n.Method(target, n.INDEX, (n.Int() as position,)):
+            name, args = "item", (target, position)
+    if name not in _BUILTINS or len(args) - 1 not in _BUILTINS[name][0]:
+        return None
+    if name in (*TESTS, "map", "reduce") and code.function(body, args[-1]) is None:
+        return None
+    item = code.types.of(args[0]).element
+    if name in ("filter_by", "count_by") and not _compares_as_typed(code, item, args[1:]):
+        return None
+    if name == "sort" and not _is_sorted_by_type(code, body, args[0]):
+        return None
+    is_pure = all(code.only_reads(body, code.function(body, arg) or arg) for arg in args[1:])
+    return Call(name, args[0], args[1:], not is_pure) if is_pure or name in TESTS else None
+
+
+def _compares_as_typed(code: Code, row: t.Type, args: Args) -> bool:
+    """Return whether `filter_by`, which compares values as text or numbers, agrees with `==`."""
+    field = typed_fields(code.types.declarations, row).get(literal_string(args[0]) or "", t.ANY)
+    value, op = code.types.of(args[-1]), literal_string(args[1]) if args[2:] else q.EQUAL
+    kinds = ("String", "Int", "Bool", "Variant") if op == q.EQUAL else ("Int",)
+    is_plain = field.kind == value.kind and not (field.absence or value.absence)
+    return is_plain and field.kind in kinds and op in (q.EQUAL, "<", "<=", ">", ">=")
+
+
+def _is_sorted_by_type(code: Code, body: Body, items: n.Expr) -> bool:
+    item, source = code.types.of(items).element, code.source(body, items)
+    is_certain = code.types.are_enforced or (source is not None and source.part == "keys")
+    return is_certain and item.kind in t.SCALARS and not item.absence
+
+
+def loop_test(loop: n.For) -> tuple[n.If, bool] | None:
+    """Return the `if` that decides whether an iteration does anything, and when it does."""
+    match loop.body.statements:
+        case (n.If(then=n.Block((n.Continue(),)), otherwise=None) as test, *_):
+            return test, False
+        case (n.If(otherwise=None) as test,):
+            return test, True
+    return None
+
+
+def _steps(names: str) -> tuple[Steps, ...]:
+    return (tuple(map(Step, names.split())),)
+
+
+class StageBuilder:
+    """Builds the stage at `term`. `row` is None if its items are not the rows of one source."""
+
+    def __init__(self, columns: ColumnFinder, row: Path | None, term: Term) -> None:
+        self._columns, self._code, self._row, self._term = columns, columns.code, row, term
+        self._types = columns.code.types
+
+    def of_call(self, call: Call, following: tuple[str, Args]) -> Stage | None:
+        """Return the stage of a call. `following` is the builtin that gets its result, if any."""
+        name, args = call.name, call.args
+        ends = name not in (*PASSING, "filter", "filter_by")
+        stage = Stage(self._term.node, name, args, _steps(_BUILTINS[name][1]), ends)
+        if name in TESTS:
+            return self._test(stage, call)
+        if name in ("filter_by", "count_by"):
+            op, path = literal_string(args[1]) if args[2:] else q.EQUAL, self._field(args[0])
+            reader, value = ConditionReader(self._columns, self._term), self._term.at(args[-1])
+            return stage._replace(condition=path and reader.compare(path, op or "", value))
+        if name in ("sort", "sort_by", "min_by", "max_by"):
+            return self._sort(stage, call)
+        if name in ("map", "pluck"):
+            return self._map(stage, flattens=following[0] == "flatten")
+        if name in ("distinct", "agg", "sum", "sum_by", "avg_by"):
+            return self._fold(stage, call, following)
+        if name in ("item", "slice") and len(args) == 1:
+            if isinstance(args[0], n.Int) and args[0].value < 0:
+                return stage._replace(steps=_steps("reverse take"))
+            return stage._replace(steps=_steps("drop")) if name == "slice" else stage
+        return stage
+
+    def _field(self, name: n.Expr) -> Path | None:
+        return self._columns.field(self._row, literal_string(name))
+
+    def _applied(self, function: n.Expr) -> Term | None:
+        return self._columns.applied(self._term.at(function), self._row)
+
+    def _typed_fields(self, call: Call) -> dict[str, t.Type]:
+        return typed_fields(self._types.declarations, self._types.of(call.input).element)
+
+    # --- filters ----------------------------------------------------------------------------------
+
+    def _test(self, stage: Stage, call: Call) -> Stage | None:
+        scope = self._term.at(self._code.function(self._term.body, call.args[0]) or call.args[0])
+        reader, test = ConditionReader(self._columns, scope, call.proposes), self._applied(
+            *call.args
+        )
+        if test is not None and call.proposes and isinstance(test.node, n.Block):
+            test = test if len(test.node.statements) == 1 else None  # it may act before it tests
+        condition = test and reader.read(test, holds=call.name != "all")
+        if call.proposes:
+            return self._candidates(condition)
+        may_fail = self._columns.exact_errors and None in parts_of(condition)
+        late = tuple(reader.late) if condition is None else ()
+        return stage._replace(condition=condition, ends=stage.ends or may_fail, late=late)
+
+    def _candidates(self, condition: Condition) -> Stage | None:
+        if not any(isinstance(one, Comparison) for one in parts_of(condition)):
+            return None
+        return Stage(self._term.node, "candidates", (), _steps("filter"), condition=condition)
+
+    def of_loop(self, loop: n.For, has_value: bool) -> Stage | None:
+        """Return the stage that gives a loop its items. Its value is that of its last iteration."""
+        body = self._term.body
+        writes = self._code.effects_in(body, loop.body) not in Effect.REPEATABLE | Effect.PRINT
+        if (found := loop_test(loop)) and (stage := self._tested(loop, *found, writes, has_value)):
+            return stage
+        if writes or id(body.root) in self._code.recursive:
+            return None
+        stops = may_stop(loop)
+        return Stage(
+            loop, "loop", (), _steps("search" if stops else "fold"), options={"stops": stops}
+        )
+
+    def _tested(
+        self, loop: n.For, test: n.If, holds: bool, writes: bool, has_value: bool
+    ) -> Stage | None:
+        var, last = self._columns.var(self._term, loop), test.then.statements[-1:]
+        is_plain = not any(isinstance(one, n.Propagate | n.Block) for one in walk(test.condition))
+        if self._row is None or not is_plain or var is None or not var.reads:
+            return None
+        term = self._term.at(test.condition).binding(var, self._row)
+        exits = any(isinstance(one, n.Return | n.Break) for one in last) and not any(
+            isinstance(one, n.Continue) for one in walk(test.then)
+        )
+        if exits and self._code.only_reads(term.body, term.node):
+            condition = ConditionReader(self._columns, term).read(term)
+            steps = _steps("filter take")
+            return Stage(loop, "matching", (test.condition,), steps, condition=condition)
+        if has_value and holds and not all(map(self._has_no_value, last)):
+            return None
+        return self._candidates(
+            ConditionReader(self._columns, self._term, writes).read(term, holds)
+        )
+
+    def _has_no_value(self, statement: n.Stmt) -> bool:
+        if isinstance(statement, n.ExprStmt):
+            return self._types.of(statement.value).kind == "Unit"
+        return not isinstance(statement, n.If | n.For)
+
+    # --- orders -----------------------------------------------------------------------------------
+
+    def _sort(self, stage: Stage, call: Call) -> Stage:
+        fields, name = self._typed_fields(call), call.name
+        keys = sort_keys(self._types.declarations, (call.input, *call.args), self._types.of)
+        if name == "sort":
+            columns = self._columns.sort_column(self._row)
+            steps = _sort_steps([(SortKey(call.input, *call.args), columns)], untyped=False)
+            return stage._replace(steps=steps, options={"columns": columns})
+        untyped = not all(self._is_typed(key.by, fields) for key in keys)
+        if name != "sort_by":
+            if untyped:
+                return stage._replace(method="aggregate", options={"name": name})
+            word = "desc" if name == "max_by" else "asc"
+            keys = [SortKey(call.args[0], n.Str(word, (word,)))]
+        found = [(key, self._sort_columns(key.by, fields)) for key in keys]
+        stage = stage._replace(keys=tuple(found), steps=_sort_steps(found, untyped))
+        return stage if name == "sort_by" else self._extreme(stage)
+
+    def _extreme(self, stage: Stage) -> Stage:
+        ((key, columns),) = stage.keys
+        path = self._field(key.by) or self._columns.path(self._applied(key.by))
+        optional = path is None or path.type.dynamic or bool(path.type.absence)
+        steps = (*[Step("filter")] * optional, *stage.steps[0], Step("take"))
+        if optional and len(columns) == 1:
+            present = Comparison(q.undirected(columns[0]), q.PRESENT, self._term.at(n.Unit()))
+            stage = stage._replace(condition=present)
+        return stage._replace(method="extreme_by", steps=(steps,), options={"optional": optional})
+
+    def _is_typed(self, key: n.Expr, fields: Mapping[str, t.Type]) -> bool:
+        name = literal_string(key)
+        is_field = bool(fields) if name is None else name in fields
+        return is_field or self._types.of(key).kind == "Lambda"
+
+    def _sort_columns(self, key: n.Expr, fields: Mapping[str, t.Type]) -> q.Columns:
+        path = self._field(key)
+        if path is None:
+            return self._columns.sort_columns(self._applied(key))
+        is_typed = self._is_typed(key, fields)
+        return self._columns.sort_column(path if is_typed else path._replace(type=t.ANY))
+
+    # --- maps and folds ---------------------------------------------------------------------------
+
+    def _map(self, stage: Stage, flattens: bool) -> Stage:
+        (key,) = stage.args
+        path = self._field(key) or self._columns.path(self._applied(key))
+        may_fail = self._columns.exact_errors and stage.method == "map"
+        if flattens:  # which keeps a `()` as an item
+            is_list = path and path.type.kind == "List" and not path.type.absence
+            path = self._columns.items(path) if is_list else None
+        column = self._columns.group_column(path)
+        steps = ((Step("map", (column,)),),)
+        return stage._replace(steps=steps, ends=may_fail, options={"column": column})
+
+    def _fold(self, stage: Stage, call: Call, following: tuple[str, Args]) -> Stage:
+        fields = self._typed_fields(call)
+        field = fields.get(literal_string(call.args[0]) or "", t.ANY) if call.args else t.ANY
+        column = self._columns.group_column(self._field(call.args[0])) if call.args else ""
+        options: dict[str, object] = {}
+        if call.name == "distinct":
+            any_order, options["column"] = following[0] in ("sort", "len"), column
+            mapped = [Step("map", (column,))] if call.args else []
+            steps = (*mapped, Step("distinct", any_order=any_order))
+        elif call.name == "agg":
+            is_tally = q.is_untyped(column) == field.dynamic and _only_counts(call.args, fields)
+            is_sorted = following[0] == "sort_by" and following[1][1:2] == call.args[:1]
+            any_order = is_tally and is_sorted and not field.dynamic
+            column = options["column"] = column if is_tally else ""
+            steps = (Step("tally" if column else "fold", (column,), any_order=any_order),)
+        else:  # the sum of Floats depends on their order
+            number = field if call.args else self._types.of(call.input).element
+            any_order = number.kind in ("Int", "Decimal")
+            steps = (Step("fold", any_order=any_order),)
+            if call.args:
+                stage, options["name"] = stage._replace(method="aggregate"), call.name
+        return stage._replace(steps=(steps,), options={**options, "any_order": any_order})
+
+
+def _only_counts(args: Args, fields: Mapping[str, t.Type]) -> bool:
+    """Return whether each measure of `agg` is the size of its group."""
+    key, *measures = map(literal_string, args)
+    always = [name for name, field in fields.items() if not field.absence]
+    always += [] if key in fields else [key or ""]
+    return set(measures) <= {"count", *(f"{name}:count" for name in always)}
+
+
+def _sort_steps(keys: list[tuple[SortKey, q.Columns]], untyped: bool) -> tuple[Steps, ...]:
+    alternatives = []
+    for key, columns in keys:
+        word = "" if key.direction is None else literal_string(key.direction)
+        descending = (False, True) if word is None else (DIRECTIONS.get(word.lower(), False),)
+        alternatives.append([q.opposite(columns) if one else columns for one in descending])
+    orders = (sum(order, ()) if all(order) else () for order in product(*alternatives))
+    return tuple((Step("sort", order, untyped),) for order in dict.fromkeys(orders))

@@ -1,0 +1,362 @@
+"""The query planner: reduces a pipeline to ranges and an order, given a slot's indexes.
+
+The compiler calls it to derive indexes and cost verdicts, and the runtime to read (decision 074).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from .query import (
+    BOUNDS,
+    DESCENDING,
+    EQUAL,
+    IN,
+    INT_KEY,
+    KEY,
+    PRESENT,
+    TUPLE_KEY,
+    Clauses,
+    Columns,
+    Step,
+    has_items,
+    head_length,
+    is_state,
+    is_untyped,
+    opposite,
+    undirected,
+)
+
+Clause = tuple[tuple[str, str], ...]
+"""The columns and operators of comparisons that must all hold."""
+Positions = tuple[int, ...]
+
+
+class Index(NamedTuple):
+    """The columns of an `IndexSpec`, as text."""
+
+    columns: Columns
+    checked: Columns = ()
+
+    def __str__(self) -> str:
+        return "; ".join(", ".join(part) for part in self if part)
+
+
+class Layout(NamedTuple):
+    """The columns of a slot's key, its indexes, and whether `shard` lists it."""
+
+    key: Columns
+    indexes: tuple[Index, ...] = ()
+    sharded: bool = False
+
+
+class Access(NamedTuple):
+    """The range that one clause selects from an index, or from the table if `index` is None.
+
+    `equal`, `bounds` and `checked` are positions in the clause; -1 is a checked column that it does
+    not compare. An `exact` range has only rows that satisfy the clause. `hides_errors` means that
+    an untyped comparison could fail for a row outside the range.
+    """
+
+    index: Index | None  # type: ignore[assignment]
+    equal: Positions = ()
+    bounds: Positions = ()
+    checked: Positions = ()
+    exact: bool = False
+    hides_errors: bool = False
+
+    @property
+    def used(self) -> set[int]:
+        return {*self.equal, *self.bounds}
+
+    @property
+    def merit(self) -> tuple[int, bool]:
+        """How well it narrows the rows down. More is better."""
+        return len(set(self.equal)), bool(self.bounds)
+
+
+class Route(NamedTuple):
+    """One way to read the rows: an access per clause, or a scan if `accesses` is None.
+
+    `order` are the trailing columns by which the ranges are merged, or None if rows come in no
+    useful order. `sorts` means that this replaces the query's sorts. If it `races`, the next route
+    has narrower ranges, and takes over as soon as they prove to be shorter than the rows read.
+    """
+
+    accesses: tuple[Access, ...] | None
+    order: Columns | None
+    sorts: bool = False
+    races: bool = False
+    exact: bool = False
+
+    @property
+    def indexes(self) -> tuple[Index, ...]:
+        return tuple(dict.fromkeys(one.index for one in self.accesses or () if one.index))
+
+
+def shape_of(clauses: Clauses) -> tuple[Clause, ...]:
+    """Return clauses without their operands."""
+    return tuple([tuple([one[:2] for one in clause]) for clause in clauses])
+
+
+class Plan:
+    """The plan of a pipeline whose leading filters are equivalent to `clauses`.
+
+    * `goal` is "count", "exists", "page" (only the first rows are needed), "fold" or "rows".
+    * `order` are the columns of its sorts, or None if an index cannot have them. `tie` follows.
+    * `routes` are tried in turn while indexes are unusable. The last one is a scan.
+    * `groups` is a range whose distinct keys give the result without reading rows.
+    """
+
+    def __init__(self, layout: Layout, steps: Sequence[Step], clauses: tuple[Clause, ...]) -> None:
+        self.layout, self.clauses = layout, clauses
+        self.head = head_length(steps)
+        self.tail = steps[self.head :]
+        self.goal = _goal([step.name for step in self.tail])
+        is_opaque = any(not op for clause in clauses for _, op in clause)
+        self.any_order = (self.goal in ("count", "exists") and not is_opaque) or (
+            self.goal == "fold"
+            and self.tail[-1].any_order
+            and all(step.name in ("map", "flatten", "filter") for step in self.tail[:-1])
+        )
+        self.stops_early = self.goal in ("page", "exists") and not self.any_order
+        self.ignores_sorts = self.any_order or self.goal in ("count", "exists")
+        self._read_order(() if self.ignores_sorts else steps[: self.head])
+        self.grouped = self._grouped_column()
+        self.groups = self._group_access(())
+        self.group_starts = self._group_access(self.tie) if self._needs_starts else None
+        if self._needs_starts and self.group_starts is None:
+            self.groups = None
+        self.routes = tuple(self._routes())
+
+    def _read_order(self, head: Sequence[Step]) -> None:
+        key = INT_KEY if self.layout.key == (INT_KEY,) else KEY
+        order: Columns = (key,)
+        for step in head:
+            if step.name == "reverse":
+                order = opposite(order)
+            elif step.name == "sort":  # a stable sort leaves the earlier order to its ties
+                order = (*(step.columns or ("",)), *order)
+        first = {undirected(column): column for column in reversed(order)}
+        distinct = list(dict.fromkeys(first[undirected(column)] for column in order))
+        sorted_by = tuple(distinct[: distinct.index(first[key])])
+        self.order = None if "" in map(undirected, sorted_by) else sorted_by
+        self.backwards = first[key] != key
+        self.tie: Columns = () if first[key] == KEY else (first[key],)
+
+    # --- routes -----------------------------------------------------------------------------------
+
+    def _routes(self) -> Iterator[Route]:
+        narrowest = self._route(None)
+        if self.order and self.stops_early and (found := self._route((*self.order, *self.tie))):
+            yield found._replace(sorts=True, races=_is_wider(found, narrowest))
+            if _is_wider(found, narrowest) and narrowest:
+                yield narrowest
+        if not self.any_order and (found := self._route(self.tie)):
+            races = _is_wider(found, narrowest)
+            if not races or (self.order == () and self.stops_early):
+                yield found._replace(races=races)
+        if narrowest is not None:
+            yield narrowest
+        in_order = self.layout.key != (INT_KEY,)
+        yield Route(None, self.tie if in_order else None, exact=self.clauses == ((),))
+
+    def _route(self, order: Columns | None) -> Route | None:
+        """Return the best ranges in an order. Without one, each must narrow the rows down."""
+        found = tuple(filter(None, (self._best(clause, order) for clause in self.clauses)))
+        if len(found) < len(self.clauses) or (order and len({not x.index for x in found}) > 1):
+            return None
+        if order is None and not all(one.used for one in found):
+            return None
+        return Route(found, order, exact=all(one.exact for one in found))
+
+    def _best(self, clause: Clause, order: Columns | None) -> Access | None:
+        indexes = () if self._is_pinned(clause) else self.layout.indexes
+        options = [
+            _table_access(self.layout.key, clause, order),
+            *(_index_access(index, clause, order) for index in indexes),
+        ]
+
+        def rank(one: Access) -> tuple[object, ...]:
+            can_count = self.goal == "count" and one.index is not None
+            return one.merit, not one.hides_errors, can_count, -sum(map(len, one.index or ()))
+
+        return max(filter(None, options), key=rank, default=None)
+
+    def _is_pinned(self, clause: Clause) -> bool:
+        """Return whether a clause selects keys on one shard. An index would involve them all."""
+        return self.layout.sharded and (self.layout.key[0], EQUAL) in clause and not self._has_ints
+
+    @property
+    def _has_ints(self) -> bool:
+        return self.layout.key == (INT_KEY,)
+
+    @property
+    def indexes(self) -> list[Index]:
+        """The indexes that the query reads as long as they are usable."""
+        if self.groups is not None:
+            return [one.index for one in (self.groups, self.group_starts) if one and one.index]
+        return [index for one in self.routes[: 1 + self.routes[0].races] for index in one.indexes]
+
+    def counts_entries(self, route: Route) -> bool:
+        """Return whether the store can count the rows of a route without sending them."""
+        if self.goal != "count" or not route.exact or route.accesses is None:
+            return self.goal == "count" and route.exact
+        if len({one.index for one in route.accesses}) > 1 or not route.indexes:
+            return False
+        is_single = len(self.clauses) == 1 and all(op != IN for _, op in self.clauses[0])
+        return is_single or not any(map(has_items, route.indexes[0].columns))
+
+    # --- groups -----------------------------------------------------------------------------------
+
+    def _grouped_column(self) -> str:
+        names = [step.name for step in self.tail]
+        if names not in (["tally"], ["map", "distinct"], ["map", "flatten", "distinct"]):
+            return ""
+        if self.order != () or self.backwards or len(self.clauses) != 1:
+            return ""
+        column, clause = "".join(self.tail[0].columns), self.clauses[0]
+        fixed = _fixed(clause)
+        if len(fixed) < len(clause) or any(op != EQUAL for _, op in clause) or column in fixed:
+            return ""
+        if self._is_pinned(clause) or sum(map(has_items, (*fixed, column))) > 1:
+            return ""
+        return column if has_items(column) == ("flatten" in names) else ""
+
+    @property
+    def _needs_starts(self) -> bool:
+        """Whether a second index must tell where each group first appears in numeric key order."""
+        return bool(self.grouped and self.tie) and not self.any_order
+
+    def _group_index(self, tie: Columns) -> Index:
+        return Index((*_fixed(self.clauses[0]), self.grouped, *tie))
+
+    def _group_access(self, tie: Columns) -> Access | None:
+        if not self.grouped or self._group_index(tie) not in self.layout.indexes:
+            return None
+        return Access(self._group_index(tie), tuple(_fixed(self.clauses[0]).values()), exact=True)
+
+    # --- the indexes that would help --------------------------------------------------------------
+
+    def missing_indexes(self, declared: Sequence[Index] = ()) -> Iterator[Index]:
+        """Yield the indexes that would serve the query better than those of the layout.
+
+        A query that returns all its rows makes do with a `declared` index on its equalities.
+        """
+        if self.grouped:
+            ties = ((), self.tie) if self._needs_starts else ((),)
+            yield from (self._group_index(tie) for tie in ties if not self._group_access(tie))
+            return
+        for clause in self.clauses:
+            for order in () if self._is_pinned(clause) else self._wanted_orders(clause):
+                index = _ideal_index(clause, order or (), declared if self.goal == "rows" else ())
+                new, old = _index_access(index, clause, order), self._best(clause, order)
+                if index.columns and new is not None and self._improves(new, old):
+                    yield index
+
+    def _wanted_orders(self, clause: Clause) -> Iterator[Columns | None]:
+        has_bounds = any(op in BOUNDS for _, op in clause)
+        if self.order and self.stops_early:
+            yield *self.order, *self.tie
+        elif not self.any_order:
+            if has_bounds:
+                is_wanted = self.stops_early and bool(self.tie)
+            else:
+                is_wanted = self.goal != "rows" or not _fixed(clause)
+            if is_wanted:
+                yield self.tie
+        yield None
+
+    def _improves(self, new: Access, old: Access | None) -> bool:
+        if old is None or new.merit != old.merit:
+            return old is None or new.merit > old.merit
+        return old.hides_errors or (self.goal == "count" and new.exact and old.index is None)
+
+
+def _goal(names: Sequence[str]) -> str:
+    if names and names[-1] in ("count", "exists") and set(names[:-1]) <= {"map"}:
+        return names[-1]
+    for name in names:
+        if name in ("take", "exists", "search"):
+            return "page"
+        if name not in ("map", "filter", "flatten", "drop"):
+            return "fold"
+    return "rows"
+
+
+def _is_wider(route: Route, other: Route | None) -> bool:
+    pairs = zip(route.accesses or (), (other and other.accesses) or (), strict=False)
+    return any(one.merit < narrow.merit for one, narrow in pairs)
+
+
+def _fixed(clause: Clause) -> dict[str, int]:
+    """Return the equalities that one index can serve together, in the order of its columns."""
+    found: dict[str, int] = {}
+    for at, (column, op) in sorted(enumerate(clause), key=lambda one: one[1][1] == IN):
+        is_second = any(
+            test(column) and any(map(test, found)) for test in (has_items, is_state)
+        ) or (op == IN and any(clause[other][1] == IN for other in found.values()))
+        if op in (EQUAL, IN) and column != TUPLE_KEY and not is_second:
+            found.setdefault(column, at)
+    return dict(sorted(found.items(), key=lambda one: (not is_state(one[0]), one[0])))
+
+
+def _range(columns: Columns, clause: Clause) -> tuple[Positions, Positions]:
+    """Return the comparisons that fix the leading columns, and those that bound the next one."""
+    fixed, equal = _fixed(clause), list[int]()
+    for column in map(undirected, columns):
+        if column not in fixed:
+            bounds = (at for at, one in enumerate(clause) if one[0] == column and one[1] in BOUNDS)
+            return tuple(equal), tuple(bounds)
+        equal.append(fixed[column])
+    return tuple(equal), ()
+
+
+def _fallible(clause: Clause, used: Positions) -> list[int]:
+    """Return the other comparisons, of untyped values, that may fail for some row."""
+    return [
+        at
+        for at, (column, op) in enumerate(clause)
+        if at not in used and is_untyped(column) and op not in (IN, PRESENT)
+        if not has_items(column)
+    ]
+
+
+def _table_access(key: Columns, clause: Clause, order: Columns | None) -> Access | None:
+    if key == (INT_KEY,) or order not in (None, (), (KEY + DESCENDING,)):
+        return None
+    equal, bounds = _range(key, clause)
+    bounds += tuple(at for at, (column, _) in enumerate(clause) if column == TUPLE_KEY)
+    return Access(None, equal, bounds, exact=len(equal + bounds) == len(clause))
+
+
+def _index_access(index: Index, clause: Clause, order: Columns | None) -> Access | None:
+    equal, bounds = _range(index.columns, clause)
+    if any(has_items(column) or is_state(column) for column in index.columns[len(equal) :]):
+        return None
+    if order is not None:
+        start = len(index.columns) - len(order)
+        if not 0 <= start <= len(equal) or index.columns[start:] != order:
+            return None
+    rest = _fallible(clause, equal + bounds)
+    checked = []
+    for column in index.checked:
+        checked.append(next((at for at in rest if clause[at][0] == column), -1))
+        rest = [at for at in rest if at != checked[-1]]
+    exact = len({*equal, *bounds}) == len(clause)
+    return Access(index, equal, bounds, tuple(checked), exact, hides_errors=bool(rest))
+
+
+def _ideal_index(clause: Clause, order: Columns, declared: Sequence[Index]) -> Index:
+    """Return the index with the clause's equalities, and then `order` or a bounded column."""
+    fixed = _fixed(clause)
+    leading = list(map(undirected, order[: len(_range(order, clause)[0])]))
+    bounded = [one for one in clause if one[1] in BOUNDS and one[0] not in (*fixed, TUPLE_KEY)]
+    last = order or [column for column, _ in sorted(bounded, key=lambda one: one[1] == PRESENT)][:1]
+    columns = (*(column for column in fixed if column not in leading), *last)
+    if Index(columns) not in declared:
+        fitting = (one.columns for one in declared if set(one.columns) <= set(fixed))
+        columns = max(fitting, key=len, default=columns)
+    equal, bounds = _range(columns, clause)
+    return Index(columns, tuple(sorted(clause[at][0] for at in _fallible(clause, equal + bounds))))

@@ -1,0 +1,316 @@
+"""A pipeline over a slot as a value, which reads nothing until it is run (decision 074).
+
+Generated code has a method call for each builtin. The compiler runs a query before anything can
+change its result, and no program ever sees one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from functools import partial
+from inspect import iscoroutinefunction
+from typing import Any
+
+from ..base import limits
+from ..model.query import PRESENT, Step, opposite, undirected, with_step
+from ..ops import index, truthy
+from ..txn.slot import Slot
+from ..txn.transaction import drive, fetched
+from ..values.number_coercion import as_int
+from ..values.string_format import text
+from ..values.value_types import Lambda, Value
+from . import lists, row_queries
+from .aggregates import Aggregate, Grouping
+from .argument_checks import is_descending, is_function, list_argument
+from .numeric import add_up
+from .query_conditions import Condition
+from .query_execution import Execution, Fold, Stage, has_records, leading_clauses, through
+from .query_streams import Items, Stream
+from .sorting import Order, SortKey, applied
+
+_FILTER, _TAKE, _FOLD = Step("filter"), Step("take"), Step("fold")
+_REVERSE = Stage(Step("reverse"), lists.reverse)
+
+
+def query(source: Value, part: str = "") -> Value:
+    """Return the query of a slot's "values", "keys" or "list", or continue a query or a List."""
+    if part:
+        return Query(source if isinstance(source, Slot) else source.local, part)
+    return source if type(source) is Query else Query(list_argument("a query", source), "")
+
+
+class Query:
+    """An immutable pipeline. Its methods have the meaning of the builtins of the same name."""
+
+    __slots__ = ("_fold", "_part", "_source", "_stages")
+
+    def __init__(
+        self, source: Any, part: str, stages: tuple[Stage, ...] = (), fold: Fold = Stream.rest
+    ) -> None:
+        self._source, self._part, self._stages, self._fold = source, part, stages, fold
+
+    def _then(self, *stages: Stage, fold: Fold = Stream.rest) -> Query:
+        return Query(self._source, self._part, self._stages + stages, fold)
+
+    def _finally(self, finish: Callable[[Items], Value]) -> Query:
+        async def fold(stream: Stream) -> Value:
+            return finish(await stream.rest())
+
+        return self._then(fold=fold)
+
+    # --- running ----------------------------------------------------------------------------------
+
+    async def run_async(self) -> Value:
+        """Return the result."""
+        if not self._part:
+            return await self._fold(await self._stream())
+        return await (await self._execution()).result(self._fold)
+
+    def run(self) -> Value:
+        """Return the result of a query that does not wait."""
+        return drive(self.run_async(), "a query")
+
+    def loop(self, stops: bool = False) -> Loop:
+        """Return the items for a `for` that writes nothing. If it `stops`, it may leave early."""
+        stream = self._then(Stage(Step("search") if stops else _FOLD))._stream
+        return Loop(stream, limits.QUERY_PROBE_KEYS if stops else limits.ROWS_PER_PAGE)
+
+    async def _stream(self) -> Stream:
+        if not self._part:
+            return await through(Stream(self._source), self._stages)
+        return (await self._execution()).items()
+
+    async def _execution(self) -> Execution:
+        part = self._part
+        if part == "list":
+            part = "log" if await fetched(has_records, self._source) else "values"
+        return Execution(self._source, part, self._stages, await leading_clauses(self._stages))
+
+    # --- selecting --------------------------------------------------------------------------------
+
+    def filter(self, test: Value, condition: Condition = None) -> Query:
+        return self._then(Stage(_FILTER, test, condition))
+
+    def candidates(self, condition: Condition) -> Query:
+        """Skip the rows that an index rules out. The caller tests the others."""
+        return self.filter(None, condition)
+
+    def filter_by(self, *args: Value, condition: Condition = None) -> Query:
+        return self.filter(Lambda("", lambda row: row_queries.filter_by([row], *args)), condition)
+
+    def count_by(self, *args: Value, condition: Condition = None) -> Query:
+        return self.filter_by(*args, condition=condition).len()
+
+    def matching(self, test: Value, condition: Condition = None) -> Query:
+        """Select the first row that passes, as a List."""
+        return self._then(Stage(_FILTER, test, condition, stops=True), Stage(_TAKE, 1))
+
+    def find(self, test: Value, condition: Condition = None) -> Query:
+        return self.matching(test, condition)._finally(lists.first)
+
+    def any(self, test: Value, condition: Condition = None, found: bool = True) -> Query:
+        async def exists(stream: Stream) -> bool:
+            return bool(await stream.read(1)) is found
+
+        return self._then(Stage(_FILTER, test, condition, True), Stage(Step("exists")), fold=exists)
+
+    def all(self, test: Value, condition: Condition = None) -> Query:
+        """Look for a counterexample, which `condition` describes."""
+        return self.any(_composed(test, lambda result: not truthy(result)), condition, found=False)
+
+    def count(self, test: Value, condition: Condition = None) -> Query:
+        return self.filter(test, condition).len()
+
+    # --- ordering ---------------------------------------------------------------------------------
+
+    def sort_by(self, order: Order, *keys: tuple[Value, ...]) -> Query:
+        """Sort by keys: each a field or lambda, its direction, and its columns if it has any."""
+        found = [SortKey(key[0], is_descending("sort_by", key[1:2]), order) for key in keys]
+        columns: tuple[str, ...] = ()
+        for key, one in zip(keys, found, strict=True):
+            columns += opposite(key[2:]) if one.descending else key[2:]
+        columns = columns if all(key[2:] for key in keys) else ()
+        untyped = not all(order.is_typed(key.by) for key in found)
+        return self._then(Stage(Step("sort", columns, untyped), found))
+
+    def sort(self, direction: Value = None, columns: tuple[str, ...] = ()) -> Query:
+        return self.sort_by(Order(), (lambda item: item, direction, *columns))
+
+    def extreme_by(self, order: Order, key: tuple[Value, ...], optional: bool = False) -> Query:
+        """Evaluate `min_by` or `max_by` with a typed key, which may be `()` if it is `optional`."""
+        rows = self
+        if optional:
+            read = key[0] if is_function(key[0]) else Lambda("", partial(order.cell, field=key[0]))
+            condition = (undirected(key[2]), PRESENT, None) if len(key) == 3 else None
+            rows = self.filter(_composed(read, lambda value: value is not None), condition)
+        return rows.sort_by(order, key).first()
+
+    def reverse(self) -> Query:
+        stages = with_step(self._stages, _REVERSE, lambda stage: stage.step.name)
+        return Query(self._source, self._part, stages)
+
+    # --- mapping ----------------------------------------------------------------------------------
+
+    def map(self, function: Value, column: str = "") -> Query:
+        return self._then(Stage(Step("map", (column,)), partial(applied, function)))
+
+    def pluck(self, field: Value, column: str = "") -> Query:
+        return self._by_page(Step("map", (column,)), row_queries.pluck, field)
+
+    def select(self, *fields: Value) -> Query:
+        return self._by_page(Step("map"), row_queries.select, *fields)
+
+    def flatten(self) -> Query:
+        return self._by_page(Step("flatten"), lists.flatten)
+
+    def _by_page(self, step: Step, builtin: Callable[..., Items], *args: Value) -> Query:
+        async def convert(page: Items) -> Items:
+            return builtin(page, *args)
+
+        return self._then(Stage(step, convert))
+
+    # --- limits -----------------------------------------------------------------------------------
+
+    def take(self, count: Value, name: str = "take") -> Query:
+        most = as_int(count, name)
+        return self if most < 0 else self._then(Stage(_TAKE, most))
+
+    def top(self, count: Value) -> Query:
+        return self.take(count, "top")
+
+    def bottom(self, count: Value) -> Query:
+        return self.reverse().take(count, "bottom")._finally(lists.reverse)
+
+    def drop(self, count: Value) -> Query:
+        lists.drop([], count)  # validates the argument
+        return self._then(Stage(Step("drop"), max(count, 0)))
+
+    def slice(self, start: Value, end: Value = None) -> Query:
+        lists.slice_([], start, end)  # validates the arguments
+        if start < 0 and end is None:
+            return self.bottom(-start)
+        if start < 0 or (end or 0) < 0:
+            return self._then(Stage(Step("whole"), lambda items: items[start:end]))
+        return self.drop(start).take(-1 if end is None else max(end - start, 0))
+
+    def first(self) -> Query:
+        return self.take(1)._finally(lists.first)
+
+    def last(self) -> Query:
+        return self.reverse().first()
+
+    def nth(self, position: Value) -> Query:
+        lists.nth([], position)  # validates the argument
+        return self.drop(position).take(int(position >= 0))._finally(lists.first)
+
+    def item(self, position: int) -> Query:
+        """Evaluate `rows[position]`."""
+        if position >= 0:
+            return self.take(position + 1)._finally(lambda items: index(items, position))
+        return self.reverse().take(-position)._finally(lambda items: index(items[::-1], position))
+
+    # --- folds ------------------------------------------------------------------------------------
+
+    def len(self) -> Query:
+        async def count(stream: Stream) -> int:
+            found = 0
+            while page := await stream.read():
+                found += len(page)
+            return found
+
+        return self._then(Stage(Step("count")), fold=count)
+
+    def distinct(self, *field: Value, column: str = "", any_order: bool = False) -> Query:
+        async def fold(stream: Stream) -> Items:
+            found: dict[str, Value] = {}
+            while page := await stream.read():
+                for item in page:
+                    found.setdefault(text(item), item)
+            return list(found.values())
+
+        items = self._by_page(Step("map", (column,)), lists.distinct, *field) if field else self
+        return items._then(Stage(Step("distinct", any_order=any_order)), fold=fold)
+
+    def sum(self, any_order: bool = False) -> Query:
+        async def fold(stream: Stream) -> Value:
+            found, seen = 0, 0
+            while page := await stream.read():
+                found, seen = add_up(page, found, seen), seen + len(page)
+            return found
+
+        return self._then(Stage(Step("fold", any_order=any_order)), fold=fold)
+
+    def reduce(self, start: Value, function: Lambda) -> Query:
+        async def fold(stream: Stream) -> Value:
+            found, waits = start, iscoroutinefunction(function.fn)
+            while page := await stream.read():
+                for item in page:
+                    found = function.fn({"acc": found, "val": item})
+                    found = await found if waits else found
+            return found
+
+        return self._then(Stage(_FOLD), fold=fold)
+
+    def aggregate(self, field: Value, name: str, any_order: bool = False) -> Query:
+        """Evaluate `sum_by` or `avg_by`, or `min_by` or `max_by` of an untyped field."""
+        fold = partial(_aggregated, partial(Aggregate, name, name[:3], field))
+        return self._then(Stage(Step("fold", any_order=any_order)), fold=fold)
+
+    def agg(self, order: Order, *args: Value, column: str = "", any_order: bool = False) -> Query:
+        """Evaluate `agg`. The grouped `column` is given if all measures count rows."""
+        make = partial(Grouping, order, args[0], args[1:])
+        step = Step("tally" if column else "fold", (column,), any_order=any_order)
+        return self._then(Stage(step, make()), fold=partial(_aggregated, make))
+
+
+async def _aggregated(make: Callable[[], Aggregate | Grouping], stream: Stream) -> Value:
+    aggregate, seen = make(), 0
+    while page := await stream.read():
+        aggregate.add(list(enumerate(page, seen + 1)))
+        seen += len(page)
+    return aggregate.result()
+
+
+def _composed(function: Lambda, then: Callable[[Value], Value]) -> Lambda:
+    async def waiting(item: Value) -> Value:
+        return then(await function.fn(item))
+
+    if iscoroutinefunction(function.fn):
+        return Lambda(function.param, waiting, function.batched)
+    return Lambda(function.param, lambda item: then(function.fn(item)))
+
+
+class Loop:
+    """The items of a query for `for` or `async for`, read in pages that grow from `size` on."""
+
+    def __init__(self, open_stream: Callable[[], Awaitable[Stream]], size: int) -> None:
+        self._open, self._size = open_stream, size
+        self._stream: Stream | None = None
+        self._items: Iterator[Value] = iter(())
+        self._visit: Callable[[Items], Iterable[Value]] = iter
+
+    def reading_ahead(self, visit: Callable[[Items], Iterable[Value]]) -> Loop:
+        """Pass each page through `visit`, which announces the keys that its iterations read."""
+        self._visit = visit
+        return self
+
+    async def _next_page(self) -> bool:
+        self._stream = self._stream or await self._open()
+        page = await self._stream.read(self._size)
+        self._size = min(4 * self._size, limits.ROWS_PER_PAGE)
+        self._items = iter(self._visit(page))
+        return bool(page)
+
+    def __iter__(self) -> Iterator[Value]:
+        while drive(self._next_page(), "a query"):
+            yield from self._items
+
+    def __aiter__(self) -> Loop:
+        return self
+
+    async def __anext__(self) -> Value:
+        while True:
+            for item in self._items:
+                return item
+            if not await self._next_page():
+                raise StopAsyncIteration
