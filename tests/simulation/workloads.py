@@ -387,8 +387,6 @@ def played(name: str, settings: SimulationSettings) -> tuple[Bundled, Simulation
     if settings.config == ClusterConfig():
         settings = replace(settings, config=workload.config)
     outcome = simulate(settings, workload.member, workload)
-    for process in workload.processes():
-        process.close_index_files()
     _count(workload.figures, outcome)
     return workload, outcome
 
