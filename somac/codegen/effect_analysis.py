@@ -16,7 +16,6 @@ from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Effect
 from ..frontend.program import Program
 from ..frontend.slot_operations import WRITES
 from ..plan.pipelines import Run, pipelines_of
-from ..plan.stages import Stage, loop_test
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.effects import call_effects
@@ -136,7 +135,7 @@ class EffectAnalysis:
             self.of(self.routines.of(at.body.root), code.function(at.body, arg) or arg).waits
             for pipeline in run.pipelines
             for at, stage in pipeline.stages
-            for arg in stage.args or _operands(stage)
+            for arg in stage.evaluates
         )
 
     def single(self, routine: Routine, node: n.Node) -> RoutineEffect:
@@ -252,12 +251,6 @@ class EffectAnalysis:
         """Return the effect of emitting a signal, including that of every receiving handler."""
         receivers = self.routines.resolution.receivers(routine.cell, signal)
         return self._of_bodies(receivers)._replace(writes=True, changes=True)
-
-
-def _operands(stage: Stage) -> list[n.Expr]:
-    """Return the test of a loop, parts of which a stage without arguments evaluates."""
-    test = loop_test(stage.node) if isinstance(stage.node, n.For) and stage.condition else None
-    return [test[0].condition] if test else []
 
 
 def may_change(program: Program, handler: n.Handler) -> bool:

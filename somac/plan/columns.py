@@ -237,8 +237,7 @@ class ColumnFinder:
             case "get_status", ():
                 cell = self.source.slot[0]
                 is_own = cell is term.body.cell and bool(sections(cell, n.Machine))
-                is_usable = is_own and not is_spread(self.source.slot)
-                return value.then((STATE,), t.STRING) if is_usable else None
+                return value.then((STATE,), t.STRING) if is_own else None
         return None
 
     # --- columns ----------------------------------------------------------------------------------

@@ -20,7 +20,7 @@ from ..frontend.operators import COMPARISONS
 from ..resolve.call_syntax import is_plain
 from ..typecheck import model as t
 from .code import text_of
-from .columns import ColumnFinder, Path, Term
+from .columns import ColumnFinder, Path, Term, is_spread
 
 _MIRRORED = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
 _NEGATED = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
@@ -223,6 +223,8 @@ class ConditionReader:
         column, value = self._columns.column(path), self._constant_of(operand)
         if q.is_state(column):
             is_usable = op in (q.EQUAL, q.IN) and not self._writes
+            if is_spread(self._columns.source.slot):  # the owners of its rows may lag
+                op = q.RESIDUAL
             return Comparison(column, op, operand) if is_usable else None
         if isinstance(value, n.Unit) and op in (q.EQUAL, q.UNEQUAL) and column != q.TUPLE_KEY:
             return Comparison(column, op if op == q.EQUAL else q.PRESENT, operand)

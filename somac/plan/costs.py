@@ -164,9 +164,9 @@ class _CallCost:
         is_single = run and run.last and run.last.method == "matching"
         times = ONE if is_single else self.amounts.of(items).size
         batches = (ahead * times).pages(limits.READ_BATCH_ITEMS) + Bound.of(2 * may_stop(loop))
-        return self._times(once, times, loop) + Cost(ZERO, batches if ahead else ZERO)
+        return self.repeated(once, times, loop) + Cost(ZERO, batches if ahead else ZERO)
 
-    def _times(self, once: Cost, times: Bound, node: n.Node) -> Cost:
+    def repeated(self, once: Cost, times: Bound, node: n.Node) -> Cost:
         found = Cost(once.rows * times, once.round_trips * times, once.causes)
         for symbol in (*times.open, *found.rows.open) if once else ():
             slot = self._code.resolution.find_slot(self._body.cell, symbol.slot)
@@ -178,7 +178,7 @@ class _CallCost:
         """Return the cost of the builtin `name` calling an argument, if that is a lambda."""
         function = self._code.function(self._body, argument)
         once = self.of(function and function.body)
-        found = self._times(once, times, argument)
+        found = self.repeated(once, times, argument)
         if not (function and once.round_trips) or name == "reduce":
             return found
         if not self._batching.is_batched(self._body, function):
@@ -292,8 +292,11 @@ def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int)
         times = operands if is_replaced and not stage.keys else rows + operands
         if stage.method == "flatten":
             rows = Bound.of(Symbol("the items of the rows", open=True))
-        for arg in stage.args if times else ():
-            found += call.applied(arg, times, stage.method)
+        for arg in stage.evaluates if times else ():
+            if isinstance(stage.node, n.For):
+                found += call.repeated(call.of(arg), times, arg)
+            else:
+                found += call.applied(arg, times, stage.method)
     return found
 
 
@@ -331,7 +334,7 @@ class _QueryCost:
             small = passes * capacity.bit_length() if extent is Extent.UNTIL_FULL else passes
             trips = rows.pages(limits.ROWS_PER_PAGE) + Bound.of(small)
             return self._costs.reads(self._slot, rows, trips)
-        if extent is Extent.ALL:
+        if extent is Extent.ALL or (extent is Extent.RANGES and self._has_only_flags()):
             return self._costs.scan(self._slot[1], self._read)
         if extent is Extent.UNTIL_FULL:
             return _unbounded(Growth.PAGE, f"reads {name} until the page is full", self._read)
@@ -339,6 +342,13 @@ class _QueryCost:
         if extent is Extent.GROUPS:
             text = f"the distinct values of {column_text(self._plan.grouped)} in {name}"
         return _unbounded(Growth.KEY, f"grows with {text}", self._read)
+
+    def _has_only_flags(self) -> bool:
+        """Return whether a range is selected by yes-or-no tests, and so is a share of the slot."""
+        return any(
+            all(clause[at][0].endswith(":Bool") or clause[at][2].node == _UNIT for at in one.used)
+            for one, clause in zip(self._route.accesses or (), self._case.clauses, strict=False)
+        )
 
     def _ranges(self) -> Bound:
         found = ZERO

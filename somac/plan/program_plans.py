@@ -151,14 +151,16 @@ class ProgramPlans:
                 self._layouts[id(case.source.slot[1])] = layout._replace(indexes=indexes)
 
     def _drop_unused_indexes(self) -> None:
-        used: dict[int, set[Index]] = {}
+        """Keep the indexes that plans read, and the declared ones that none of those extends."""
+        used: dict[int, tuple[FoundSlot, set[Index]]] = {}
         for _, _, run in self.runs:
             for case in cases_of(run):
-                indexes = *self.declared(case.source.slot), *self.plan(case).indexes
-                used.setdefault(id(case.source.slot[1]), set()).update(indexes)
-        for slot, needed in used.items():
-            layout = self._layouts[slot]
-            self._layouts[slot] = layout._replace(indexes=tuple(one for one in layout.indexes if one in needed))
+                slot = case.source.slot
+                used.setdefault(id(slot[1]), (slot, set()))[1].update(self.plan(case).indexes)
+        for key, (slot, needed) in used.items():
+            columns, layout = {one.columns for one in needed}, self._layouts[key]
+            needed.update(one for one in self.declared(slot) if one.columns not in columns)
+            self._layouts[key] = layout._replace(indexes=tuple(sorted(needed)))
 
     def _missing(self, case: Case) -> list[Index]:
         slot: n.Slot = case.source.slot[1]

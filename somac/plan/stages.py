@@ -101,6 +101,12 @@ class Stage(NamedTuple):
     options: Mapping[str, object] = {}
     late: tuple[n.Node, ...] = ()
 
+    @property
+    def evaluates(self) -> Args:
+        """Its arguments, or the test of the loop from which it takes its condition."""
+        test = loop_test(self.node) if isinstance(self.node, n.For) and self.condition else None
+        return (test[0].condition,) if test else self.args
+
 
 def query_call(code: Code, body: Body, node: n.Node) -> Call | None:
     """Return the builtin that `node` applies to a List, if a query can evaluate it."""

@@ -17,6 +17,8 @@ KEY, INT_KEY, TUPLE_KEY = "|key:String", "|key|int:Int", "|key:List"
 DESCENDING = " desc"
 
 EQUAL, IN, UNEQUAL, PREFIX, PRESENT = "==", "in", "!=", "starts_with", "present"
+RESIDUAL = ""
+"""The operator of a test that selects no range."""
 BOUNDS = ("<", "<=", ">", ">=", PREFIX, PRESENT)
 
 Comparison = tuple[str, str, Any]
@@ -24,7 +26,7 @@ Comparison = tuple[str, str, Any]
 Clauses = list[tuple[Comparison, ...]]
 """A condition in disjunctive normal form: all comparisons of some clause hold."""
 
-OPAQUE: Comparison = ("", "", None)
+OPAQUE: Comparison = ("", RESIDUAL, None)
 """Stands for a part of a condition that only the program's own lambda can evaluate."""
 ALWAYS: Clauses = [()]
 NEVER: Clauses = []
@@ -45,7 +47,7 @@ def either(left: Clauses, right: Clauses) -> Clauses:
     found = left + right
     if () in found:
         return ALWAYS
-    is_open = any(all(op in ("", UNEQUAL) for _, op, _ in clause) for clause in found)
+    is_open = any(all(op in (RESIDUAL, UNEQUAL) for _, op, _ in clause) for clause in found)
     return UNKNOWN if is_open and len(found) > 1 else found
 
 

@@ -172,7 +172,7 @@ class Plan:
         return Route(found, order, exact=all(one.exact for one in found))
 
     def _best(self, clause: Clause, order: Columns | None) -> Access | None:
-        indexes = () if self._is_pinned(clause) else self.layout.indexes
+        indexes = () if self._is_pinned(clause) else sorted(self.layout.indexes)
         options = [
             _table_access(self.layout.key, clause, order),
             *(_index_access(index, clause, order) for index in indexes),

@@ -8,7 +8,7 @@ import trio
 from engine_hosts import on_disk, run, standalone
 from etcd_apps import program
 
-from somart import SomaError, std
+from somart import SomaError
 
 pytestmark = pytest.mark.slow
 
@@ -99,13 +99,11 @@ def test_business_data_on_disk(spec, tmp_path):
     test_business_data(on_disk(tmp_path), spec)
 
 
-def test_a_query_by_item_tests_only_the_candidates(spec, monkeypatch):
-    tested = []
-    monkeypatch.setattr(std, "contains", lambda tags, tag: tested.append(tags))
-
+def test_a_query_by_item_reads_only_the_candidates(spec):
     async def test(call):
         await decimals(call)
-        await call("tagged", 10)
+        with call.apps[0].transaction() as transaction:
+            assert await call.apps[0].cells["Shop"].tagged(10) == [1, 16]
+            assert transaction.rows_read == 2
 
     run(standalone, spec, test)
-    assert tested == [[10], [10]]

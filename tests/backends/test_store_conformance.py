@@ -58,6 +58,12 @@ BACKENDS = {
 }
 
 
+def host_of(name, request):
+    make = BACKENDS[name][0]
+    needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
+    return make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))
+
+
 @cache
 def compiled(scale):
     loaded = load_text(SOURCE.replace("SCALE", scale), "shop.cell")
@@ -368,9 +374,7 @@ def test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch)
             slot.declare(index.spec)
 
     monkeypatch.setattr(Slot, "index", with_indexes)
-    make, scale = BACKENDS[name]
-    needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
-    host = make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))
+    host, scale = host_of(name, request), BACKENDS[name][1]
 
     async def check():
         async with host(compiled(scale)) as apps:

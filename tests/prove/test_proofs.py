@@ -82,6 +82,18 @@ PAIRS = {
         "unique(mail)",
         "indexed(mail)",
     ),
+    "a unique field in any case": (
+        'memory { u: Map<String, Map> [?] } rule "r" (u.values |> count(e => lowercase(e.mail) == '
+        "_id)) <= 1 on f(id: String, mail: String) { u.set(id, { mail: mail }) }",
+        "unique(lowercase(mail))",
+        "unique(mail)",
+    ),
+    "a unique nested field": (
+        'memory { u: Map<String, Map> [?] } rule "r" (u.values |> count(e => e.at.zip == _id)) <= 1'
+        " on f(id: String, zip: String) { u.set(id, { at: { zip: zip } }) }",
+        "unique(at.zip)",
+        "unique(zip)",
+    ),
     "guards and effects": (
         f'{SLOTS} {POSITIVE} on f(id: String) {{ transition(id, "b") }} state s {{ initial: a '
         "a -> b { guard { (n.get(_id) ?? 0) > ? } effect { n.set(_id, (n.get(_id) ?? 0) - 1) } } }",

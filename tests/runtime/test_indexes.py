@@ -77,18 +77,18 @@ cell Shop {
 
     on keys_after(k: Any, n: Any) { orders.keys |> filter(x => x > k) |> top(n) }
     on plain_keys_after(k: Any, n: Any) {
-        let all = orders.keys
+        let all = orders.keys + []
         all |> filter(x => x > k) |> top(n)
     }
     on last_rows(n: Any) { list(orders.values |> bottom(n), orders.keys |> reverse() |> top(n)) }
     on plain_last_rows(n: Any) {
-        let all = orders.values
-        let ids = orders.keys
+        let all = orders.values + []
+        let ids = orders.keys + []
         list(all |> bottom(n), ids |> reverse() |> top(n))
     }
     on notes_of(n: Any) { [notes.list |> bottom(n), notes.list |> last(), notes.list |> nth(0)] }
     on plain_notes_of(n: Any) {
-        let all = notes.list
+        let all = notes.list + []
         [all |> bottom(n), all.last, all |> nth(0)]
     }
     on drop(id: String) { orders.delete(id) }

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from somac.cli.commands import invoke
 from somart import ops
-from somart.model.query import QueryCondition
+from somart.model.query import KEY
 from somart.txn.key_ranges import string_bounds
 from somart.values.tuple_keys import decode_key, encode_key, first_component
 
@@ -26,7 +26,7 @@ def test_the_encoding_keeps_values_and_order(a, b, shared):
 @settings(max_examples=200)
 @given(STRINGS, st.sampled_from(["==", "<", "<=", ">", ">=", "starts_with"]), STRINGS)
 def test_string_bounds_are_exact(key, op, bound):
-    bounds, _ = string_bounds([QueryCondition("", op, bound)])
+    bounds, _ = string_bounds([(KEY, op, bound)])
     order = "<" if key < bound else ">" if key > bound else "="
     holds = key.startswith(bound) if op == "starts_with" else order in op
     assert (bounds.low <= key and (bounds.high is None or key < bounds.high)) == holds
@@ -70,7 +70,7 @@ def test_a_range_gives_the_result_of_a_scan(soma):
     output = soma(f"""
         for a in [10, 9, -1, -10] {{ for b in ["", "a", "a b", "b"] {{ for c in [1, 2] {{
             s.set((a, b, c), c) }} }} }}
-        let all = s.keys
+        let all = s.keys + []
         let cursor = (9, "a", 1)
         {compare} first(all)""")
     assert output.splitlines() == ["true"] * 2 * len(CONDITIONS) + ['[-10, "", 1]']
@@ -78,9 +78,9 @@ def test_a_range_gives_the_result_of_a_scan(soma):
 
 def test_explain_shows_the_range(soma):
     plan = soma("s.keys |> filter(k => k[0] == 1 && k[2] == 3)", "explain")
-    assert plan.endswith("reads the range of keys with key[0] == 1")
+    assert "reads the keys with key[0] == 1 and key[2] == 3\n" in plan
     plan = soma('s.keys |> count(k => starts_with(k, "a"))', "explain", "String")
-    assert 'reads the range of keys with starts_with(key, "a")' in plan
+    assert 'counts the keys with starts_with(key, "a")' in plan
 
 
 @pytest.mark.parametrize("key", ['"1/a/2"', '(1, "a")', '("1", "a", 2)', "(1, (), 2)"])
@@ -112,7 +112,7 @@ PAGES = [
 
 def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(soma):
     compare = "".join(
-        f"""let all = {rows}
+        f"""let all = ({rows}) + []
         print(try {{ {rows} |> drop(at.skip) |> take(most) }}
             == try {{ all |> drop(at.skip) |> take(most) }})\n""".replace("ROWS", "t")
         for rows in PAGES
@@ -124,4 +124,4 @@ def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(soma):
     more = "t: Map<String, Map>"
     assert soma(body, more=more).split() == ["true"] * 20 * len(PAGES) + ["null"]
     plans = soma(body, "explain", more=more)
-    assert plans.count("reads the first at.skip + most") == len(PAGES) - 1  # one is a key range
+    assert plans.count("reads the first at.skip + most") == len(PAGES)

@@ -8,9 +8,8 @@ from somac.check import check
 from somac.frontend.load import load_text
 from somac.frontend.program import Program
 from somac.manifest import Manifest
+from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans, plans_text
-from somac.resolve import index_queries as asked
-from somart.model import query as told
 
 
 def program(handler: str) -> Program:
@@ -34,24 +33,27 @@ FOUND = {
         "total",
     ),
     "on f(m: Map) { orders.values |> any(o => o.due <= now() - m.days * 1d) }": ("due",),
-    'on f() { orders.values |> find(o => get_status(o.id) == "queued") }': ("state of id",),
+    'on f() { orders.values |> find(o => get_status(o.id) == "queued") }': ("get_status(id)",),
     'on f() { for o in orders.values { if get_status(o.id) == "queued" { return o } } }': (
-        "state of id",
+        "get_status(id)",
     ),
-    'on f(n: Int) { orders.values |> sort_by("due", "desc") |> top(n) }': ("due",),
+    'on f(n: Int) { orders.values |> sort_by("due", "desc") |> top(n) }': ("due desc",),
     'on f() { orders.values |> filter(o => o.a == 1) |> sort_by("due") |> top(3) }': ("a", "due"),
 }
 FOUND['on f() { orders.values |> agg("kind", "kind:count") }'] = ("kind",)
+FOUND["on f(c: String) { orders.values |> filter(o => o.customer == c || o.total > 1) }"] = (
+    "customer",
+)
+FOUND["on f() { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } 0 }"] = ("a",)
 NOT_FOUND = [
     'on f() { orders.values |> agg("kind", "price:sum") }',
     "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }",  # may fail
-    "on f(c: String) { orders.values |> filter(o => o.customer == c || o.total > 1) }",
     "on f() { orders.values |> filter(o => o.customer == o.payer) }",
     "on f() { orders.values |> filter(o => o.total == random()) }",  # differs for each row
     "on f() { orders.values |> filter(o => o.total == next_id()) }",
     "on f() { orders.values |> filter(o => o.len == 2) }",  # the size of the Map
     "on f() { orders.values |> filter(o => o.customer != 1) }",
-    "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # writes
+    "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # a result
     'on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }',
     "on f(orders: Map) { orders.values |> filter(o => o.a == 1) }",  # a variable
 ]
@@ -71,10 +73,13 @@ def test_a_line_is_explained() -> None:
     text = plans_text(program("on f() { orders.values |> count(o => o.open == true) }"), 4)
     assert text.splitlines()[:3] == [
         "app.cell:4  f  orders.values",
-        "    reads the rows with open == true",
+        "    counts the rows with open == true without reading them",
         "    using the index of open",
     ]
-    assert plans_text(program("on f() { orders.get(1) }"), 4) == ""
+    assert plans_text(program("on f() { orders.get(1) }"), 4).splitlines() == [
+        "cost per call:",
+        "    Shop.f is bounded: at most 1 row",
+    ]
 
 
 def test_a_declared_index_replaces_an_inferred_one() -> None:
@@ -85,16 +90,14 @@ def test_a_declared_index_replaces_an_inferred_one() -> None:
     loaded = load_text(text, "app.cell")
     assert loaded.program is not None
     assert [plan.index for plan in plans(loaded.program)] == [("customer",)]
-    assert plans_text(loaded.program, 2).splitlines()[:5] == [
+    assert plans_text(loaded.program, 2).splitlines()[:3] == [
         "app.cell:2  Shop  orders",
         "    has an index on customer, used by f",
-        "",
-        "app.cell:2  Shop  orders",
         "    has an index on due, used by no handler yet",
     ]
     assert not check(loaded.program, Manifest())
-    (slot,) = (slot for _, slot in loaded.program.slots["orders"])
-    assert asked.analyze_queries(loaded.program).indexes(slot) == (("customer",), ("due",))
+    layout = plans_of(loaded.program).layout(*loaded.program.slots["orders"])
+    assert list(map(str, layout.indexes)) == [".customer:Any; .total:Any", ".due:Any"]
 
 
 def test_a_comparison_that_cannot_use_an_index_is_reported() -> None:
@@ -107,16 +110,11 @@ def test_a_comparison_that_cannot_use_an_index_is_reported() -> None:
     assert not [d for d in check(first, Manifest()) if d.code == "A360"]
 
 
-def test_compiler_and_runtime_share_query_constants() -> None:
-    names = ("EQUAL", "RANGES", "STATE_OF")
-    assert [getattr(asked, name) for name in names] == [getattr(told, name) for name in names]
-
-
 def test_a_plan_shows_pagination() -> None:
     text = "on f(k: String) { [orders.keys |> filter(x => x > k) |> take(5), last(orders.values)] }"
     assert [plan.lines for plan in plans(program(text))] == [
-        ("reads the first 5 entries after k",),
-        ("reads the last entry",),
+        ("reads the first 5 keys with key > k",),
+        ("reads the last row",),
     ]
 
 
@@ -133,17 +131,19 @@ def lines_of(query: str, scale: str = "consistency: eventual", properties: str =
 
 def test_a_plan_shows_sharded_reads() -> None:
     merged = "on every node; this node merges their results"
-    states = "the indexes of a sharded slot do not cover get_status: this node tests each row"
     query = "orders.values |> find(o => o.a == 1)"
-    assert lines_of(query) == f"reads the rows with a == 1 using the index of a {merged}"
-    assert lines_of(query, "consistency: strong").endswith("first match using the index of a")
-    assert lines_of(query, properties=", local").endswith("first match using the index of a")
-    assert lines_of("orders.keys |> take(3)") == f"reads the first 3 entries {merged}"
+    assert lines_of(query) == f"reads the first row with a == 1 using the index of a {merged}"
+    assert lines_of(query, "consistency: strong").endswith("a == 1 using the index of a")
+    assert lines_of(query, properties=", local").endswith("a == 1 using the index of a")
+    assert lines_of("orders.keys |> take(3)") == f"reads the first 3 keys {merged}"
     query = 'orders.values |> count(o => get_status(o.id) == "done")'
-    assert lines_of(query) == f"reads all of orders from every node {states}"
+    assert lines_of(query) == f"reads all of orders {merged}"
     query = 'orders.values |> count(o => get_status(o.id) == "done" && o.a == 1)'
-    assert lines_of(query).endswith(f"using the index of a {merged} {states}")
-    assert lines_of('orders.values |> agg("a", "a:count")') == "reads all of orders from every node"
+    assert lines_of(query).endswith(f"using the index of a {merged}")
+    assert (
+        lines_of('orders.values |> agg("a", "a:count")')
+        == f"reads the distinct values of a using the index of a {merged}"
+    )
 
 
 def test_a_plan_shows_that_an_encrypted_slot_has_no_index_on_disk() -> None:

@@ -1,0 +1,111 @@
+"""Properties of the planner on random pipelines: results, verdicts and refactorings."""
+
+import os
+from functools import partial
+from inspect import isawaitable
+from random import Random
+
+import pytest
+from engine_hosts import run, standalone
+from random_pipelines import WORDS, Query, program_text
+from test_store_conformance import BACKENDS, host_of
+
+from somac.check.storage.query_costs import cost_verdicts
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somac.reports.query_plans import plans
+from somac.typecheck import infer
+from somart.base import limits
+from somart.txn.transaction import CURRENT
+
+pytestmark = pytest.mark.slow
+
+SEED = os.environ.get("TEST_SEED", "")
+FORMS = ("plain", "let", "result", "argument")
+DIALECTS = [("2027", "String"), ("2028", "Int"), ("2028", "String")]
+
+
+def loaded(text, edition):
+    found = load_text(text, "shop.cell", edition=edition)
+    assert found.program is not None, found.diagnostics
+    assert not infer(found.program).mismatches
+    return found.program
+
+
+async def call(cell, name, *args):
+    result = getattr(cell, name)(*args)
+    return await result if isawaitable(result) else result
+
+
+def compare_with_naive(host, rng, dialect, scale, count):
+    queries = [Query(rng) for _ in range(count)]
+    texts = [one.handlers(f"q{at}", rng.choice(FORMS)) for at, one in enumerate(queries)]
+    naive = [one.handlers(f"naive{at}", "naive") for at, one in enumerate(queries)]
+    program = loaded(program_text(texts + naive, dialect[1], scale), dialect[0])
+    costs = {one.name: one.cost for one in cost_verdicts(program)}
+    assert sum(not costs[f"q{at}"].growth for at in range(count)) > count // 8
+
+    async def measured(cell, name, args, is_first):
+        transaction, cost = CURRENT.get(), costs[name]
+        before = transaction.rows_read
+        result = await call(cell, name, *args)
+        if not cost.growth:
+            assert transaction.rows_read - before <= cost.rows.constant, (name, cost)
+            assert not is_first or transaction.round_trips <= cost.round_trips.constant, name
+        return result
+
+    async def compare(cell, at, args, writes):
+        for write in writes:
+            await measured(cell, "put", write, write is writes[0])
+        try:
+            found = await measured(cell, f"q{at}", args, not writes)
+            assert repr(found) == repr(await call(cell, f"naive{at}", *args))
+        except AssertionError as error:
+            raise AssertionError(f"{texts[at]} with {args}: {error}") from None
+
+    async def test(calls):
+        for number in range(40):
+            await calls.at(0, "put", number, rng.randrange(10**6))
+        app = calls.apps[0]
+        cell = app.cells["Shop"]
+        for at in range(count):
+            for written in (0, 0, 3):
+                args = rng.randrange(4), rng.choice([None, 1]), rng.choice(WORDS)
+                writes = [(rng.randrange(45), rng.randrange(10**6)) for _ in range(written)]
+                await app.run(cell, True, partial(compare, cell, at, args, writes))
+
+    run(host, load_in_memory(generate(program, Manifest(), runtime="somart")), test, seconds=120)
+
+
+@pytest.mark.parametrize("backend", BACKENDS)
+def test_plans_give_naive_results_within_their_verdicts(backend, request):
+    scale = BACKENDS[backend][1]
+    scale = f"scale {{ replicas: 3, {scale.replace('brief, kept', 'marks')}, tolerance: 1 }}"
+    rng = Random(SEED + backend)
+    compare_with_naive(host_of(backend, request), rng, rng.choice(DIALECTS), scale, 24)
+
+
+@pytest.mark.parametrize("dialect", [*DIALECTS, (None, "String")])
+def test_short_pages_change_no_result(dialect, monkeypatch):
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 7)
+    monkeypatch.setattr(limits, "QUERY_PROBE_KEYS", 4)
+    compare_with_naive(standalone, Random(f"{SEED}{dialect}"), dialect, "", 100)
+
+
+@pytest.mark.parametrize(("edition", "key"), DIALECTS[:2])
+def test_extracting_a_let_or_a_helper_keeps_the_plan(edition, key):
+    rng = Random(SEED + edition)
+    queries = [Query(rng) for _ in range(60)]
+
+    def planned(form):
+        handlers = [one.handlers(f"q{at}", form) for at, one in enumerate(queries)]
+        program = loaded(program_text(handlers, key), edition)
+        found = {plan.body.name.strip("_"): plan.lines for plan in plans(program)}
+        costs = {one.name: one.cost for one in cost_verdicts(program)}
+        return {name: (found[name], costs[name].growth or str(costs[name])) for name in found}
+
+    plain = planned("plain")
+    for form in FORMS[1:]:
+        for name, found in planned(form).items():
+            assert found == plain[name], queries[int(name[1:])].handlers(name, form)

@@ -1,0 +1,204 @@
+"""Cost verdicts and their checks, typed orders, and the places where a query must be run."""
+
+import tracemalloc
+
+import pytest
+
+from somac.check import check
+from somac.check.storage.query_costs import cost_verdicts
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somac.plan.program_plans import plans_of
+from somac.verify import verify
+from somac.verify.text_report import cost_lines
+from somart import App, SomaError, StandaloneEngine
+from somart.base import limits
+
+
+def program(handlers, edition="2027", properties=""):
+    text = f"""cell type Level {{ variants {{ Low, High }} }} cell type Place {{ zip: String }}
+cell type Row {{ id: Int, code: String, due: Int?, level: Level, paid: Bool, place: Place? }}
+cell A {{
+    memory {{ s: Map<String, Row> [persistent, local{properties}] }}
+    {handlers}
+    on put(id: Int, code: String, place: Place?) {{
+        let due = if id == 1 {{ () }} else {{ id - 2 }}
+        let level = if id % 2 == 0 {{ High }} else {{ Low }}
+        s.set("{{id}}", {{ id, code, due, level, paid: id > 1, place }})
+    }}
+}}"""
+    loaded = load_text(text, "app.cell", edition=edition)
+    assert loaded.program is not None, loaded.diagnostics
+    return loaded.program
+
+
+def started(*args, engine=None):
+    spec = load_in_memory(generate(program(*args), Manifest(), runtime="somart"))
+    app = App(spec, engine or StandaloneEngine())
+    for number, code in enumerate(["9", "10", "00123", "2"]):
+        app.call("A", "put", (number, code))
+    return app
+
+
+def result(body, edition="2027", helpers=""):
+    with started(f"on f() {{ {body} }} {helpers}", edition) as app:
+        return app.call("A", "f")
+
+
+def codes(*args):
+    return [(x.code, x.span.line) for x in check(program(*args), Manifest()) if x.code[1:3] == "47"]
+
+
+ORDERS = {
+    'sort_by("code") |> pluck("code")': ["00123", "10", "2", "9"],
+    'sort_by("due") |> pluck("due")': [None, -2, 0, 1],
+    'sort_by("due", "desc") |> pluck("due")': [1, 0, -2, None],
+    'sort_by("level", "id", "desc") |> pluck("id")': [3, 1, 2, 0],
+    'sort_by(r => (r.paid, -r.id)) |> pluck("id")': [1, 0, 3, 2],
+    'agg("paid", "code:min") |> map(g => [g.paid, g.code_min])': [[False, "10"], [True, "00123"]],
+    'agg("due", "count") |> pluck("due")': [-2, None, 0, 1],
+    'agg("level", "id:sum") |> sort_by("level") |> pluck("id_sum")': [4, 2],
+    'pluck("level") |> sort() |> map(x => x == Low)': [True, True, False, False],
+}
+
+
+@pytest.mark.parametrize("edition", ["2027", "2028"])
+def test_declared_types_give_the_order(edition):
+    listed = (f"s.values |> {one}{end}" for one in ORDERS for end in ("", " |> take(9)"))
+    assert result(f"[{', '.join(listed)}]", edition) == [x for x in ORDERS.values() for _ in "ab"]
+
+
+def test_untyped_rows_keep_their_order():
+    rows = 'split("10 9", " ") |> map(n => map("n", n))'
+    assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["9", "10"]
+    assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": "1", "count": 1}]
+
+
+def test_variants_compare_and_int_groups_keep_their_keys_in_2028():
+    found = "[Low < High, (High, 1) <= (Low, 2), s.values |> count(r => r.level > Low)]"
+    assert result(found, "2028") == [True, False, 2]
+    assert result('(s.values |> group_by("id")).keys', "2028") == [0, 1, 2, 3]
+
+
+DEFERRED = {
+    'let all = s.values\n s.delete("0")\n len(all)': 4,
+    "let all = s.values\n _after_deleting(all)": 4,
+    'len(_second(s.values, s.delete("0")))': 4,
+    "let n = 1\n let some = s.values |> filter(r => r.id > n + 0)\n n = 9\n len(some)": 2,
+    "let all = s.values\n let n = 0\n for i in [0, 1] { n += all |> count(r => r.id == 1)\n"
+    ' s.delete("1") }\n n': 2,
+    "let xs = s.values\n for i in [0, 1] { xs = xs |> filter(r => r.id != i) }\n len(xs)": 2,
+    "let some = s.values\n if s.len > 1 { some = [] }\n len(some)": 0,
+    "let n = 0\n for r in s.values { if r.id == n { n += 1 } }\n n": 4,
+    's.values |> filter(r => s.delete("{r.id}") && r.paid) |> take(1)\n s.len': 0,
+    's.values |> map(r => s.delete("{r.id}")) |> take(1)\n s.len': 0,
+    "let paid = r => r.paid\n s.values |> count(paid)": 2,
+    "let back = r => 0 - r.id\n sort_by(s.values, back)[0].id": 3,
+}
+
+
+@pytest.mark.parametrize("body", DEFERRED)
+def test_a_deferred_query_has_the_result_of_an_immediate_one(body):
+    helpers = """on _after_deleting(rows: List<Row>) { s.delete("0")\n len(rows) }
+        on _second(rows: List<Row>, other: Bool) { rows }"""
+    assert result(body, helpers=helpers) == DEFERRED[body]
+
+
+def test_try_catches_only_the_errors_of_its_own_code():
+    with pytest.raises(SomaError, match="zero"):
+        result("let some = s.values |> filter(r => idiv(1, r.id) > 0)\n try { len(some) }")
+
+
+VERDICTS = {
+    's.values |> sort_by("id") |> take(n)': "bounded: at most n rows, if n >= 0 (app.cell:5)",
+    "s.values |> take(clamp(n, 1, 50))": "bounded: at most 50 rows",
+    "ids |> map(id => [s.get(id), s.has(id)])": "bounded: at most 2 * len(ids) rows",
+    's.values |> filter(r => r.code == "a")': "bounded: at most 1 row",
+    "let rows = s.values\n if n > 0 { rows = rows |> filter(r => r.id == n) }\n rows |> take(5)": (
+        "bounded: at most 5 rows"
+    ),
+    "s.values |> filter(r => r.id == n)": "grows with the rows of s with id == n (app.cell:5)",
+    "s.values |> find(r => r.id % 2 == n)": "reads s until the page is full (app.cell:5)",
+    "s.values |> filter(r => !r.paid && r.due == ())": "grows with the slot s (app.cell:5)",
+    "while s.has(n) { n += 1 }": "reads until the loop ends (app.cell:5)",
+    "s.has(n) && f(n + 1, ids)": "reads until the recursion of f ends (app.cell:5)",
+    "s.get(n)\n s.values |> take(-1)": "grows with the slot s (app.cell:6)",
+    "for i in range(0, s.len) { s.get(i) }": "grows with the slot s (app.cell:5)",
+    "s.values |> sort_by(r => r.id % 2) |> first()": "grows with the slot s (app.cell:5)",
+}
+
+
+@pytest.mark.parametrize("body", VERDICTS)
+def test_a_handler_gets_its_verdict(body):
+    found = program(f"on f(n: Int, ids: List<Int>) {{ {body} }}", "2027", ", unique(code)")
+    assert str(cost_verdicts(found)[0].cost) == VERDICTS[body]
+
+
+def test_a_scan_in_a_request_is_a_warning_unless_it_is_acknowledged():
+    handlers = 'on f() CALLER { _total() }\n on _total() HELPER { s.values |> sum_by("id") }'
+    plain = handlers.replace("CALLER", "").replace("HELPER", "")
+    assert codes(plain) == [("A470", 6)]
+    assert not codes(plain, None)
+    assert not codes(plain, "2027", ", capacity(100)")
+    assert not codes(plain.replace("on f()", "every 1h"))
+    assert not codes(handlers.replace("CALLER", "[scan]").replace("HELPER", ""))
+    assert not codes(handlers.replace("CALLER", "").replace("HELPER", "[scan]"))
+    assert codes(handlers.replace("CALLER", "[bounded]").replace("HELPER", "[scan]")) == [
+        ("E471", 6)
+    ]
+
+
+def test_a_bounded_handler_needs_a_limit_that_cannot_be_negative():
+    assert codes("on f(n: Int) [bounded] { s.values |> take(min(n, 9)) }") == [("E471", 5)]
+    assert not codes("on f(n: Int [ge(0)]) [bounded] { s.values |> take(min(n, 9)) }")
+
+
+def test_verify_reports_costs_only_with_an_edition():
+    def lines(edition):
+        return cost_lines(verify([program("on f() { s.keys }", edition)], Manifest(), bool))
+
+    assert lines("2027")[1] == "  A.f grows with the slot s (app.cell:5)"
+    assert not lines(None)
+
+
+def test_many_optional_conditions_get_one_index_each():
+    params = "code: String?, due: Int?, level: Level?, paid: Bool?"
+    tests = " && ".join(f"({x} == () || r.{x} == {x})" for x in ("code", "due", "level", "paid"))
+    query = f's.values |> filter(r => {tests}) |> sort_by("id") |> take(5)'
+    found = program(f"on f({params}) {{ {query} }}")
+    assert len(plans_of(found).layout(*found.slots["s"]).indexes) == 5
+
+
+def test_unique_takes_nested_and_lowercase_fields():
+    with started("", "2027", ", unique(lowercase(code)), unique(place.zip)") as app:
+        app.call("A", "put", (7, "Ann", {"zip": "z"}))
+        for args in [(8, "aNN"), (8, "bob", {"zip": "z"})]:
+            with pytest.raises(SomaError, match="another row has the same"):
+                app.call("A", "put", args)
+    wrong = check(program("", "2027", ", unique(lowercase(id), place.zap)"), Manifest())
+    assert [one.message for one in wrong if one.code == "W109"] == [
+        "unique on 's': `lowercase` takes a String, got Int",
+        "unique on 's': Place has no field 'zap'",
+    ]
+
+
+@pytest.mark.slow
+def test_a_scan_does_not_hold_the_slot_in_memory(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 20)
+    handlers = """on fill(code: String) { for id in range(0, 600) { put(id, code) } }
+        on whole() { s.values }
+        on folds() {
+            let n = 0
+            for r in s.values { n += r.id }
+            [n, s.values |> agg("paid", "id:sum"), s.values |> sort_by(r => r.id % 7) |> first()]
+        }"""
+    peaks = {}
+    with started(handlers, engine=StandaloneEngine(tmp_path, cache=0)) as app:
+        app.call("A", "fill", ("x" * 5000,))
+        for name in ("whole", "folds"):
+            tracemalloc.start()
+            app.call("A", name)
+            peaks[name] = tracemalloc.get_traced_memory()[1]
+            tracemalloc.stop()
+    assert peaks["folds"] < peaks["whole"] / 4
