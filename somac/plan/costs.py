@@ -69,7 +69,9 @@ class ProgramCosts:
 
     def of(self, body: Body) -> Cost:
         """Return the cost of calling a body from outside."""
-        return self.of_call(self.plans.pipelines.of(body), ())[0]
+        cost = self.of_call(self.plans.pipelines.of(body), ())[0]
+        # With an edition, a node first needs the migration fence, which is usually cached.
+        return cost + Cost(ZERO, ONE) if cost.round_trips and self.plans.program.edition else cost
 
     def of_call(self, instance: Instance, args: Sequence[Amount]) -> tuple[Cost, Amount | None]:
         """Return the cost of a call, and bounds on its result."""

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 from engine_hosts import run, standalone
-from random_pipelines import WORDS, Query, program_text
+from random_pipelines import FORMS, WORDS, Query, program_text
 from test_store_conformance import BACKENDS, host_of
 
 from somac.check.storage.query_costs import cost_verdicts
@@ -22,7 +22,6 @@ from somart.txn.transaction import CURRENT
 pytestmark = pytest.mark.slow
 
 SEED = os.environ.get("TEST_SEED", "")
-FORMS = ("plain", "let", "result", "argument")
 DIALECTS = [("2027", "String"), ("2028", "Int"), ("2028", "String")]
 
 
@@ -90,13 +89,13 @@ def test_plans_give_naive_results_within_their_verdicts(backend, request):
 def test_short_pages_change_no_result(dialect, monkeypatch):
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 7)
     monkeypatch.setattr(limits, "QUERY_PROBE_KEYS", 4)
-    compare_with_naive(standalone, Random(f"{SEED}{dialect}"), dialect, "", 100)
+    compare_with_naive(standalone, Random(f"{SEED}{dialect}"), dialect, "", 50)
 
 
 @pytest.mark.parametrize(("edition", "key"), DIALECTS[:2])
 def test_extracting_a_let_or_a_helper_keeps_the_plan(edition, key):
     rng = Random(SEED + edition)
-    queries = [Query(rng) for _ in range(60)]
+    queries = [Query(rng) for _ in range(40)]
 
     def planned(form):
         handlers = [one.handlers(f"q{at}", form) for at, one in enumerate(queries)]

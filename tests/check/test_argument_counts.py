@@ -96,7 +96,7 @@ FULL = {
     "read_files": (".", 1),
     "par_read_files": (".", 1),
 }
-ANY_NUMBER = {"print", "list", "push", "without", "agg", "select", "sse", "delegate"}
+ANY_NUMBER = {"sort_by", "print", "list", "push", "without", "agg", "select", "sse", "delegate"}
 DRAWN = {"random", "uuid", "now", "now_ms", "today"}  # nondeterministic
 NETWORK = {
     "http_get",

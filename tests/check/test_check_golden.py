@@ -25,6 +25,8 @@ MODELS = '[package]\nname = "golden"\n[models.small]\nprovider = "ollama"\n'
 # An oversized file, an unreadable file, an import, and the codes that only `verify` reports.
 NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285", "A412"}
 NOT_IN_A_TEXT |= {"E005", "A438"}  # only in edition 2028: see test_traps.py
+NEED_AN_EDITION = {"A470"}
+NOT_IN_A_TEXT |= NEED_AN_EDITION
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
 CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}
 
@@ -37,8 +39,10 @@ def diagnose(program: Path) -> tuple[Diagnostic, ...]:
     return (*about, *findings(program.read_bytes().decode("utf-8"), program.name, manifest))
 
 
-def findings(text: str, name: str, manifest: Manifest) -> tuple[Diagnostic, ...]:
-    loaded = load_text(text, name)
+def findings(
+    text: str, name: str, manifest: Manifest, edition: str | None = None
+) -> tuple[Diagnostic, ...]:
+    loaded = load_text(text, name, edition=edition)
     if loaded.program is None:
         return loaded.diagnostics
     return (*loaded.diagnostics, *check(loaded.program, manifest))
@@ -76,10 +80,13 @@ def test_every_code_is_covered() -> None:
 @pytest.mark.parametrize("info", CHECK_CODES.values(), ids=lambda info: info.code)
 def test_documented_examples_trigger_their_code(info: CodeInfo) -> None:
     manifest, _ = parse_manifest(MODELS, Path("soma.toml"), "golden")
+    edition = "2027" if info.code in NEED_AN_EDITION else None
     if info.wrong:
-        assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest)}
+        assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest, edition)}
     if info.right:
-        assert info.code not in {d.code for d in findings(info.right, "right.cell", manifest)}
+        assert info.code not in {
+            d.code for d in findings(info.right, "right.cell", manifest, edition)
+        }
 
 
 @pytest.mark.parametrize("info", FRONTEND_CODES.values(), ids=lambda info: info.code)

@@ -11,8 +11,10 @@ import subprocess
 import sys
 import tomllib
 from pathlib import Path
+from random import Random
 
 import pytest
+from random_pipelines import FORMS, Query, program_text
 
 from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate
@@ -47,6 +49,12 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for path in sorted(CASES.glob("*/*.cell"))[::EVERY]:
         name = re.sub(r"\W", "_", f"p_{path.parent.name}_{path.stem}")
         written += write_package(path, folder / name)
+    for edition, key in (("2027", "String"), ("2028", "Int")):
+        rng, source = Random(edition), tmp_path_factory.mktemp("queries") / "app.cell"
+        handlers = [Query(rng).handlers(f"q{at}", rng.choice(FORMS)) for at in range(50)]
+        source.write_text(program_text(handlers, key), "utf-8")
+        source.with_name("soma.toml").write_text(f'edition = "{edition}"', "utf-8")
+        assert write_package(source, folder / f"p_queries_{edition}")
     assert written >= MODULES_AT_LEAST
     return folder
 

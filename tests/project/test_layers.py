@@ -142,6 +142,10 @@ def test_check_imports_only_what_checking_needs(
         "somart.base.text_decoding",
         "somart.base.thread_stacks",
         "somart.compat",
+        "somart.model",
+        "somart.model.index_spec",
+        "somart.model.query",
+        "somart.model.query_plan",
     }
 
 

@@ -10,6 +10,7 @@ cell type Row {
     tags: List<String>, place: Place
 }"""
 PARAMS = "x: Int, maybe: Int?, word: String"
+FORMS = ("plain", "let", "result", "argument")
 WORDS = ["9", "10", "ann", "Ann", "ann bob", ""]
 
 CONDITIONS = """\
