@@ -12,6 +12,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.builtins import Effect
 from ..resolve.batched_reads import KeyStep, batched_reads, may_stop
 from ..resolve.bodies import Body
+from ..resolve.effects import combined
 from ..resolve.scopes import Var
 from .code_writer import CodeWriter, Method
 from .py_expr import PyExpr
@@ -83,11 +84,10 @@ class KeyMethods:
         return ", batched=True" + _keys_option(self._of_part(node) if has_keys else "")
 
     def _has_several_reads(self, root: n.Node) -> bool:
-        found = self._reads.effects.within(self._routine.source, walk(root))
-        graph, body = self._routines.graph, self._routine.source
-        called = sum(len(list(graph.edges_at(body, node))) for node in walk(root))
-        reads = sum(bool(one.effects & (Effect.READ_SLOT | Effect.STATE)) for one in found)
-        return max(reads, called) > 1
+        """Return whether several nodes read. A single helper announces its own keys."""
+        effects, body = self._reads.effects, self._routine.source
+        found = (combined(effects.within(body, [node])) for node in walk(root))
+        return sum(bool(one & (Effect.READ_SLOT | Effect.STATE)) for one in found) > 1
 
     def _of_part(self, node: n.For | n.Lambda) -> str:
         """Add the key method of a loop or lambda. Return it and its arguments, or "" for none."""

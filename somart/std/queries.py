@@ -7,15 +7,18 @@ change its result, and no program ever sees one.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 from inspect import iscoroutinefunction
 from typing import Any
 
 from ..base import limits
-from ..model.query import PRESENT, Step, opposite, undirected, with_step
+from ..model.query import EQUAL, PRESENT, Step, opposite, undirected, with_step
 from ..ops import index, truthy
+from ..storage import cursor
+from ..storage.index_ranges import IndexUnusable
 from ..txn.slot import Slot
-from ..txn.transaction import drive, fetched
+from ..txn.transaction import CURRENT, drive, fetched
 from ..values.number_coercion import as_int
 from ..values.string_format import text
 from ..values.value_types import Lambda, Value
@@ -23,7 +26,7 @@ from . import lists, row_queries
 from .aggregates import Aggregate, Grouping
 from .argument_checks import is_descending, is_function, list_argument
 from .numeric import add_up
-from .query_conditions import Condition
+from .query_conditions import Condition, clauses_of
 from .query_execution import Execution, Fold, Stage, has_records, leading_clauses, through
 from .query_streams import Items, Stream
 from .sorting import Order, SortKey, applied
@@ -119,6 +122,9 @@ class Query:
         return self.any(_composed(test, lambda result: not truthy(result)), condition, found=False)
 
     def count(self, test: Value, condition: Condition = None) -> Query:
+        is_equality = type(condition) is tuple and condition[1] == EQUAL and condition[0] != "if"
+        if is_equality and not self._stages and self._part in ("keys", "values"):
+            return _EqualCount(self._source, self._part, (Stage(_FILTER, test, condition),))
         return self.filter(test, condition).len()
 
     # --- ordering ---------------------------------------------------------------------------------
@@ -261,6 +267,24 @@ class Query:
         make = partial(Grouping, order, args[0], args[1:])
         step = Step("tally" if column else "fold", (column,), any_order=any_order)
         return self._then(Stage(step, make()), fold=partial(_aggregated, make))
+
+
+class _EqualCount(Query):
+    """The count of one value. A join runs it for every row, so it skips the general machinery."""
+
+    __slots__ = ()
+
+    async def run_async(self) -> Value:
+        slot, condition = self._source, self._stages[0].condition
+        if (counter := slot.queries.counter(condition[0])) is None:
+            return await self.len().run_async()
+        clauses = await clauses_of(condition)
+        slot.view()
+        with suppress(IndexUnusable):
+            if (wanted := counter.select([clauses[0][0][2]])).exact:
+                return await fetched(cursor.count, CURRENT.get(), slot.table, wanted)
+        general = self.len()
+        return await Execution(slot, self._part, general._stages, clauses).result(general._fold)
 
 
 async def _aggregated(make: Callable[[], Aggregate | Grouping], stream: Stream) -> Value:

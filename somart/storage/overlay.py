@@ -82,9 +82,9 @@ class Overlay(Generic[T]):
     # --- indexes ----------------------------------------------------------------------------------
 
     def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
+        if not (self.writes and (self._changed(table) or self._changed(wanted.machine))):
+            return self.base.read_index(table, wanted)
         read = partial(self.base.read_index, table)
-        if not (self._changed(table) or self._changed(wanted.machine)):
-            return read(wanted)
         own = self._changed_entries(table, wanted)
         if wanted.lists_entries:
             return own.over(read, wanted, partial(self._row, table))

@@ -104,6 +104,7 @@ class _Batch:
         """Run an item until it lacks data. Return whether it has ended instead."""
         transaction = self._transaction
         outer, transaction.in_batch = transaction.in_batch, True
+        expected = len(transaction.expected)
         try:
             missing = running.send(None) if failure is None else running.throw(failure)
         except StopIteration as end:
@@ -116,6 +117,8 @@ class _Batch:
         finally:
             transaction.in_batch = outer
         self._suspended.pop(index, None)
+        while len(transaction.expected) > expected:  # it needs no more rows
+            transaction.expected.popitem()
         return True
 
     async def _fetch_and_resume(self) -> None:

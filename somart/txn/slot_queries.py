@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 
 from ..base import limits
 from ..model.index_spec import IndexSpec, parse_index
-from ..model.query import EQUAL, IN, PRESENT, UNEQUAL, Clauses, Columns, Comparison
+from ..model.query import EQUAL, IN, PRESENT, UNEQUAL, Clauses, Columns, Comparison, Step
 from ..model.query_plan import Access, Index, Layout, Plan, Route
 from ..storage.cursor import Cursor, Group, count, groups
 from ..storage.fetching import gather
@@ -56,6 +56,16 @@ class SlotQueries:
         }
         layout = Layout(key, tuple(self._indexes), sharded)
         self.plan = lru_cache(limits.QUERY_PLANS)(partial(Plan, layout))
+        self.counter = lru_cache(limits.QUERY_PLANS)(self._counter)
+
+    def _counter(self, column: str) -> SlotIndex | None:
+        """Return the index in which the plan counts the rows with one value in a column."""
+        plan = self.plan((Step("filter"), Step("count")), (((column, EQUAL),),))
+        route = plan.routes[0]
+        if not (route.accesses and plan.counts_entries(route)):
+            return None
+        index, equal, bounds, checked, *_ = route.accesses[0]
+        return self._indexes[index] if index and equal and not (bounds or checked) else None
 
     def ranges(self, route: Route, clauses: Clauses) -> Ranges:
         """Return the ranges that a route selects with the operands in `clauses`."""
@@ -91,7 +101,7 @@ class SlotQueries:
             return transaction.count(table)
         reads, end = [], b""
         for one in sorted(ranges.parts, key=lambda one: one.low):
-            unseen = one._replace(low=min(max(one.low, end), one.high))
+            unseen = one if one.low >= end else one._replace(low=min(max(one.low, end), one.high))
             reads.append(partial(count, transaction, table, unseen))
             end = max(end, one.high)
         return sum(gather(reads))

@@ -21,6 +21,7 @@ INT_DIGITS = 26
 _INT_BOUND = 10**INT_DIGITS
 _COMPLEMENT = str.maketrans("0123456789", "9876543210")
 _ESCAPES = {code: f"!{chr(code + 64)}" for code in range(ord("!") + 1)}
+_SPECIAL = re.compile(r"[\0-!]")
 _ESCAPED = re.compile("!([@-a])")
 _KEY = re.compile(r"\((?:(?:[A-Za-z][0-9]{1,26}|'[^ ]*) )+")
 _FIRST = re.compile(r"\((?:[A-Za-z][0-9]{1,26}|'[^\0- ]*)(?=[\0- ])")
@@ -35,12 +36,12 @@ def fits(component: Value, declared: str) -> bool:
 
 def encode_key(components: Iterable[Value]) -> str:
     """Return the stored form of a key, or of a prefix of one. Each component must fit its type."""
-    return "(" + "".join([_encoded(component) for component in components])
+    return "(" + "".join(map(_encoded, components))
 
 
 def _encoded(component: int | str) -> str:
     if isinstance(component, str):
-        return f"'{component.translate(_ESCAPES)} "
+        return f"'{component.translate(_ESCAPES) if _SPECIAL.search(component) else component} "
     digits = str(abs(component))
     if component >= 0:
         return f"{chr(ord('a') - 1 + len(digits))}{digits} "

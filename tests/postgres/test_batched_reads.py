@@ -45,6 +45,7 @@ CASES = {  # with the round trips for 60 uncached rows
     "ids |> map(i => _n(rows.get(i).next))": 2,
     "ids |> filter(i => _n(i) % 2 == 0)": 1,
     "ids |> count(i => likes.has((i, i)))": 1,
+    "ids |> sort_by(i => 0 - _n(i))": 1,
     "ids |> find(i => _n(i) > 10)": 1,
     "ids |> any(i => _n(_n(i) + 100) > 170)": 4,
     "ids |> all(i => _n(i) < 150)": 2,
@@ -140,7 +141,7 @@ def test_batches_are_bounded_also_when_nested(database_url, statements, monkeypa
         async with node([database_url], UNSHARDED) as one:
             await one("fill")
             monkeypatch.setattr(limits, "READ_BATCH_ITEMS", 20)
-            for handler, batches in (("h0", 3), ("h7", 6), ("h13", 3)):
+            for handler, batches in (("h0", 3), ("h8", 6), ("h14", 3)):
                 forget_rows(one)
                 statements.clear()
                 await one(handler, list(range(60)))
@@ -154,10 +155,27 @@ def test_a_damaged_row_fails_only_the_item_that_reads_it(database_url):
         async with node([database_url], UNSHARDED) as one:
             await one("fill")
             sql(database_url, "update soma.rows set value = '{' where key = '8' returning 1")
-            for handler in ("h4", "h17"):
+            for handler in ("h5", "h18"):
                 forget_rows(one)
                 assert await one(handler, [1, 70, 8]) == 70
                 with pytest.raises(SomaError, match="damaged"):
                     await one(handler, [1, 8, 70])
+
+    run(test)
+
+
+def test_a_fetch_confirms_the_cached_rows_that_were_read_before_it(database_url, monkeypatch):
+    handlers = """on both() { [rows.get("k1").n, likes.keys |> count(k => k[0] == 1)] }
+        on like() { _bump(1, 1)\n likes.set((1, 999), true) }"""
+    source = PROGRAM.replace("HANDLERS", handlers).replace("shard: rows, likes, ", "")
+
+    async def test():
+        async with node([database_url], source) as one, node([database_url], source) as other:
+            await one("fill")
+            with monkeypatch.context() as patch:
+                patch.delattr(one.store.first.fetcher, "_range_checks")  # it must not validate
+                assert await one("both") == [1, 4]
+            await other("like")
+            assert await one("both") == [2, 5]
 
     run(test)

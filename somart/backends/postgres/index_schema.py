@@ -163,6 +163,28 @@ _STATES = _each_way(rf"""select '\xff'::bytea || r.key, r.version, {_VALUE}
     from (select r.key {_PAGE}) p,
     lateral (select * from soma.rows where table_id = machine and key = p.key limit 1) r""")
 
+_IS_PLAIN = r"""q := case when queries[n] like '(%' then queries[n]::soma.range end;
+        if q.index_id not in ('', plain) then
+            plain := coalesce((
+                select id from soma.indexes
+                where id = q.index_id and next_key is null and not retired and machine_id is null
+                and (
+                    select true from soma.entries where entry >= q.index_id
+                    and entry < q.index_id || '\x02'::bytea order by entry limit 1
+                ) is null
+            ), '');
+        end if;
+        low := q.index_id || q.low;
+        high := q.index_id || q.high;
+        form := case when q.index_id = plain and plain <> '' and q.now = 0 and not q.backwards
+            then q.form end;"""
+"""A join sends many small ranges of one index. If that is *plain* (complete, and without states,
+markers or pending rows), this sets `form`, and a range takes one statement instead of six."""
+_PLAIN_VARIABLES = "q soma.range; plain bytea := ''; low bytea; high bytea; form text;"
+_PLAIN_ENTRIES = "from soma.entries where entry >= low and entry < high"
+_PLAIN_PAGE = _PAGE.format("asc")
+_DIGEST = "sha256(coalesce(string_agg(sha256(key) || int8send(version), null), ''))"
+
 _READS = rf"""
 -- See `Request` in ranges.py.
 create type soma.range as (form text, table_id int, now bigint, low bytea, high bytea, most bigint,
@@ -227,6 +249,15 @@ begin
         if machine is not null and q.form = 'rows' then
             {_STATES}
         end if;
+    elsif q.form = 'distinct' and q.now = 0 then
+        return query with recursive found(first, beyond) as (
+            select null::bytea, low union all
+            select e.entry, substr(e.entry, 1, length(e.entry) - length(owner) + 7) || '\xff'::bytea
+            from found, lateral (
+                select * from soma.entries where entry >= beyond and entry < high
+                order by entry limit 1
+            ) e
+        ) select substr(first, 9), 1::bigint, {NO_VALUE} from found offset 1 limit q.most;
     else
         for n in 1 .. least(q.most, 2e9)::int loop
             select e.entry, substr(e.entry, 1, length(e.entry) - length(r.key) - 1) || '\xff'::bytea
@@ -258,6 +289,9 @@ end $$;
 -- from 1 upwards, and the queries from -1 downwards.
 create or replace function soma.read(table_ids int[], keys bytea[], queries text[])
 returns table (item int, {_RESULT}) language plpgsql stable {PLANS} as $$
+#variable_conflict use_column
+declare
+    {_PLAIN_VARIABLES}
 begin
     perform soma.require_primary();
     return query
@@ -267,7 +301,15 @@ begin
             where r.table_id = w.t and r.key = w.k limit 1
         ) r;
     for n in 1 .. cardinality(queries) loop
-        return query select -n, * from soma.query(queries[n], true);
+        {_IS_PLAIN}
+        if form = 'count' then
+            return query select -n, ''::bytea, count(*), {NO_VALUE} {_PLAIN_ENTRIES};
+        elsif form = 'rows' then
+            return query select -n, substr(e.entry, 9), r.version, r.kind, r.value, r.written,
+                r.expires {_PLAIN_PAGE};
+        else
+            return query select -n, * from soma.query(queries[n], true);
+        end if;
     end loop;
 end $$;
 
@@ -278,6 +320,7 @@ create or replace function soma.outdated(
 declare
     outdated int[];
     digest bytea;
+    {_PLAIN_VARIABLES}
 begin
     perform soma.require_primary();
     outdated := array(
@@ -287,8 +330,15 @@ begin
         )
     );
     for n in 1 .. cardinality(queries) loop
-        select sha256(coalesce(string_agg(sha256(key) || int8send(version), null), '')) into digest
-            from soma.query(queries[n], false);
+        {_IS_PLAIN}
+        if form = 'count' then
+            select sha256(sha256('') || int8send(count(*))) into digest {_PLAIN_ENTRIES};
+        elsif form = 'rows' then
+            select {_DIGEST} into digest
+                from (select substr(e.entry, 9) as key, r.version {_PLAIN_PAGE}) page;
+        else
+            select {_DIGEST} into digest from soma.query(queries[n], false);
+        end if;
         if digest <> digests[n] then
             outdated := outdated || -n;
         end if;

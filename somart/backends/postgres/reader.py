@@ -35,6 +35,7 @@ Ranges = dict[Hashable, RangeRead]
 
 _MISSING: Any = object()
 _REPEATED_READS = 100
+_CONFIRMED_READS = 4
 _SHORT_PAGE = 100
 _NEXT_PAGES = 8
 """The factor by which a page grows when it has too few acceptable rows."""
@@ -115,11 +116,16 @@ class PostgresReader:
         if is_checked := self._is_unvalidated_handler():
             rows = [*rows, *self.reads]
             repeated = {read.summary(): read.digest() for read in self.ranges.values()}
-        found = await self._wait(self.fetcher.fetch([*rows, *self.guards], [*ranges, *repeated]))
+        cached = list(self.reads) if self._has_few_cached_reads() else []
+        found = await self._wait(
+            self.fetcher.fetch([*rows, *cached, *self.guards], [*ranges, *repeated])
+        )
         for read in ranges:
             self.fetched_ranges[read.name] = read
             self._fetched.update(read.entries)
         self.receive(found)
+        if cached and self._is_unchanged({}):
+            self.sources.discard(self.cache)
         if is_checked and not self._is_unchanged(repeated):
             self.reads, self.ranges, self._pages, self._buffered = {}, {}, deque(), 0
             self._fetched, self.fetched_ranges = found.entries, {}
@@ -137,6 +143,15 @@ class PostgresReader:
     def guard_entries(self) -> list[TableEntry]:
         """Return the guards as the last fetch has found them."""
         return [entry for row in self.guards if (entry := self._fetched.get(row)) is not None]
+
+    def _has_few_cached_reads(self) -> bool:
+        """Return whether its first fetch should repeat what it has read, such as a fence.
+
+        If that is unchanged and nothing else follows, it has read one snapshot and needs no
+        validation.
+        """
+        is_first = self.plan is not None and self.plan.read_only and self.sources == {self.cache}
+        return is_first and len(self.reads) <= _CONFIRMED_READS
 
     def _is_unvalidated_handler(self) -> bool:
         """Return whether this serves an `[outside]` handler that can still be restarted.
