@@ -440,11 +440,15 @@ class App:
         store, runs = self.loop.prefetcher, self.loop.local_runs.get(ready.method, 0)
         return bool(store and runs >= limits.NEAR_RUNS and store.prefetch(ready.plan, args, then))
 
+    def may_start(self, ready: BoundHandler) -> bool:
+        """Return whether a handler is expected to run without waiting."""
+        return ready.at_once or self.loop.local_runs.get(ready.method, 0) >= limits.NEAR_RUNS
+
     def start(self, ready: BoundHandler, args: Sequence[Value], by: str) -> Ended | None:
         """Do what `begin` does for a resolved handler, with an argument for each parameter."""
         owner, info, method, at_once, plan = ready
         loop = self.loop
-        if not (at_once or loop.local_runs.get(method, 0) >= limits.NEAR_RUNS):
+        if not (at_once or self.may_start(ready)):
             return None
         if not loop.locks.free(owner) or self.calls.caller():
             return None

@@ -584,7 +584,7 @@ class Site:
         """Admit a caller with a known token or a key. A retry in `respond` is authorized anew."""
         ready = self._served(route.cell, route.handler)
         info, gate = ready.info, self.gate
-        may_run = ready.at_once or ready.method in self.app.loop.local_runs
+        may_run = self.app.may_start(ready)
         if not may_run or gate.may_have_session(request) or not gate.recall_token(info, request):
             return None
         call, caller = self._admitted(route, info, request, sender)

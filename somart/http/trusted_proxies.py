@@ -7,6 +7,7 @@ trusted_proxies`. It is read from the right, because each proxy appends the addr
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 from .message import Request
@@ -55,6 +56,7 @@ class TrustedProxies:
         return any(address in network for network in self._networks)
 
 
+@lru_cache(128)
 def _parse_address(word: str) -> Address | None:
     """Parse an address with an optional port, unwrapping IPv4-mapped IPv6 addresses."""
     word = word.strip()

@@ -171,6 +171,14 @@ class _IndexStream:
         return b""
 
     def _sorted(self, matches: list[Match]) -> list[tuple[bytes, Key, Any]]:
+        wanted = self._wanted
+        is_forward = self._columns and self._first == wanted.fixed and not wanted.backwards
+        if is_forward and matches and not wanted.index.has_items:
+            # The entries are already in order. Unless one is truncated, they contain the sort keys.
+            start = sum(map(len, wanted.index.parts(matches[0][0])[: self._first]))
+            rows = [(index_key_of(entry)[start:], key_of(entry), row) for entry, row in matches]
+            if max(len(row[0]) for row in rows) <= min(column.room for column in self._columns):
+                return rows
         if self._columns:
             rows = gather([partial(self._with_sort_key, *match) for match in matches])
         else:

@@ -159,6 +159,9 @@ class IndexRead(PageRead):
 
     def receive(self, rows: Sequence[tuple[Any, ...]]) -> None:
         super().receive(rows)
+        if self._is_plain(rows):
+            self._receive_plain(rows)
+            return
         self._decode(rows)
         self.page, wanted = None, self._wanted
         pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
@@ -174,6 +177,24 @@ class IndexRead(PageRead):
             self.seen = {key_of(entry) for entry, _ in page.matches}
             is_full = len(page.matches) == wanted.limit
             self.covered = self.request.through(page.matches[-1][0]) if is_full else self.request
+
+    def _is_plain(self, rows: Sequence[tuple[Any, ...]]) -> bool:
+        """Return whether a result has only its count or its rows. Other results precede those."""
+        if self._wanted.form == "count":
+            return bool(rows[0][1] == b"")
+        has_only_rows = self._wanted.form == "rows" and self._wanted.machine is None
+        return has_only_rows and bool(rows) and FIRST <= rows[0][1] != _INCOMPLETE
+
+    def _receive_plain(self, rows: Sequence[tuple[Any, ...]]) -> None:
+        if self._wanted.form == "count":
+            self.entries, self.page = {}, IndexPage(list(self.found), 0)
+            return
+        table, keys = self.tables[0], [key_of(row[1]) for row in rows]
+        matches = [(row[1], table.decode(k, *row[2:])) for k, row in zip(keys, rows, strict=True)]
+        self.entries = {(table, key): row for key, (_, row) in zip(keys, matches, strict=True)}
+        self.page, self.seen = IndexPage(matches, 0), set(keys)
+        is_full = len(rows) == self.request.limit
+        self.covered = self.request.through(rows[-1][1]) if is_full else self.request
 
     def _decode(self, rows: Sequence[tuple[Any, ...]]) -> None:
         table, machine = self.tables[0], self.tables[-1]
