@@ -134,7 +134,7 @@ class _Expander:
         return rewrite(sections(record, n.RecordFields)[0], substitute).fields
 
     def _flattened(self, fields: tuple[n.Param, ...]) -> tuple[n.Param, ...]:
-        """Replace each `...Base` with those of its fields that the record does not declare itself."""
+        """Replace each `...Base` with its fields, except those that the record declares."""
         own = {field.name for field in fields}
         found: list[n.Param] = []
         for field in fields:

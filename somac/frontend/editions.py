@@ -28,12 +28,12 @@ ERRORS: Mapping[str, str] = {
     **dict.fromkeys(("A107", "A410", "W101"), "2028"),  # unknown and contradictory annotations
     **dict.fromkeys(("A302", "A307", "A308", "A309", "A310", "A313", "A340"), "2028"),  # traps
     **dict.fromkeys(("A344", "A346", "A420", "A422", "A423", "A425"), "2028"),
-    **{f"A{number}": "2028" for number in range(427, 438)},
+    **{f"A{number}": "2028" for number in range(427, 438) if number != 435},
 }
 """The codes that are warnings in older editions, and the edition that makes each an error."""
 
 CHANGED: Mapping[str, str] = dict.fromkeys(
-    ("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A439", "A441"), "2028"
+    ("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A435", "A439", "A441"), "2028"
 )
 """The warnings about code whose meaning an edition changes. `soma fix` applies their edits."""
 

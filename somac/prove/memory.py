@@ -119,7 +119,9 @@ class Memory:
     def _get(self, slot: n.Slot, table: Table, key: Term) -> Value:
         row = self._run.row(table, key)
         declared = "".join(type_text(slot.type).split()).rpartition(",")[2].rstrip(">?")
-        if row.may_be(STRING) and declared != STRING:
+        is_any = (_row_type(slot) or n.TypeRef("Any")).name == "Any"
+        is_exact = declared == STRING or (is_any and self._context.program.since("2028"))
+        if row.may_be(STRING) and not is_exact:
             row = choice(t.and_(row.is_(STRING), is_json(row.atom)), self._parsed(slot, row), row)
         return choice(self._run.has(table, key), row, NULL)
 

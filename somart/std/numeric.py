@@ -58,7 +58,7 @@ def round_(v: Value, *digits: Value) -> int:
 
 
 def round_places(v: Value, places: Value, *_: Value) -> Value:
-    """Round half away from zero to decimal places, keeping the type. A Float rounds as it prints."""
+    """Round halves away from zero, keeping the type. A Float rounds as it prints."""
     v = v if type(v) is float else read_number(v, "round")
     is_finite = type(v) is not float or math.isfinite(v)
     return type(v)(rounded("round", Decimal(text(v)), places)) if is_finite else v

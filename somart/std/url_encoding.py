@@ -5,12 +5,14 @@ from __future__ import annotations
 from urllib.parse import quote, unquote
 
 from ..errors import invalid_value
+from ..validation.codecs import current_codecs
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value
 
 
 def url_encode(value: Value, *_: Value) -> str:
     """Percent-encode one component of a URL, or a Map as a query string."""
+    value = current_codecs().to_wire(value)
     if type(value) is not dict:
         return _component(value)
     return "&".join(

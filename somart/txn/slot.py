@@ -82,7 +82,8 @@ class Slot:
         self._stores_unchanged = False
         """Whether a write can bypass `view`."""
         self._queries: SlotQueries | None = None
-        self._parses = not _holds_strings(decl.type_text)
+        is_exact = self._spec.types.strict and parse_type(self._type).row.name == "Any"
+        self._parses = not (is_exact or _holds_strings(decl.type_text))
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._hides_keys = not decl.any_key
         self._evicts = self.rules.evict is not None
@@ -143,7 +144,7 @@ class Slot:
         """Return the value, or unit if the key is missing.
 
         A String that is a JSON Map or List is returned parsed, unless the slot is declared to hold
-        Strings.
+        Strings or, with strict types, any value.
         """
         if key.__class__ is not str:
             key = text(key)

@@ -81,7 +81,6 @@ REJECTED = [
     ("A433", 'for x in "abc" { print(x) }'),
     ("A433", "for k in { a: 1 } { print(k) }"),
     ("A434", "let xs = [1]  list(xs, 2)"),
-    ("A435", 'memory { m: Map<String, Any> } @ m.set("a", "[1]")'),
     ("A436", "on abs(n: Int) { 0 } @ abs(1)"),
     ("A436", "let add = (a, b) => 0  add(1, 2)"),
     ("A437", 'split("ab", "")'),
@@ -115,6 +114,21 @@ def test_a_trap_is_a_warning_and_then_an_error(code, text):
 def test_a_string_is_evaluated_or_rejected(before, after, text):
     assert before in codes(text, "2027", Severity.WARNING)
     assert after in codes(text, "2028", Severity.ERROR)
+
+
+def test_a_stored_string_is_no_longer_parsed(soma):
+    text = 'memory { m: Map<String, Any> } @ m.set("a", "[1]")  type_of(m["a"])'
+    assert "A435" in codes(text, "2027", Severity.WARNING)
+    assert soma("run", text) == (0, "String")
+
+
+def test_a_range_without_a_start_is_rejected():
+    assert "A437" in codes("range(3)", "2028", Severity.ERROR)
+
+
+def test_url_encoding_uses_wire_names(soma):
+    text = 'url_encode({ s: On }) } } cell type S { variants { On = "on"'
+    assert soma("run", text) == (0, "s=on")
 
 
 @pytest.mark.parametrize("command", ["run", "test", "build", "serve"])

@@ -79,7 +79,8 @@ def test_errors(function, args, message):
 @given(st.text())
 def test_url_encoding_round_trips(text):
     encoded = std.url_encode(text)
-    assert std.url_decode(encoded) == text and not set(encoded) & set("/?#&=+ ")
+    assert std.url_decode(encoded) == text
+    assert not set(encoded) & set("/?#&=+ ")
 
 
 def test_a_job_can_be_due_at_a_datetime():

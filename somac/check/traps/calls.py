@@ -30,6 +30,7 @@ _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
         "returns a single argument unchanged",
         "for a List, write `sort(xs) |> first()` or `last()`",
     ),
+    ("range", lambda use: len(use.args) < 2, "needs a start and an end", "write `range(0, n)`"),
     ("pow", lambda use: len(use.args) < 2, "is 0.0 without an exponent", "add the exponent"),
     ("nth", _is_negative(1), "returns `()` for a negative index", "write `xs[-1]`"),
     (
@@ -178,7 +179,7 @@ def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             message = "`entries` returns the values of a slot, without their keys"
             edit = Edit(at, at + len("entries"), "list")
             yield trap("A437", message, node, "use `keys` or `values`", edit)
-        elif one.name == "set" and len(one.args) == 2:
+        elif one.name == "set" and len(one.args) == 2 and not context.program.since("2028"):
             is_untyped = context.types.declarations.type(slot.type).element.dynamic
             if is_untyped and _may_be_json(context, body, one.args[1]):
                 message = f"`{slot.name}.get` parses this String if it looks like JSON"

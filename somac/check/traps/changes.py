@@ -44,6 +44,7 @@ def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
     for body in (one for one in context.bodies if not one.native):
         yield from _propagations(context, body)
         yield from _json_result(context, body)
+        yield from _stored_strings(context, body)
         for use in builtin_uses(context, body):
             if use.name in ("to_csv", "write_csv") and use.args and _may_have_unit(use):
                 yield _change("writes `()` as an empty cell", use.node)
@@ -110,6 +111,16 @@ def _declarations(context: CheckContext) -> Iterator[Diagnostic]:
             fix = "declare them as String, or use edition 2028, which has Int keys"
             found = trap("A439", message, node, fix, Edit(key.start, key.end, "String"))
             yield found if node.span in listed else quiet(found)
+
+
+def _stored_strings(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    types = context.types
+    for one in context.effects.own(body, Effect.WRITE_SLOT):
+        if one.slot and one.name == "set" and len(one.args) == 2:
+            value, wanted = one.args[1], types.declarations.type(one.slot[1].type).element
+            may_be_string = any(kind.kind in ("Any", "String") for kind in types.of(value).options)
+            if wanted.dynamic and may_be_string and not isinstance(value, n.Str):
+                yield _change("reads this value back unchanged, even if it is JSON text", value)
 
 
 def _propagations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
