@@ -84,7 +84,8 @@ class Slot:
         """Whether a write can bypass `view`."""
         self._key_columns = key_columns(decl.tuple_key) or (INT_KEY if decl.int_keys else KEY,)
         self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
-        self._parses = not _holds_strings(decl.type_text)
+        is_exact = self._spec.types.strict and parse_type(self._type).row.name == "Any"
+        self._parses = not (is_exact or _holds_strings(decl.type_text))
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._hides_keys = not decl.any_key
         self._evicts = self.rules.evict is not None
@@ -161,7 +162,7 @@ class Slot:
         """Return the value, or unit if the key is missing.
 
         A String that is a JSON Map or List is returned parsed, unless the slot is declared to hold
-        Strings.
+        Strings or, with strict types, any value.
         """
         if key.__class__ is not str:
             key = text(key)
