@@ -407,7 +407,7 @@ class RecordType(Type):
         for name, value in self.defaults.items():
             fields[name] = {**fields[name], "default": value}
         if self.marks:
-            fields.setdefault(RECORD_MARK, {"type": "string"})
+            fields.setdefault(RECORD_MARK, {"type": "string", "const": self.name})
         return {
             "type": "object",
             "properties": fields,

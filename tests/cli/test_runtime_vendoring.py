@@ -96,7 +96,7 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
 def test_every_declared_boundary_holds():
     """A module falls back to being vendored when the runtime imports a new name from it."""
     declared = {f"_somart.{module}" for feature in FEATURES for module in feature.boundary}
-    nested = placeholders(vendor_runtime(["ScaleSpec", "native", "std.sse"]).files)
+    nested = placeholders(vendor_runtime(["ScaleSpec", "native", "std.sse", "constraint"]).files)
     assert declared <= placeholders(vendor_runtime([""]).files) | nested
 
 

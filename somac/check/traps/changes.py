@@ -5,9 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from somart.errors import SomaError
-from somart.values.json_codec import from_json
-
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, has_int_keys
 from ...frontend.builtins import Effect
@@ -147,6 +144,9 @@ def _lenient_json(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 
 def _is_json(text: str) -> bool:
+    from somart.errors import SomaError  # `check` starts faster without the runtime
+    from somart.values.json_codec import from_json
+
     try:
         return bool(from_json(text) != text)
     except SomaError:  # a number that is too long fails in every edition
