@@ -291,11 +291,12 @@ function draw() {
   state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
   put("migrations", state.migrations.map(migration));
   put("lives", state.lifecycles.map(lifecycle));
-  const columns = ["handler", "per s", "p50", "p99", "rows/call", "trips/call", "rejected", "failed"];
+  const columns = ["handler", "per s", "p50", "p99", "rows", "trips", "rejected", "failed"];
   put("calls", h("h2", null, "Calls, last 5 min", state.nodes.length > 1 ? dim(` on ${state.node}`) : ""), h("div", { class: "wide", tabindex: 0, role: "region",
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
     h("th", { class: at >= 4 && at <= 6 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.rate - a.rate).map(call)))),
+  h("p", { class: "dim hide" }, "Rows read and round trips are averages per call."),
   state.calls.filter(one => one.reruns).sort((a, b) => b.reruns - a.reruns).map(contention),
   state.queues.map(one => h("p", { class: "row" }, "Jobs of ", code(one.what),
     isPaused(one.cell, "calls", one.what) ? " paused" : "", brake(one.cell, "calls", one.what))),
