@@ -38,3 +38,4 @@ QUERY_ALTERNATIVES = 256  # pipelines that one variable may hold; with more, the
 QUERY_INDEXES = 8  # for the combinations of one query's optional conditions; each slows writes
 QUERY_HELPER_COPIES = 2_000  # calls that pass or return a query; nested ones multiply
 BOUND_TERMS = 200  # factors in the formula of a cost verdict
+COSTED_CALLS = 5_000  # with different arguments; further calls are costed for any arguments

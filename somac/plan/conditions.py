@@ -233,8 +233,11 @@ class ConditionReader:
         if op == q.UNEQUAL:
             if path.type.kind == "Bool" and not path.type.absence and isinstance(value, n.Bool):
                 return Comparison(column, q.EQUAL, operand.at(n.Bool(not value.value)))
-            is_checked = path.type.dynamic and not self._columns.exact_errors
-            return Comparison(column, op, operand) if is_checked else None
+            other = self._code.types.of(operand.node)
+            is_countable = path.type.kind == other.kind in ("String", "Int") and not other.absence
+            is_known = path.type.dynamic or (is_countable and self._columns.source.part != "keys")
+            is_usable = is_known and not self._columns.exact_errors
+            return Comparison(column, op, operand) if is_usable else None
         if column == q.TUPLE_KEY:
             is_usable = op != q.IN and all(one.kind != "Variant" for one in path.type.parts)
         else:

@@ -13,6 +13,7 @@ from somart.model.query_plan import Plan
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.builtins import HIGHER_ORDER, Effect
+from ..frontend.limits import COSTED_CALLS
 from ..frontend.program import sections
 from ..resolve.batched_reads import batched_reads, may_stop
 from ..resolve.bodies import Body, rule_body
@@ -75,13 +76,17 @@ class ProgramCosts:
 
     def of_call(self, instance: Instance, args: Sequence[Amount]) -> tuple[Cost, Amount | None]:
         """Return the cost of a call, and bounds on its result."""
+        if len(self._known) > COSTED_CALLS:
+            unknown = Bound.of(Symbol(f"the arguments of {instance.body.name}", open=True))
+            args = [Amount(None, unknown, unknown)] * len(args)
         body, key = instance.body, (id(instance), repr(args))
         if body.native or id(body.root) in self._active:
             return _FREE, None
         if key not in self._known or instance.params or instance.result:
             self._active.add(id(body.root))
             call = self.calls[instance] = _CallCost(self, instance, args)
-            cost = call.of(body.root)
+            is_pure = not (instance.params or self.code.effects.summary(body) & Effect.IMPURE)
+            cost = _FREE if is_pure else call.of(body.root)
             self._active.remove(id(body.root))
             is_recursive = id(body.root) in self.code.recursive
             if is_recursive and self.code.effects.summary(body) & (Effect.READ_SLOT | Effect.STATE):

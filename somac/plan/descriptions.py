@@ -68,4 +68,5 @@ def _comparison_text(column: str, op: str, operand: Term) -> str:
     name, value = column_text(column), text_of(operand.node)
     if op == q.PREFIX:
         return f"{op}({name}, {value})"
-    return f"{name} {q.UNEQUAL if op == q.PRESENT else op} {value}"
+    op = {q.PRESENT: q.UNEQUAL, q.ABSENT: q.EQUAL}.get(op, op)
+    return f"{name} {op} {value}"

@@ -21,7 +21,7 @@ from ..resolve.scale_settings import shards_of
 from ..resolve.unique_fields import INDEXED, field_path, fields_of
 from ..typecheck import model as t
 from .code import Source
-from .columns import ColumnFinder
+from .columns import ColumnFinder, Term
 from .conditions import Split, clauses_of, parts_of, test_of
 from .pipelines import Instance, Pipeline, Run, pipelines_of
 
@@ -60,7 +60,8 @@ def cases_of(run: Run) -> Iterator[Case]:
             identity = tuple(tuple(map(id, clause)) for clause in clauses)
             if clauses and identity not in seen:
                 seen.add(identity)
-                yield Case(pipeline.source, pipeline, clauses)
+                unit = Term(pipeline.instance.body, n.Unit())
+                yield Case(pipeline.source, pipeline, q.countable(clauses, pipeline.steps, unit))
 
 
 class ProgramPlans:

@@ -222,14 +222,24 @@ class StageBuilder:
         """Return the stage that gives a loop its items. Its value is that of its last iteration."""
         body = self._term.body
         writes = self._code.effects_in(body, loop.body) not in Effect.REPEATABLE | Effect.PRINT
-        if (found := loop_test(loop)) and (stage := self._tested(loop, *found, writes, has_value)):
-            return stage
-        if writes or id(body.root) in self._code.recursive:
-            return None
+        found = loop_test(loop)
+        tested = self._tested(loop, *found, writes, has_value) if found else None
+        if writes or id(body.root) in self._code.recursive or (tested and tested.args):
+            return tested
         stops = may_stop(loop)
-        return Stage(
-            loop, "loop", (), _steps("search" if stops else "fold"), options={"stops": stops}
+        step = "search" if stops else "fold"
+        stream = Stage(loop, "loop", (), _steps(step), options={"stops": stops})
+        if not (found and tested):
+            return stream
+        # The test runs ahead of the loop, so it must neither fail nor depend on earlier iterations.
+        parts = list(parts_of(tested.condition))
+        is_typed = not any(
+            isinstance(one, Comparison) and q.is_untyped(one.column) for one in parts
         )
+        if None in parts or not is_typed or not found[1]:
+            return tested
+        steps = _steps(f"filter {step}")
+        return stream._replace(args=(found[0].condition,), steps=steps, condition=tested.condition)
 
     def _tested(
         self, loop: n.For, test: n.If, holds: bool, writes: bool, has_value: bool

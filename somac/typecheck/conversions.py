@@ -84,6 +84,9 @@ class _Comparison:
         given, fields = self._declarations.fields(found), self._declarations.fields(wanted) or {}
         if given is None:
             return self._strict or any(self.differs(t.ANY, field) for field in fields.values())
+        is_narrowed = found.name == wanted.name and given.keys() == fields.keys()
+        if is_narrowed and all(given[name] in (one, one.present) for name, one in fields.items()):
+            return False  # the record itself, after a test of its optional fields
         certain = {name for name, field in given.items() if not field.omissible}
         if (
             given.keys() - {*fields, RECORD_MARK}

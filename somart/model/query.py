@@ -19,7 +19,9 @@ DESCENDING = " desc"
 EQUAL, IN, UNEQUAL, PREFIX, PRESENT = "==", "in", "!=", "starts_with", "present"
 RESIDUAL = ""
 """The operator of a test that selects no range."""
-BOUNDS = ("<", "<=", ">", ">=", PREFIX, PRESENT)
+ABSENT = "absent"
+"""`== ()` as a bound, so that it uses the same index as the other bounds of its column."""
+BOUNDS = ("<", "<=", ">", ">=", PREFIX, PRESENT, ABSENT)
 
 Comparison = tuple[str, str, Any]
 """A column, an operator and an operand."""
@@ -78,6 +80,23 @@ def head_length(steps: Sequence[Step]) -> int:
             return at
         is_sorted_by_values |= step.untyped
     return len(steps)
+
+
+def countable(clauses: Clauses, steps: Sequence[Step], unit: Any = None) -> Clauses:
+    """Return a clause with one `!=` as the ranges around its operand, if the rows are counted.
+
+    A page would lose its order that way. `unit` is the operand that stands for `()`.
+    """
+    if len(clauses) != 1 or not steps or steps[-1].name != "count":
+        return clauses
+    if any(step.name != "map" for step in steps[head_length(steps) : -1]):
+        return clauses
+    equal = tuple(one for one in clauses[0] if one[1] in (EQUAL, IN))
+    match [one for one in clauses[0] if one[1] not in (EQUAL, IN)]:
+        case [(column, "!=", value)] if value is not None and not is_untyped(column):
+            others = ("<", value), (">", value), (ABSENT, unit)
+            return [(*equal, (column, *one)) for one in others]
+    return clauses
 
 
 def with_step(steps: tuple[T, ...], new: T, name: Callable[[T], str]) -> tuple[T, ...]:

@@ -73,9 +73,10 @@ class Query:
         """Return the result of a query that does not wait."""
         return drive(self.run_async(), "a query")
 
-    def loop(self, stops: bool = False) -> Loop:
+    def loop(self, test: Value = None, condition: Condition = None, stops: bool = False) -> Loop:
         """Return the items for a `for` that writes nothing. If it `stops`, it may leave early."""
-        stream = self._then(Stage(Step("search") if stops else _FOLD))._stream
+        items = self if test is None else self.filter(test, condition)
+        stream = items._then(Stage(Step("search") if stops else _FOLD))._stream
         return Loop(stream, limits.QUERY_PROBE_KEYS if stops else limits.ROWS_PER_PAGE)
 
     async def _stream(self) -> Stream:

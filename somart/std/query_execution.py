@@ -8,7 +8,17 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from ..base import limits
-from ..model.query import ALWAYS, INT_KEY, Clauses, Step, both, has_items, head_length, is_untyped
+from ..model.query import (
+    ALWAYS,
+    INT_KEY,
+    Clauses,
+    Step,
+    both,
+    countable,
+    has_items,
+    head_length,
+    is_untyped,
+)
 from ..model.query_plan import Route, shape_of
 from ..model.row_fields import cell
 from ..storage.cursor import Cursor, Group, Row
@@ -74,11 +84,11 @@ def _needed(stages: Sequence[Stage]) -> int | None:
 
 async def leading_clauses(stages: Sequence[Stage]) -> Clauses:
     """Return the condition of the filters that an index can replace."""
-    found = ALWAYS
-    for stage in stages[: head_length([stage.step for stage in stages])]:
+    found, steps = ALWAYS, [stage.step for stage in stages]
+    for stage in stages[: head_length(steps)]:
         if stage.step.name == "filter":
             found = both(found, await clauses_of(stage.condition))
-    return found
+    return countable(found, steps)
 
 
 class Execution:

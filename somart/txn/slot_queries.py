@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 
 from ..base import limits
 from ..model.index_spec import IndexSpec, parse_index
-from ..model.query import EQUAL, IN, PRESENT, UNEQUAL, Clauses, Columns, Comparison, Step
+from ..model.query import ABSENT, EQUAL, IN, PRESENT, UNEQUAL, Clauses, Columns, Comparison, Step
 from ..model.query_plan import Access, Index, Layout, Plan, Route
 from ..storage.cursor import Cursor, Group, count, groups
 from ..storage.fetching import gather
@@ -21,6 +21,8 @@ from ..values import Value
 from .key_ranges import KeyBounds
 from .slot_index import SlotIndex
 from .transaction import CURRENT
+
+_UNIT_TESTS = {PRESENT: UNEQUAL, ABSENT: EQUAL}
 
 
 class Indexed(Protocol):
@@ -90,7 +92,7 @@ class SlotQueries:
         checked = [(EQUAL, None) if at < 0 else clause[at][1:] for at in access.checked]
         return self._indexes[access.index].select(
             [*[clause[at][2] for at in access.equal], *more],
-            [(UNEQUAL if op == PRESENT else op, value) for op, value in bounds],
+            [(_UNIT_TESTS.get(op, op), value) for op, value in bounds],
             [(EQUAL if op == UNEQUAL else op, value) for op, value in checked],
         )
 

@@ -18,8 +18,8 @@ from somart.base import limits
 
 def program(handlers, edition="2027", properties=""):
     text = f"""cell type Level {{ variants {{ Low, High }} }} cell type Place {{ zip: String }}
-cell type Row {{ id: Int, code: String, due: Int?, level: Level, paid: Bool, place: Place? }}
-cell A {{
+cell type Row {{ id: Int [ge(0)], code: String, due: Int?, level: Level, paid: Bool,
+    place: Place? }} cell A {{
     memory {{ s: Map<String, Row> [persistent, local{properties}] }}
     {handlers}
     on put(id: Int, code: String, place: Place?) {{
@@ -93,6 +93,9 @@ DEFERRED = {
     "let n = 0\n for r in s.values { if r.id == n { n += 1 } }\n n": 4,
     's.values |> filter(r => s.delete("{r.id}") && r.paid) |> take(1)\n s.len': 0,
     's.values |> map(r => s.delete("{r.id}")) |> take(1)\n s.len': 0,
+    "[s.values |> count(r => r.due != 0), s.values |> count(r => r.paid && r.id != 2)]": [3, 1],
+    'let n = 0\n for r in s.values |> sort_by("id", "desc") { if r.level == Low { n += r.id\n'
+    " if n > 0 { break } } }\n n": 3,
     "let paid = r => r.paid\n s.values |> count(paid)": 2,
     "let back = r => 0 - r.id\n sort_by(s.values, back)[0].id": 3,
 }
@@ -121,6 +124,8 @@ VERDICTS = {
     "s.values |> filter(r => r.id == n)": "grows with the rows of s with id == n (app.cell:5)",
     "s.values |> find(r => r.id % 2 == n)": "reads s until the page is full (app.cell:5)",
     "s.values |> filter(r => !r.paid && r.due == ())": "grows with the slot s (app.cell:5)",
+    "s.values |> count(r => r.paid && r.id != n)": "bounded: at most 3 rows",
+    "let d: List<Row> = s.values |> filter(r => r.due != ())\n len(d)": "bounded: at most 1 row",
     "while s.has(n) { n += 1 }": "reads until the loop ends (app.cell:5)",
     "s.has(n) && f(n + 1, ids)": "reads until the recursion of f ends (app.cell:5)",
     "s.get(n)\n s.values |> take(-1)": "grows with the slot s (app.cell:6)",

@@ -14,7 +14,7 @@ FORMS = ("plain", "let", "result", "argument")
 WORDS = ["9", "10", "ann", "Ann", "ann bob", ""]
 
 CONDITIONS = """\
-r.a == x; r.a == x; r.b < x; x <= r.b; r.a != x; r.live; !r.live; r.due == (); r.id % 3 == 0
+r.a == x; r.a == x; r.b < x; x <= r.b; r.due != x; r.live; !r.live; r.due == (); r.id % 3 == 0
 (r.due != () && r.due > x); (maybe == () || r.b > maybe); (maybe == () || r.a == maybe)
 contains([x, 2, x], r.a); contains(r.tags, word); lowercase(r.name) == lowercase(word)
 contains(split(r.name, " "), word); starts_with(r.name, "an"); r.name > word; r.place.zip == word
