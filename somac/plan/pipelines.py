@@ -281,6 +281,10 @@ class _Tracer:
         given = instance.deferred[id(call.input)]
         stage = self._builder(node, given).of_call(call, self._following(node))
         assert stage is not None  # only a call that proposes has none, and its input is run
+        if call.name == "sort" and all(
+            x.stages and "order" in x.stages[-1][1].options for x in given
+        ):
+            stage = Stage(node, "presorted", (), ((Step("map"),),), ends=False)
         instance.stages[id(node)] = call.input, stage
         return self._extended(given, stage)
 

@@ -140,7 +140,8 @@ def _compares_as_typed(code: Code, row: t.Type, args: Args) -> bool:
 
 def _is_sorted_by_type(code: Code, body: Body, items: n.Expr) -> bool:
     item, source = code.types.of(items).element, code.source(body, items)
-    is_certain = code.types.are_enforced or (source is not None and source.part == "keys")
+    is_declared = code.program.edition is not None and item.ref is not None
+    is_certain = is_declared or (source is not None and source.part == "keys")
     return is_certain and item.kind in t.SCALARS and not item.absence
 
 
@@ -179,7 +180,7 @@ class StageBuilder:
         if name in ("sort", "sort_by", "min_by", "max_by"):
             return self._sort(stage, call)
         if name in ("map", "pluck"):
-            return self._map(stage, flattens=following[0] == "flatten")
+            return self._map(stage, *following)
         if name in ("distinct", "agg", "sum", "sum_by", "avg_by"):
             return self._fold(stage, call, following)
         if name in ("item", "slice") and len(args) == 1:
@@ -310,11 +311,18 @@ class StageBuilder:
 
     # --- maps and folds ---------------------------------------------------------------------------
 
-    def _map(self, stage: Stage, flattens: bool) -> Stage:
+    def _map(self, stage: Stage, following: str, args: Args) -> Stage:
         (key,) = stage.args
         path = self._field(key) or self._columns.path(self._applied(key))
         may_fail = self._columns.exact_errors and stage.method == "map"
-        if flattens:  # which keeps a `()` as an item
+        direction = literal_string(args[1]) if args[1:] else "asc"
+        is_sorted = following == "sort" and _is_sorted_by_type(self._code, self._term.body, args[0])
+        if is_sorted and direction in DIRECTIONS and (order := self._columns.sort_column(path)):
+            (sort,) = _sort_steps([(SortKey(key, *args[1:2]), order)], untyped=False)
+            return stage._replace(
+                steps=((*sort, Step("map")),), options={"order": (direction, *order)}
+            )
+        if following == "flatten":  # which keeps a `()` as an item
             is_list = path and path.type.kind == "List" and not path.type.absence
             path = self._columns.items(path) if is_list else None
         column = self._columns.group_column(path)

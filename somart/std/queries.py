@@ -158,11 +158,18 @@ class Query:
 
     # --- mapping ----------------------------------------------------------------------------------
 
-    def map(self, function: Value, column: str = "") -> Query:
-        return self._then(Stage(Step("map", (column,)), partial(applied, function)))
+    def map(self, function: Value, column: str = "", order: tuple[str, ...] = ()) -> Query:
+        """Map the items. If a `sort` follows, `order` is its direction and its column."""
+        items = self.sort_by(Order(), (function, *order)) if order else self
+        return items._then(Stage(Step("map", (column,)), partial(applied, function)))
 
-    def pluck(self, field: Value, column: str = "") -> Query:
-        return self._by_page(Step("map", (column,)), row_queries.pluck, field)
+    def pluck(self, field: Value, column: str = "", order: tuple[str, ...] = ()) -> Query:
+        items = self.sort_by(Order({field: ""}), (field, *order)) if order else self
+        return items._by_page(Step("map", (column,)), row_queries.pluck, field)
+
+    def presorted(self) -> Query:
+        """Stand for a `sort` that the `map` or `pluck` before it has done."""
+        return self
 
     def select(self, *fields: Value) -> Query:
         return self._by_page(Step("map"), row_queries.select, *fields)

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Any, NamedTuple
 
 from ..base import limits
+from ..errors import FAILURES
 from ..model.query import (
     ALWAYS,
     INT_KEY,
@@ -21,6 +23,7 @@ from ..model.query import (
 )
 from ..model.query_plan import Route, shape_of
 from ..model.row_fields import cell
+from ..ops import truthy
 from ..storage.cursor import Cursor, Group, Row
 from ..storage.fetching import gather
 from ..storage.index_ranges import IndexUnusable
@@ -32,7 +35,7 @@ from ..txn.transaction import CURRENT, ReadOnlyTransaction, fetched
 from ..values.value_types import Value, Variant
 from .query_conditions import Condition, clauses_of
 from .query_streams import Filtered, Items, Mapped, Paged, Stream, Window
-from .sorting import Sorter, SortKey
+from .sorting import Sorter, SortKey, applied
 
 Fold = Callable[[Stream], Awaitable[Value]]
 
@@ -103,6 +106,8 @@ class Execution:
         self._routes = list(plan.routes)
         if part == "log":
             self._routes = [Route(None, ())]
+        self._has_limit = plan.goal in ("page", "exists")
+        self._filters = [x for x in self._head if x.step.name == "filter" and x.argument]
         self._is_fallback = False
         self._unfinished: Stream | None = None
         """Filtered rows that must be read to their end, because any of them may raise an error."""
@@ -161,7 +166,7 @@ class Execution:
         plan, route = self._plan, self._routes[0]
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
-        filters = [one for one in self._head if one.step.name == "filter" and one.argument]
+        filters = self._filters
         for stage in () if ranges.exact else filters:
             stream = Filtered(stream, stage.argument, stage is filters[-1] and not route.exact)
             if (ranges.may_fail or (self._is_fallback and not route.indexes)) and not stage.stops:
@@ -184,31 +189,70 @@ class Execution:
         """Return the rows of the ranges, in the route's order or else in that of their keys."""
         plan, transaction = self._plan, CURRENT.get()
         values = values and self._part != "keys"
+        if route.order is None and not plan.any_order:
+            cursor = Cursor(transaction, self._table, ranges.parts, None, values=values)
+            return Stream(await self._in_key_order(cursor, values, ranges.exact))
+        is_plain_scan = ranges.parts == [ALL] and not (self._has_limit or plan.backwards)
+        if is_plain_scan and values and not self._table.remote:
+            return self._local_scan()
         # Only a merge removes the duplicates among several ranges.
         is_unordered = plan.any_order and (len(ranges.parts) == 1 or plan.goal == "exists")
         order = None if is_unordered else len(route.order or ())
-        backwards = plan.backwards and route.order is not None and not route.indexes
+        backwards = plan.backwards and not route.indexes
         cursor = Cursor(transaction, self._table, ranges.parts, order, backwards, values)
-        if route.order is None and not plan.any_order:
-            rows = await fetched(cursor.read)
-            if plan.tie:
-                rows.sort(key=lambda row: self._key_rank(row[0]), reverse=plan.backwards)
-            return Stream(self._items(rows, values))
         rival = self._rival() if route.races else None
-        # Nothing validates the pages of an `[outside]` handler against each other.
-        at_once = self._table.remote and type(transaction) is ReadOnlyTransaction
 
         async def read(most: int) -> Items:
-            if preempt.due:
-                preempt.poll()
             if rival is not None:
                 await fetched(rival.read, max(most, limits.QUERY_PROBE_KEYS))
                 if rival.done:
                     raise IndexUnusable
-            size = None if at_once and plan.goal not in ("page", "exists") else most
-            return self._items(await fetched(cursor.read, size), values)
+            return self._items(await self._page(cursor, most), values)
 
         return Paged(read)
+
+    def _page(self, cursor: Cursor, most: int) -> Awaitable[list[Row]]:
+        if preempt.due:
+            preempt.poll()
+        # Nothing validates the pages of an `[outside]` handler against each other.
+        at_once = self._table.remote and type(CURRENT.get()) is ReadOnlyTransaction
+        return fetched(cursor.read, None if at_once and not self._has_limit else most)
+
+    def _local_scan(self) -> Stream:
+        """Return all values of a table on this node, which needs no cursor."""
+        rows = iter(preempt.paced(self._slot.view().stream(self._table)))
+
+        async def read(most: int) -> Items:
+            return [entry.value for _, entry in islice(rows, most)]
+
+        return Paged(read)
+
+    async def _in_key_order(self, cursor: Cursor, values: bool, exact: bool) -> Items:
+        """Sort the rows of a cursor by key. Of many, only those that can matter are retained."""
+        found: dict[Value, Value] = {}
+        room = limits.ROWS_PER_PAGE
+        while not cursor.done:
+            if len(found) >= room:
+                with suppress(*FAILURES):  # the query itself raises it, if it reaches that row
+                    found = {key: found[key] for key in await self._relevant(found, exact)}
+                room = max(room, 2 * len(found))
+            page = await self._page(cursor, limits.ROWS_PER_PAGE)
+            keys = [self._key_rank(key) for key, _ in page]
+            found.update(zip(keys, self._items(page, values), strict=True))
+        return [found[key] for key in sorted(found, reverse=self._plan.backwards)]
+
+    async def _relevant(self, items: dict[Value, Value], exact: bool) -> list[Value]:
+        """Return the keys of the items that pass the filters and may be on the page."""
+        keys = sorted(items, reverse=self._plan.backwards)
+        for stage in () if exact else self._filters:
+            results = await applied(stage.argument, [items[key] for key in keys])
+            keys = [key for key, result in zip(keys, results, strict=True) if truthy(result)]
+        needed = _needed(self._tail)
+        if needed is None or any(stage.step.untyped for stage in self._head):
+            return keys
+        sorter = Sorter(self._sort_keys(), needed)
+        await sorter.add([items[key] for key in keys], keys)
+        return await sorter.rows()
 
     def _rival(self) -> Cursor:
         """Return a cursor over the keys of the next route, to find out whether they are few."""

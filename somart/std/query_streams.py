@@ -121,6 +121,10 @@ class Filtered(Stream):
             return [x for x, found in zip(items, results, strict=False) if truthy(found)], len(
                 results
             )
+        if wanted >= len(items):
+            return [x for x in paced(items) if (r := test(x)) is not False and truthy(r)], len(
+                items
+            )
         passed = []
         for tested, item in enumerate(paced(items), 1):
             if (found := test(item)) is not False and truthy(found):

@@ -99,7 +99,8 @@ class Sorter:
         if not self._is_typed and len(keys) == 1:
             self._untyped = FieldSort(text(keys[0].by), keys[0].descending, most)
 
-    async def add(self, page: list[Value]) -> None:
+    async def add(self, page: list[Value], labels: list[Value] | None = None) -> None:
+        """Add rows. If all keys are typed, `labels` can take their place in the result."""
         if self._untyped is not None:
             self._untyped.add(page)
         elif not self._is_typed:
@@ -108,7 +109,7 @@ class Sorter:
             ranks = [
                 map(key.order.rank, await key.order.values(key.by, page)) for key in self._keys
             ]
-            self._rows += zip(*ranks, page, strict=True)
+            self._rows += zip(*ranks, labels or page, strict=True)
             if self._most is not None and len(self._rows) > 2 * self._most:
                 self._sort()
 

@@ -17,7 +17,8 @@ from somac.manifest import Manifest
 from somac.reports.query_plans import plans
 from somac.typecheck import infer
 from somart.base import limits
-from somart.txn.transaction import CURRENT
+from somart.storage.index_ranges import IndexUnusable
+from somart.txn.transaction import CURRENT, Transaction
 
 pytestmark = pytest.mark.slow
 
@@ -37,7 +38,7 @@ async def call(cell, name, *args):
     return await result if isawaitable(result) else result
 
 
-def compare_with_naive(host, rng, dialect, scale, count):
+def compare_with_naive(host, rng, dialect, scale, count, has_indexes=True):
     queries = [Query(rng) for _ in range(count)]
     texts = [one.handlers(f"q{at}", rng.choice(FORMS)) for at, one in enumerate(queries)]
     naive = [one.handlers(f"naive{at}", "naive") for at, one in enumerate(queries)]
@@ -49,7 +50,7 @@ def compare_with_naive(host, rng, dialect, scale, count):
         transaction, cost = CURRENT.get(), costs[name]
         before = transaction.rows_read
         result = await call(cell, name, *args)
-        if not cost.growth:
+        if has_indexes and not cost.growth:
             assert transaction.rows_read - before <= cost.rows.constant, (name, cost)
             assert not is_first or transaction.round_trips <= cost.round_trips.constant, name
         return result
@@ -90,6 +91,15 @@ def test_short_pages_change_no_result(dialect, monkeypatch):
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 7)
     monkeypatch.setattr(limits, "QUERY_PROBE_KEYS", 4)
     compare_with_naive(standalone, Random(f"{SEED}{dialect}"), dialect, "", 50)
+
+
+def test_queries_scan_while_their_indexes_are_unusable(monkeypatch):
+    def unusable(*_):
+        raise IndexUnusable
+
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 7)
+    monkeypatch.setattr(Transaction, "read_index", unusable)
+    compare_with_naive(standalone, Random(SEED), ("2028", "Int"), "", 50, has_indexes=False)
 
 
 @pytest.mark.parametrize(("edition", "key"), DIALECTS[:2])

@@ -59,6 +59,7 @@ ORDERS = {
     'agg("paid", "code:min") |> map(g => [g.paid, g.code_min])': [[False, "10"], [True, "00123"]],
     'agg("due", "count") |> pluck("due")': [-2, None, 0, 1],
     'agg("level", "id:sum") |> sort_by("level") |> pluck("id_sum")': [4, 2],
+    'pluck("code") |> sort("desc")': ["9", "2", "10", "00123"],
     'pluck("level") |> sort() |> map(x => x == Low)': [True, True, False, False],
 }
 
@@ -126,6 +127,7 @@ VERDICTS = {
     "s.values |> filter(r => !r.paid && r.due == ())": "grows with the slot s (app.cell:5)",
     "s.values |> count(r => r.paid && r.id != n)": "bounded: at most 3 rows",
     "let d: List<Row> = s.values |> filter(r => r.due != ())\n len(d)": "bounded: at most 1 row",
+    "s.values |> map(r => r.id) |> sort() |> last()": "bounded: at most 1 row",
     "while s.has(n) { n += 1 }": "reads until the loop ends (app.cell:5)",
     "s.has(n) && f(n + 1, ids)": "reads until the recursion of f ends (app.cell:5)",
     "s.get(n)\n s.values |> take(-1)": "grows with the slot s (app.cell:6)",
@@ -196,7 +198,9 @@ def test_a_scan_does_not_hold_the_slot_in_memory(tmp_path, monkeypatch):
         on folds() {
             let n = 0
             for r in s.values { n += r.id }
-            [n, s.values |> agg("paid", "id:sum"), s.values |> sort_by(r => r.id % 7) |> first()]
+            let some = s.values |> filter(r => r.id > 5) |> sort_by(r => r.id % 7) |> take(2)
+            let sums = s.values |> agg("paid", "id:sum")
+            return [some, n, sums, s.values |> sort_by(r => r.id % 7) |> first()]
         }"""
     peaks = {}
     with started(handlers, engine=StandaloneEngine(tmp_path, cache=0)) as app:

@@ -35,7 +35,8 @@ any(r => TEST); all(r => TEST); find(r => TEST); count(r => TEST); count_by("a",
 distinct("a"); pluck("level") |> distinct(); map(r => r.tags) |> flatten() |> distinct()
 distinct("name") |> sort(); agg("level", "count"); agg("due", "id:count"); sum_by("b")
 agg("live", "b:sum", "name:max"); max_by("due"); min_by("name"); max_by(r => r.level)
-reduce(0, (n, r) => 2 * n + r.b); filter_by("b", ">", x) |> select("id") |> top(2)"""
+reduce(0, (n, r) => 2 * n + r.b); filter_by("b", ">", x) |> select("id") |> top(2)
+map(r => r.b) |> sort() |> last(); pluck("name") |> sort("desc") |> take(3)"""
 KEY_CONDITIONS = """\
 k[0] == x; k[0] == x; k[1] == x; k[0] > x; k[1] < 9; k > (x, 6); contains([0, x], k[0])
 (k[0] == 1 || k[1] == 6); k[1] % 2 == 0"""
