@@ -17,6 +17,7 @@ from ._somart import (
     handler,
     ops,
     preempt,
+    read_ahead,
     require_failed,
     std,
 )
@@ -41,7 +42,7 @@ class Chat(Cell):
         "Map<String, Map>",
         (Prop("persistent"),),
         shared=True,
-        indexes=(("room",), ("ms",)),
+        indexes=(".ms:Any", ".room:Any"),
     )
     rooms = SlotDecl("rooms", "Map<String, Map>", (Prop("persistent"),), shared=True)
     online = SlotDecl("online", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
@@ -85,11 +86,13 @@ class Chat(Cell):
     @handler("deliver", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def deliver(self, id_: str) -> Value:
         """on deliver(id: String) — app.cell:38"""
+        read_ahead.expect(self.soma_keys_deliver, id_)
         return await self._moved(id_, await self.transition_async(id_, "delivered"))
 
     @handler("seen", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def seen(self, id_: str) -> Value:
         """on seen(id: String) — app.cell:40"""
+        read_ahead.expect(self.soma_keys_seen, id_)
         return await self._moved(id_, await self.transition_async(id_, "read"))
 
     @handler(
@@ -117,6 +120,7 @@ class Chat(Cell):
     )
     async def message_view(self, id_: str) -> Value:
         """on message_view(id: String) — app.cell:47"""
+        read_ahead.expect(self.soma_keys_message_view, id_)
         if not await self.messages.has(id_):
             raise ops.refused(404, f"unknown message {ops.text(id_)}")
         return std.with_(await self.messages.get(id_), "status", await self.get_status_async(id_))
@@ -126,7 +130,7 @@ class Chat(Cell):
     )
     async def history(self, room: str) -> Value:
         """on history(room: String) — app.cell:53"""
-        _value = await self.messages.among(("room", "==", room))
+        _value = std.query(self.messages, "values")
 
         async def _step(m: Value) -> Value:
             return (
@@ -134,12 +138,17 @@ class Chat(Cell):
                 and await self.get_status_async(ops.entry(m, "id")) != "expired"
             )
 
-        _value_2 = std.sort_by(await std.filter_async(_value, Lambda("m", _step)), "ms")
+        _value_2 = std.sort_by(
+            await _value.filter(
+                Lambda("m", _step, batched=True), condition=("&&", (".room:Any", "==", room), None)
+            ).run_async(),
+            "ms",
+        )
 
         async def _step_2(m: Value) -> Value:
             return await self.message_view(ops.entry(m, "id"))
 
-        return await std.map_async(_value_2, Lambda("m", _step_2))
+        return await std.map_async(_value_2, Lambda("m", _step_2, batched=True))
 
     @handler("room_list", returns="List", inferred=True, memory_only=True, changes=False)
     async def room_list(self) -> Value:
@@ -170,14 +179,21 @@ class Chat(Cell):
         """on expire(older_than_ms: Int) — app.cell:67"""
         if type(older_than_ms) is int:
             return await self._expire_checked(older_than_ms)
-        old: list[Value] = [
-            m
-            for m in preempt.paced(
-                await self.messages.among(("ms", "<", lambda: ops.sub(std.now_ms(), older_than_ms)))
+        old: list[Value] = (
+            await std.query(self.messages, "values")
+            .filter(
+                Lambda(
+                    "m", lambda m: ops.lt(ops.entry(m, "ms"), ops.sub(std.now_ms(), older_than_ms))
+                ),
+                condition=(
+                    ".ms:Any",
+                    "<",
+                    std.unrecorded(lambda: ops.sub(std.now_ms(), older_than_ms)),
+                ),
             )
-            if ops.lt(ops.entry(m, "ms"), ops.sub(std.now_ms(), older_than_ms))
-        ]
-        for m in old:
+            .run_async()
+        )
+        for m in read_ahead.items(old, self.soma_keys_2_expire):
             if preempt.due:
                 preempt.poll()
             if await self.get_status_async(ops.entry(m, "id")) != "expired":
@@ -185,14 +201,15 @@ class Chat(Cell):
         return len(old)
 
     async def _expire_checked(self, older_than_ms: int) -> Value:
-        old: list[Value] = [
-            m
-            for m in preempt.paced(
-                await self.messages.among(("ms", "<", lambda: std.now_ms() - older_than_ms))
+        old: list[Value] = (
+            await std.query(self.messages, "values")
+            .filter(
+                Lambda("m", lambda m: ops.lt(ops.entry(m, "ms"), std.now_ms() - older_than_ms)),
+                condition=(".ms:Any", "<", std.unrecorded(lambda: std.now_ms() - older_than_ms)),
             )
-            if ops.lt(ops.entry(m, "ms"), std.now_ms() - older_than_ms)
-        ]
-        for m in old:
+            .run_async()
+        )
+        for m in read_ahead.items(old, self.soma_keys_2_expire):
             if preempt.due:
                 preempt.poll()
             if await self.get_status_async(ops.entry(m, "id")) != "expired":
@@ -203,3 +220,24 @@ class Chat(Cell):
     async def _every_1(self) -> Value:
         """every — app.cell:75"""
         return await self.expire(2592000000)
+
+    def soma_keys_deliver(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__moved, id_, None)
+
+    def soma_keys_seen(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__moved, id_, None)
+
+    def soma_keys__moved(
+        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, step: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_message_view, id_)
+
+    def soma_keys_message_view(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.row(self.messages, id_)
+        soma_keys.state(self, id_)
+
+    def soma_keys_2_expire(self, soma_keys: read_ahead.KeyCollector, m: Value) -> None:
+        soma_keys.state(self, ops.entry(m, "id"))
+        soma_keys.state(self, ops.entry(m, "id"), changes=True)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from ._somart import (
     Arrow,
     Cell,
+    Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
@@ -14,7 +15,6 @@ from ._somart import (
     handler,
     invariant,
     ops,
-    preempt,
     require_failed,
     std,
 )
@@ -119,4 +119,8 @@ class Inventory(Cell):
     @handler("report", returns="List", inferred=True, changes=False)
     def report(self) -> Value:
         """on report() — app.cell:67"""
-        return [self.stock_of(item) for item in preempt.paced(self.stock.keys())]
+        return (
+            std.query(self.stock, "keys")
+            .map(Lambda("item", lambda item: self.stock_of(item)))
+            .run()
+        )

@@ -17,6 +17,7 @@ from ._somart import (
     handler,
     ops,
     preempt,
+    read_ahead,
     std,
 )
 
@@ -41,7 +42,7 @@ class JobQueue(Cell):
         (Prop("persistent"), Prop("consistent")),
         shared=True,
         fully_listed=True,
-        indexes=(("state of id",), ("expires_ms",)),
+        indexes=(".expires_ms:Any", ".id|state:String"),
     )
     workers = SlotDecl(
         "workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")), fully_listed=True
@@ -88,7 +89,20 @@ class JobQueue(Cell):
         if type(worker) is str:
             return await self._claim_checked(worker)
         self.workers.set(worker, std.now_ms())
-        for entry in await self.jobs.among(("state of id", "==", "queued"), few=True):
+
+        async def _operand(entry: Value) -> Value:
+            return await self.get_status_async(ops.entry(entry, "id")) == "queued"
+
+        for entry in read_ahead.items(
+            await std.query(self.jobs, "values")
+            .matching(
+                Lambda("entry", _operand, batched=True),
+                condition=(".id|state:String", "==", "queued"),
+            )
+            .run_async(),
+            self.soma_keys_1_claim,
+            may_stop=True,
+        ):
             if preempt.due:
                 preempt.poll()
             if await self.get_status_async(ops.entry(entry, "id")) == "queued":
@@ -109,7 +123,20 @@ class JobQueue(Cell):
 
     async def _claim_checked(self, worker: str) -> Value:
         self.workers.set(worker, std.now_ms())
-        for entry in await self.jobs.among(("state of id", "==", "queued"), few=True):
+
+        async def _operand_2(entry: Value) -> Value:
+            return await self.get_status_async(ops.entry(entry, "id")) == "queued"
+
+        for entry in read_ahead.items(
+            await std.query(self.jobs, "values")
+            .matching(
+                Lambda("entry", _operand_2, batched=True),
+                condition=(".id|state:String", "==", "queued"),
+            )
+            .run_async(),
+            self.soma_keys_1_claim,
+            may_stop=True,
+        ):
             if preempt.due:
                 preempt.poll()
             if await self.get_status_async(ops.entry(entry, "id")) == "queued":
@@ -138,6 +165,7 @@ class JobQueue(Cell):
     )
     async def complete(self, id_: str, result: str) -> Value:
         """on complete(id: String, result: String) — app.cell:55"""
+        read_ahead.expect(self.soma_keys_complete, id_, result)
         await self.transition_async(id_, "completed")
         return await self._note(id_, "result", result)
 
@@ -151,6 +179,7 @@ class JobQueue(Cell):
     )
     async def fail_(self, id_: str, reason: str) -> Value:
         """on fail(id: String, reason: String) — app.cell:61"""
+        read_ahead.expect(self.soma_keys_fail_, id_, reason)
         await self.transition_async(id_, "failed")
         if ops.lt(ops.entry(await self.jobs.get(id_), "attempts"), 3):
             await self.transition_async(id_, "queued")
@@ -159,12 +188,14 @@ class JobQueue(Cell):
     @handler("cancel", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def cancel(self, id_: str) -> Value:
         """on cancel(id: String) — app.cell:67"""
+        read_ahead.expect(self.soma_keys_cancel, id_)
         await self.transition_async(id_, "cancelled")
         return await self._note(id_, "reason", "cancelled by the client")
 
     @handler("job", "id: String", returns="Map", answers=("404",), memory_only=True, changes=False)
     async def job(self, id_: str) -> Value:
         """on job(id: String) — app.cell:71"""
+        read_ahead.expect(self.soma_keys_job, id_)
         found = await self.jobs.get(id_)
         if found is None:
             return std.response(404, {"error": f"unknown job {ops.text(id_)}"})
@@ -173,26 +204,27 @@ class JobQueue(Cell):
     @handler("stats", returns="Map", inferred=True, memory_only=True, changes=False)
     async def stats(self) -> Value:
         """on stats() — app.cell:76"""
-        _value = await self.jobs.keys()
+        _value = std.query(self.jobs, "keys")
 
         async def _step(id_: Value) -> Value:
             return {"status": await self.get_status_async(id_)}
 
-        states: list[Value] = await std.map_async(_value, Lambda("id", _step))
+        states: list[Value] = await _value.map(Lambda("id", _step, batched=True)).run_async()
         counts: list[Value] = std.agg(states, "status", "status:count")
         return {"jobs": await self.jobs.len(), "workers": self.workers.len(), "by_status": counts}
 
     @handler("sweep", answers=("409",), memory_only=True)
     async def sweep(self) -> Value:
         """on sweep() — app.cell:83"""
-        overdue: list[Value] = [
-            j
-            for j in preempt.paced(
-                await self.jobs.among(("expires_ms", "<=", lambda: std.now_ms()))
+        overdue: list[Value] = (
+            await std.query(self.jobs, "values")
+            .filter(
+                Lambda("j", lambda j: ops.le(ops.entry(j, "expires_ms"), std.now_ms())),
+                condition=(".expires_ms:Any", "<=", std.unrecorded(lambda: std.now_ms())),
             )
-            if ops.le(ops.entry(j, "expires_ms"), std.now_ms())
-        ]
-        for j in overdue:
+            .run_async()
+        )
+        for j in read_ahead.items(overdue, self.soma_keys_2_sweep):
             if preempt.due:
                 preempt.poll()
             status = await self.get_status_async(ops.entry(j, "id"))
@@ -213,6 +245,7 @@ class JobQueue(Cell):
     )
     async def _note(self, id_: str, key: str, value: str) -> Value:
         """on _note(id: String, key: String, value: String) — app.cell:95"""
+        read_ahead.expect(self.soma_keys__note, id_, key, value)
         if not await self.jobs.has(id_):
             raise ops.refused(404, f"unknown job {ops.text(id_)}")
         await self.jobs.set(id_, std.with_(await self.jobs.get(id_), key, value))
@@ -231,3 +264,44 @@ class JobQueue(Cell):
     async def _every_1(self) -> Value:
         """every — app.cell:102"""
         return await self.sweep()
+
+    def soma_keys_1_claim(self, soma_keys: read_ahead.KeyCollector, entry: Value) -> None:
+        soma_keys.state(self, ops.entry(entry, "id"))
+        soma_keys.state(self, ops.entry(entry, "id"), changes=True)
+        soma_keys.call(self.soma_keys_job, ops.entry(entry, "id"))
+
+    def soma_keys_complete(
+        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, result: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__note, id_, None, None)
+
+    def soma_keys_fail_(
+        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, reason: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.row(self.jobs, id_)
+        soma_keys.call(self.soma_keys__note, id_, None, None)
+
+    def soma_keys_cancel(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__note, id_, None, None)
+
+    def soma_keys_job(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.row(self.jobs, id_)
+        soma_keys.state(self, id_)
+
+    def soma_keys_2_sweep(self, soma_keys: read_ahead.KeyCollector, j: Value) -> None:
+        soma_keys.state(self, ops.entry(j, "id"))
+        soma_keys.state(self, ops.entry(j, "id"), changes=True)
+
+    def soma_keys__note(
+        self,
+        soma_keys: read_ahead.KeyCollector,
+        id_: Value = None,
+        key: Value = None,
+        value: Value = None,
+    ) -> None:
+        soma_keys.row(self.jobs, id_)
+        soma_keys.state(self, id_)
+        soma_keys.call(self.soma_keys_job, id_)

@@ -4,7 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Arrow, Cell, MachineDecl, Prop, SlotDecl, Value, handler, ops, preempt, std
+from ._somart import (
+    Arrow,
+    Cell,
+    Lambda,
+    MachineDecl,
+    Prop,
+    SlotDecl,
+    Value,
+    handler,
+    ops,
+    preempt,
+    std,
+)
 
 if TYPE_CHECKING:
     from .program import App
@@ -24,7 +36,7 @@ class Orders(Cell):
         "Map<String, Map>",
         (Prop("persistent"),),
         fully_listed=True,
-        indexes=(("customer",),),
+        indexes=(".customer:Any",),
     )
     order = MachineDecl(
         "order",
@@ -120,13 +132,12 @@ class Orders(Cell):
         return [
             self._shown(ops.entry(o, "id"))
             for o in preempt.paced(
-                [
-                    o
-                    for o in preempt.paced(
-                        self.orders.among(("customer", "==", lambda: ops.entry(req, "user")))
-                    )
-                    if ops.eq(ops.entry(o, "customer"), ops.entry(req, "user"))
-                ]
+                std.query(self.orders, "values")
+                .filter(
+                    Lambda("o", lambda o: ops.eq(ops.entry(o, "customer"), ops.entry(req, "user"))),
+                    condition=(".customer:Any", "==", lambda: ops.entry(req, "user")),
+                )
+                .run()
             )
         ]
 

@@ -17,6 +17,7 @@ from ._somart import (
     handler,
     ops,
     preempt,
+    read_ahead,
     require_failed,
     std,
 )
@@ -63,6 +64,7 @@ class PricingEngine(Cell):
     @handler("book_trade", "data: Map", returns="Map", answers=("404", "409"), memory_only=True)
     async def book_trade(self, data: dict[str, Value]) -> Value:
         """on book_trade(data: Map) — app.cell:45"""
+        read_ahead.expect(self.soma_keys_book_trade, data)
         if ops.entry(data, "id") is None:
             raise require_failed("a trade needs an id: constraint violated")
         if ops.entry(data, "symbol") is None:
@@ -92,31 +94,37 @@ class PricingEngine(Cell):
     @handler("confirm", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def confirm(self, id_: str) -> Value:
         """on confirm(id: String) — app.cell:69"""
+        read_ahead.expect(self.soma_keys_confirm, id_)
         return await self._move(id_, await self.transition_async(id_, "confirmed"))
 
     @handler("execute", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def execute(self, id_: str) -> Value:
         """on execute(id: String) — app.cell:70"""
+        read_ahead.expect(self.soma_keys_execute, id_)
         return await self._move(id_, await self.transition_async(id_, "executed"))
 
     @handler("settle", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def settle(self, id_: str) -> Value:
         """on settle(id: String) — app.cell:71"""
+        read_ahead.expect(self.soma_keys_settle, id_)
         return await self._move(id_, await self.transition_async(id_, "settled"))
 
     @handler("reject", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def reject(self, id_: str) -> Value:
         """on reject(id: String) — app.cell:72"""
+        read_ahead.expect(self.soma_keys_reject, id_)
         return await self._move(id_, await self.transition_async(id_, "failed"))
 
     @handler("retry", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def retry(self, id_: str) -> Value:
         """on retry(id: String) — app.cell:73"""
+        read_ahead.expect(self.soma_keys_retry, id_)
         return await self._move(id_, await self.transition_async(id_, "retrying"))
 
     @handler("cancel", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
     async def cancel(self, id_: str) -> Value:
         """on cancel(id: String) — app.cell:74"""
+        read_ahead.expect(self.soma_keys_cancel, id_)
         return await self._move(id_, await self.transition_async(id_, "cancelled"))
 
     @handler(
@@ -130,6 +138,7 @@ class PricingEngine(Cell):
     )
     async def _move(self, id_: str, step: dict[str, Value]) -> Value:
         """on _move(id: String, step: Map) — app.cell:77"""
+        read_ahead.expect(self.soma_keys__move, id_, step)
         if not await self.trades.has(id_):
             raise ops.refused(404, "unknown trade")
         self._tally(ops.entry(step, "to"))
@@ -141,6 +150,7 @@ class PricingEngine(Cell):
     )
     async def trade(self, id_: str) -> Value:
         """on trade(id: String) — app.cell:84"""
+        read_ahead.expect(self.soma_keys_trade, id_)
         found = await self.trades.get(id_)
         if found is None:
             return std.response(404, {"error": f"unknown trade {ops.text(id_)}"})
@@ -162,12 +172,12 @@ class PricingEngine(Cell):
     @handler("blotter", returns="List", answers=("404",), memory_only=True, changes=False)
     async def blotter(self) -> Value:
         """on blotter() — app.cell:94"""
-        _value = await self.trades.keys()
+        _value = std.query(self.trades, "keys")
 
         async def _step(id_: Value) -> Value:
             return await self.trade(id_)
 
-        return std.sort_by(await std.map_async(_value, Lambda("id", _step)), "id")
+        return std.sort_by(await _value.map(Lambda("id", _step, batched=True)).run_async(), "id")
 
     @handler("risk", returns="List", memory_only=True, changes=False)
     async def risk(self) -> Value:
@@ -179,10 +189,9 @@ class PricingEngine(Cell):
         """on stats() — app.cell:97"""
         return {
             "trades": await self.trades.len(),
-            "events": [
-                f"{ops.text(k)}: {ops.text(self.events.get(k))}"
-                for k in preempt.paced(self.events.keys())
-            ],
+            "events": std.query(self.events, "keys")
+            .map(Lambda("k", lambda k: f"{ops.text(k)}: {ops.text(self.events.get(k))}"))
+            .run(),
         }
 
     @handler("revalue", returns="Int", inferred=True, answers=("404",), memory_only=True)
@@ -214,7 +223,7 @@ class PricingEngine(Cell):
     async def freeze(self) -> Value:
         """on freeze() — app.cell:115"""
         frozen = 0
-        for t in await self.blotter():
+        for t in read_ahead.items(await self.blotter(), self.soma_keys_1_freeze):
             if preempt.due:
                 preempt.poll()
             if (
@@ -238,3 +247,49 @@ class PricingEngine(Cell):
     async def _every_1(self) -> Value:
         """every — app.cell:127"""
         return await self.revalue()
+
+    def soma_keys_book_trade(self, soma_keys: read_ahead.KeyCollector, data: Value = None) -> None:
+        soma_keys.row(self.trades, ops.entry(data, "id"))
+        soma_keys.call(self.soma_keys_trade, ops.entry(data, "id"))
+
+    def soma_keys_confirm(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__move, id_, None)
+
+    def soma_keys_execute(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__move, id_, None)
+
+    def soma_keys_settle(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__move, id_, None)
+
+    def soma_keys_reject(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__move, id_, None)
+
+    def soma_keys_retry(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__move, id_, None)
+
+    def soma_keys_cancel(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys__move, id_, None)
+
+    def soma_keys__move(
+        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, step: Value = None
+    ) -> None:
+        soma_keys.row(self.trades, id_)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_trade(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.row(self.trades, id_)
+        soma_keys.state(self, id_)
+
+    def soma_keys_1_freeze(self, soma_keys: read_ahead.KeyCollector, t: Value) -> None:
+        if (
+            ops.ne(t.get("status"), "settled")
+            and ops.ne(t.get("status"), "cancelled")
+            and ops.ne(t.get("status"), "eod_frozen")
+        ):
+            soma_keys.state(self, t.get("id"), changes=True)
