@@ -328,7 +328,7 @@ class _QueryCost:
         return found + self._costs.reads(self._slot, ONE, ONE) if is_log else found
 
     def _reads(self) -> Cost:
-        extent, ranges, name = extent_of(self._plan), self._ranges(), self._slot[1].name
+        extent, ranges, name = extent_of(self._case, self._plan), self._ranges(), self._slot[1].name
         if extent is Extent.COUNT or self._is_unique():
             return self._costs.reads(self._slot, ranges, ONE if extent is Extent.COUNT else ranges)
         if extent is Extent.FIRST:

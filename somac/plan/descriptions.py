@@ -9,7 +9,7 @@ from somart.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, STATE, parse_i
 from somart.model.query_plan import Access, Plan
 
 from .code import text_of
-from .columns import Term
+from .columns import Term, is_spread
 from .program_plans import Case
 
 
@@ -24,11 +24,12 @@ class Extent(Enum):
     ALL = auto()
 
 
-def extent_of(plan: Plan) -> Extent:
-    route = plan.routes[0]
-    if plan.groups is not None:
+def extent_of(case: Case, plan: Plan) -> Extent:
+    # The owners of a spread slot may differ about a row, so the caller gets the rows to count them.
+    route, can_count = plan.routes[0], not is_spread(case.source.slot)
+    if can_count and plan.groups is not None:
         return Extent.GROUPS
-    if plan.counts_entries(route):
+    if can_count and plan.counts_entries(route):
         return Extent.COUNT
     is_ordered = route.sorts or (plan.order == () and route.order is not None)
     if plan.goal in ("page", "exists") and (is_ordered or plan.any_order):

@@ -83,7 +83,7 @@ def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
 
 
 def _selection(case: Case, plan: Plan) -> str:
-    extent, route = extent_of(plan), plan.routes[0]
+    extent, route = extent_of(case, plan), plan.routes[0]
     noun = "key" if case.source.part == "keys" else "row"
     where = selection_text(case, (plan.groups,) if plan.groups else route.accesses)
     if extent is Extent.GROUPS:

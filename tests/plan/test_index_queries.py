@@ -142,7 +142,7 @@ def test_a_plan_shows_sharded_reads() -> None:
     assert lines_of(query).endswith(f"using the index of a {merged}")
     assert (
         lines_of('orders.values |> agg("a", "a:count")')
-        == f"reads the distinct values of a using the index of a {merged}"
+        == f"reads all of orders using the index of a {merged}"
     )
 
 

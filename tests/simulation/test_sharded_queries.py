@@ -1,5 +1,6 @@
 """A handler's queries and pages on a sharded slot equal a scan, without fetching the slot."""
 
+from itertools import count
 from random import Random
 
 import pytest
@@ -10,19 +11,29 @@ from somart.base import limits
 from somart.cluster.replication.remote_reads import ReadCoordinator
 from somart.sim import cluster_node
 from somart.sim.client_operations import ERROR, OK
-from somart.txn import async_slot, replay_recording
+from somart.std import query_conditions
+from somart.std.query_execution import Execution
+from somart.storage import cursor
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
 def scans(monkeypatch):
-    """Record each fetch of a whole table, on nodes that keep their tables in memory."""
+    """Record each read of a whole table, on nodes that keep their tables in memory."""
     monkeypatch.setattr(cluster_node, "NO_CACHE", limits.CACHE_BYTES)
     # The simulated clock is a recording, under which a query that reads the time would scan.
-    monkeypatch.setattr(replay_recording, "is_recording_active", lambda: False)
+    monkeypatch.setattr(query_conditions, "is_recording_active", lambda: False)
     found, entries = [], ReadCoordinator.entries
     monkeypatch.setattr(ReadCoordinator, "entries", lambda *a: found.append(a[1]) or entries(*a))
+    next_route = Execution._next_route
+
+    def fall_back(execution):
+        next_route(execution)
+        if execution._routes[0].accesses is None:
+            found.append(execution._table.name)
+
+    monkeypatch.setattr(Execution, "_next_route", fall_back)
     return found
 
 
@@ -81,7 +92,14 @@ def test_an_index_does_not_hide_an_error(scans):
 
 
 def test_a_query_whose_operand_keeps_changing_ends_with_a_scan(scans, monkeypatch):
-    monkeypatch.setattr(async_slot, "_evaluated_once", lambda condition: condition)
+    attempts, page = count(), cursor._page
+
+    def with_a_new_bound(reader, table, wanted):
+        if any(op == "<" for _, op, _ in wanted.conditions):
+            wanted = wanted._replace(high=b"%b%d" % (wanted.high, next(attempts)))
+        return page(reader, table, wanted)
+
+    monkeypatch.setattr(cursor, "_page", with_a_new_bound)
 
     async def script(stage):
         indexed = await stage.ask(stage.machines[1], "indexed", 1, "")
