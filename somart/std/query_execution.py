@@ -173,8 +173,14 @@ class Execution:
                 self._unfinished = stream
         if only_counts:
             return stream
+        if route.indexes and self._tail and self._tail[-1].argument == 0 and self._is_untyped():
+            await stream.fill(1)  # even an empty page fails if the index has unusable values
         sorts = [] if route.sorts or plan.order == () else [Stage(Step("sort"), self._sort_keys())]
         return await through(stream, [*sorts, *self._tail])
+
+    def _is_untyped(self) -> bool:
+        columns = (column for clause in self._clauses for column, _, _ in clause)
+        return any(map(is_untyped, columns)) or any(one.step.untyped for one in self._head)
 
     def _sort_keys(self) -> list[SortKey]:
         keys: list[SortKey] = []

@@ -589,6 +589,14 @@ def test_values_that_share_an_index_key_are_distinguished(less: Any, more: Any) 
         assert [row["total"] for row in app.call("Shop", "large", ("ann", less))] == [more]
 
 
+def test_an_empty_page_does_not_hide_an_error() -> None:
+    with App(SHOP, StandaloneEngine()) as app:
+        app.call("Shop", "put", ("k0", {"customer": 7, "total": []}))
+        for name, args in (("some", ("ann", 0)), ("ranking", (0,))):
+            with pytest.raises(SomaError):
+                app.call("Shop", name, args)
+
+
 def test_indexes_do_not_change_the_clock_reads_of_a_recorded_call() -> None:
     """Recordings of versions without indexes have a time for each row, and are replayed."""
     with App(SHOP, StandaloneEngine()) as app:

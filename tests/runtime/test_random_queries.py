@@ -31,7 +31,7 @@ cell Shop {{
 PAIR = """
     on ask{number}(n: Any, t: Any) {{ rows.values |> {pipeline} }}
     on plain{number}(n: Any, t: Any) {{
-        let all = rows.values
+        let all = rows.values + []
         all |> {pipeline}
     }}
 """
