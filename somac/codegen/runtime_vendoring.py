@@ -135,11 +135,6 @@ FEATURES = (
         error="this package cannot use several databases because its program has no `shard`",
     ),
     Feature(
-        markers=("read_ahead",),
-        boundary={"txn.read_ahead": ("rows_of",)},
-        error="this package cannot fetch rows early because its program has no shared slot",
-    ),
-    Feature(
         markers=("call_python",),
         boundary={"executor.python": ("call_python",)},
         error="this package cannot run Python handlers because its program declares none",

@@ -42,6 +42,17 @@ def query(source: Value, part: str = "") -> Value:
     return source if type(source) is Query else Query(list_argument("a query", source), "")
 
 
+def _without_waiting(read: Awaitable[Value]) -> Value:
+    """Run a read of synchronous code. Missing data restarts the handler, as it does for `get`."""
+    if (transaction := CURRENT.get(None)) is None:
+        return drive(read, "a query")
+    before, transaction.no_wait = transaction.no_wait, True
+    try:
+        return drive(read, "a query")
+    finally:
+        transaction.no_wait = before
+
+
 class Query:
     """An immutable pipeline. Its methods have the meaning of the builtins of the same name."""
 
@@ -71,7 +82,7 @@ class Query:
 
     def run(self) -> Value:
         """Return the result of a query that does not wait."""
-        return drive(self.run_async(), "a query")
+        return _without_waiting(self.run_async())
 
     def loop(self, test: Value = None, condition: Condition = None, stops: bool = False) -> Loop:
         """Return the items for a `for` that writes nothing. If it `stops`, it may leave early."""
@@ -334,7 +345,7 @@ class Loop:
         return bool(page)
 
     def __iter__(self) -> Iterator[Value]:
-        while drive(self._next_page(), "a query"):
+        while _without_waiting(self._next_page()):
             yield from self._items
 
     def __aiter__(self) -> Loop:

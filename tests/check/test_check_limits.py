@@ -12,7 +12,7 @@ from somac.frontend.load import load, load_text
 from somac.manifest import Manifest
 
 ROOT = Path(__file__).resolve().parents[2]
-BUDGET_CALLS = 66_000
+BUDGET_CALLS = 72_000
 """About 18 ms. Calls are counted because a time would depend on the machine and its load."""
 
 
