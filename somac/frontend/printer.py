@@ -168,6 +168,8 @@ class ExpressionPrinter:
                 return f"{name} {{ {inside} }}" if inside else f"{name} {{}}"
             case n.Try(body):
                 return f"try {{ {self.expr(body)} }}"
+            case n.PythonCall(target, args):  # only for messages: it has no source form
+                return f"{target}({self.args(args)})"
         raise AssertionError(f"not a primary: {type(expr).__name__}")
 
     def _entries(self, call: n.Call) -> list[str]:

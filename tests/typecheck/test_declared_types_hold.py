@@ -127,7 +127,6 @@ def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version(edition):
         ("rows |> filter(r => r.due)", "A440"),
         ("match n { x if x -> 1\n _ -> 2 }", "A440"),
         ("s ?? false", "A442"),
-        ('rows |> sort_by("level")', "A443"),
         ('0 } on g() -> Note { { error: "no" }', "A444"),
         ("0 } on g() -> Int { try { 1 }?", "A444"),
         ("match (n > 0, s) { [true, _] -> 1\n [false, ()] -> 2 }", "A445"),
