@@ -77,6 +77,7 @@ def test_generated_programs() -> None:
     "text",
     [
         "cell A { on f() { return 7%3 } }",
+        "cell A { memory { m: Map [unique(lowercase(a.b)), indexed(lowercase)] } }",
         "cell A { on f() { return 1 .. 2 } }",
         "cell A { on f(a: Int??) { return 1 } }",
         "cell A { on f() { a = = 1 } }",
