@@ -322,6 +322,14 @@ def unmarked(v: dict[str, Value]) -> Value:
 # --- control flow ---------------------------------------------------------------------------------
 
 
+def page_end(skip: Value, most: Value) -> int:
+    """Return how many rows `drop(skip) |> take(most)` needs, or -1. Code of Soma 0.2 calls this."""
+    if type(skip) is not int or type(most) is not int or most < 0:
+        return -1  # `drop` and `take` convert or reject their own arguments
+    end = max(skip, 0) + most
+    return end if end < 2**31 else -1  # no backend takes a limit of any size
+
+
 def iterate(v: Value) -> Iterable[Value]:
     """Return the elements that `for` visits: List items, Map entries, lines, or `v` itself once."""
     kind = type(v)

@@ -121,6 +121,11 @@ FEATURES = (
         error="this package has no compiler: build it with `soma build --eval`",
     ),
     Feature(
+        markers=(),
+        boundary={"txn.released_queries": ("released_index", "released_query")},
+        error="this package cannot run code that an earlier version has generated",
+    ),
+    Feature(
         markers=("EtcdSpec",),
         backends=("cluster",),
         boundary={

@@ -150,6 +150,11 @@ class App:
 
         return Codecs(self.spec.types, self.added_fields)
 
+    @property
+    def slot_types(self) -> Codecs:
+        """The name of `codecs` in the generated code of Soma 0.2."""
+        return self.codecs
+
     @cached_property
     def job_arguments(self) -> JobArguments:
         """The conversion of the arguments of jobs."""

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from ..base.text_decoding import TextDecodingError, codec_name
 from ..errors import invalid_value, type_error
 from ..validation.codecs import current_codecs
+from ..validation.declared_types import RecordType
 from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv_reader import CSVOptions, decode_csv, read_rows
@@ -63,9 +64,13 @@ def _content(source: Value, encoding: str | None) -> str:
     return source
 
 
-def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
+def typed_from_csv(source: Value, row: str | dict[str, str], *rest: Value) -> list[Value]:
     """Evaluate `from_csv(source, Row, options)`."""
-    options, row_type = csv_options("from_csv", rest), current_codecs().with_decimals.of(row)
+    options, codecs = csv_options("from_csv", rest), current_codecs().with_decimals
+    if isinstance(row, dict):  # the generated code of Soma 0.2 passes the types of the fields
+        record = RecordType("Row", strict=False)
+        record.fields = {name: codecs.of(declared) for name, declared in row.items()}
+    row_type = codecs.of(row) if isinstance(row, str) else record
     try:
         return read_typed_rows(_content(source, options.encoding), options, row_type)
     except (CSVError, TextDecodingError) as error:

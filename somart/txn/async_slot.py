@@ -10,14 +10,14 @@ from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any
 
 from ..values import Value
-from .slot import Keys, Slot, Values
+from .slot import Keys, ReleasedMethods, Slot, Values
 from .transaction import Transaction, fetched
 
 if TYPE_CHECKING:
     from .entity_state_machine import Machine
 
 
-class SharedSlot:
+class SharedSlot(ReleasedMethods):
     """A slot of a cell with `scale`. Operations need a running transaction."""
 
     def __init__(self, local: Slot) -> None:

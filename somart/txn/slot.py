@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cached_property, partial, partialmethod
 from types import NoneType
 from typing import TYPE_CHECKING, Any
 
@@ -33,6 +33,7 @@ from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, key_for_write, lo
 from .eviction_cursor import EvictionCursor
 from .key_ranges import KeyBounds, string_bounds
 from .owner import Owner, SlotSpec
+from .released_queries import released_index, released_query
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
 from .transaction import CURRENT, Transaction, drive
@@ -52,7 +53,18 @@ Make = Callable[[Any, int, int], TableEntry]
 """Builds a table entry from a value, its write time and its expiry time."""
 
 
-class Slot:
+class ReleasedMethods:
+    """The methods of slots that only the generated code of Soma 0.1 and 0.2 calls."""
+
+    among = partialmethod(released_query, "among")
+    containing = partialmethod(released_query, "containing")
+    counted = partialmethod(released_query, "counted")
+    first = partialmethod(released_query, "first")
+    first_keys = partialmethod(released_query, "first_keys")
+    keys_among = partialmethod(released_query, "keys_among")
+
+
+class Slot(ReleasedMethods):
     """A slot of a cell, bound to its tables. Operations need a running transaction."""
 
     def __init__(self, decl: SlotSpec, cell: Owner) -> None:
@@ -75,7 +87,7 @@ class Slot:
         self._invariants: list[Invariant] = [getattr(cell, info.method) for info in invariants]
         # Counting conflicts with every insertion and deletion, so it is done only where needed.
         self._counts = any(_uses_slot_length(invariant) for invariant in self._invariants)
-        self._indexes = decl.indexes
+        self._indexes: Sequence[Any] = decl.indexes
         self._spec, self._type = cell.app.spec, decl.type_text
         self._translation: RowTranslation | None = None
         self.view: Callable[[], Transaction] = CURRENT.get
@@ -112,7 +124,7 @@ class Slot:
             self._translation, self.view = found, found.view
         self._machine = machine
         for spec in self._indexes:
-            self.declare(parse_index(spec))
+            self.declare(released_index(spec) if isinstance(spec, tuple) else parse_index(spec))
         self._unique = [
             UniqueFields(self.name, fields, [*self.indexes.values()], self.declare, self.read)
             for fields in self._unique_fields

@@ -102,7 +102,8 @@ def test_every_declared_boundary_holds():
 
 def test_a_program_that_uses_everything_lacks_only_the_toolchain():
     files = vendor_runtime([VARIANTS["everything"]]).files
-    assert placeholders(files) == {"_somart.executor.evaluation"}  # it runs the compiler
+    # One runs the compiler, and the other serves the code of earlier compilers.
+    assert placeholders(files) == {"_somart.executor.evaluation", "_somart.txn.released_queries"}
     assert not placeholders(vendor_runtime([""], whole=True).files)
     assert {"_somart/protocols/raft/core.py", "_somart/backends/etcd/client.py"} <= files.keys()
     assert not [path for path in files if "/sim/" in path or "cell_test_runner" in path]
