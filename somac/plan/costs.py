@@ -154,7 +154,9 @@ class _CallCost:
             case n.Let(value=n.Lambda()) if self._code.function(self._body, node):
                 return _FREE  # it is costed where it is used
             case n.Lambda() | n.Name() if function := self._code.function(self._body, node):
-                return self._until(self.of(function.body), "the calls of a lambda end", node)
+                return self._until(
+                    self.of(function.body), "a stored lambda is no longer called", node
+                )
         return self._operands(node) + self._callees(node) + self._operation(node)
 
     def _until(self, cost: Cost, end: str, node: n.Node) -> Cost:

@@ -93,6 +93,8 @@ def may_have_any_field(owner: Type) -> bool:
 
 def record_test(context: BodyContext, node: n.Node, found: Type) -> None:
     """Report code that reads the name of a record's type."""
+    if found.kind in t.NUMBERS and not context.declarations.strict:
+        return  # no edition gives a number a `_type`
     message = f"`{quoted(node)}` reads `_type`, which records do not have since edition 2028"
     context.trap(RECORD_TEST, node, found, message, "tell values apart with variants and `match`")
 

@@ -170,11 +170,12 @@ def _shared_targets(machines: list[n.Machine]) -> set[str]:
 
 
 def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    has_edition = context.program.edition is not None  # the specification offers `entries`
     for one in context.effects.own(body, Effect.READ_SLOT | Effect.WRITE_SLOT):
         if one.slot is None or one.slot[1].type.name != "Map":
             continue
         node, slot = one.node, one.slot[1]
-        if isinstance(node, n.Field | n.Method) and node.name == "entries":
+        if isinstance(node, n.Field | n.Method) and node.name == "entries" and has_edition:
             at = node.span.source.text.index("entries", node.target.span.end)
             message = "`entries` returns the values of a slot, without their keys"
             edit = Edit(at, at + len("entries"), "list")

@@ -112,8 +112,10 @@ def _declarations(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _stored_strings(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     types = context.types
+    reads = context.effects.in_bodies(context.bodies, Effect.READ_SLOT)
+    parsed = {id(one.slot[1]) for one in reads if one.slot and one.name == "get"}
     for one in context.effects.own(body, Effect.WRITE_SLOT):
-        if one.slot and one.name == "set" and len(one.args) == 2:
+        if one.slot and id(one.slot[1]) in parsed and one.name == "set" and len(one.args) == 2:
             value, wanted = one.args[1], types.declarations.type(one.slot[1].type).element
             may_be_string = any(kind.kind in ("Any", "String") for kind in types.of(value).options)
             if wanted.dynamic and may_be_string and not isinstance(value, n.Str):

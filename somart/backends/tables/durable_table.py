@@ -157,7 +157,7 @@ class StoredTable(Table):
         """
         rows = self._rows
         numbers = None if self._loader is not None else (self.visible(), self._hidden)
-        assert rows is not None, "a table that is not stored is not movable"
+        assert rows is not None, "only a persistent table can move to disk"
         tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
         if alone and numbers is not None and self.rules.ttl is None:
             rows.count(self._stored_counts(list(tickets)))  # reading all keys would block the node
