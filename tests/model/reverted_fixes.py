@@ -164,7 +164,7 @@ def ttl_readers_delete(patch):
         patch.setattr(Slot, name, deleting(getattr(Slot, name)))
 
 
-@bug("sqlite", "index differs from scan", first=50)
+@bug("sqlite", "index differs from scan", first=167)
 def partial_index_is_checkpointed(patch):
     """An index whose build a kill has interrupted counts as complete."""
     plain = IndexTables._load

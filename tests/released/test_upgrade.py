@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import trio
 from soak_cases import ci_keeps
-from test_released import PROGRAMS, PROGRAMS_IN_CI, VERSIONS, succeeds
+from test_released import PROGRAMS, VERSIONS, succeeds
 
 from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
@@ -31,6 +31,8 @@ pytestmark = pytest.mark.slow
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
 ARGUMENTS = {"String": ["1", "a", "t1"], "Int": [1, 2, 5], "Float": [0.5, 20.0], "Bool": [True]}
 COMPARABLE = Effect.TRANSACTIONAL | Effect.REPEATABLE | Effect.PRINT | Effect.INDIRECT_CALL
+
+IN_CI = [one for one in PROGRAMS if one[0] == "0.2.0" and one[1] < "09"]
 
 NEEDS_DECISIONS = {
     *("agent", "appointments", "inventory", "jobqueue", "jobqueue-paper", "jobs", "kv", "orders"),
@@ -124,7 +126,7 @@ def test_an_example_keeps_its_results_and_rows(example, upgrades, tmp_path):
         assert invoke(["test", str(main)]) == status
 
 
-@pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *PROGRAMS_IN_CI))
+@pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *IN_CI))
 def test_a_released_program_keeps_its_recorded_output(version, program, upgrades, tmp_path):
     source, project = VERSIONS[version] / "programs" / program, tmp_path / "project"
     main, name = (

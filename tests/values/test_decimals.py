@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from somac.cli.commands import invoke
 from somart import SomaError, ops, std
-from somart.storage.index_keys import index_key
+from somart.storage.legacy_index_keys import index_key
 from somart.storage.value_codec import decode, encode, storable
 from somart.values.json_codec import json_bytes
 
