@@ -59,6 +59,8 @@ class Backend:
             return False
         if feature.local and not self.local_memory:
             return False
+        if feature.strong and self.consistency in ("eventual", "causal"):
+            return False
         if feature.causal and not (self.serializable or self.consistency == "causal"):
             return False
         return self.serializable or feature.commutes or feature.local

@@ -21,6 +21,7 @@ RAFT_SEEDS = (4, 12, 16, 20, 23, 9, 13, 17)
 SEEDS = {
     "raft-3": RAFT_SEEDS,
     "sqlite": [10, 1, 9],
+    "remote-1": [10, 5],
     "postgres-1": [7, 1],
     "postgres-3": [19],
     "postgres-eventual": [26],

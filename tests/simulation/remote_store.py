@@ -77,6 +77,8 @@ class RemoteReader:
         self._reads: dict[Hashable, tuple[RemoteTable, Read]] = {}
         self.uses: list[tuple[RemoteTable, Key]] = []
         self._ranks: dict[RemoteTable, dict[Key, Rank]] = {}
+        self.outage: SomaError | None = None
+        """A failed read. It fails the call even if a `try` has caught it."""
 
     def _read(self, table: RemoteTable, request: tuple[Any, ...], read: Read) -> Any:
         name = (table.name, *request)
@@ -92,7 +94,11 @@ class RemoteReader:
             self._snapshot = self._snapshot or self._database.snapshot()
             found.append(read(self._snapshot))
 
-        await self._network.call(request)
+        try:
+            await self._network.call(request)
+        except SomaError as error:
+            self.outage = error
+            raise
         self._results[name] = found[0]
 
     def validate(self) -> None:
@@ -229,6 +235,7 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
         self._tables: dict[str, RemoteTable] = {}
         self._listeners: dict[str, list[Callable[[Any, Key | None], None]]] = {}
         self._commits: dict[int, Callable[[], None]] = {}
+        self._failures: dict[int, SomaError] = {}
         self._in_flight: dict[int, trio.Event] = {}
         self._last_ticket = DURABLE
 
@@ -288,6 +295,8 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
 
     def commit(self, transaction: Commit[RemoteTable, RemoteReader], /) -> int:
         reader = transaction.base
+        if reader.outage is not None:
+            raise reader.outage
         writes = {table: one for table, one in transaction.writes.items() if one.data}
         if not (writes or reader.uses):
             return self.confirm(reader)
@@ -302,12 +311,18 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
         return self._last_ticket
 
     def confirm(self, reader: RemoteReader) -> int:
-        """Return DURABLE: a snapshot that was taken during the call needs no validation."""
-        return DURABLE
+        """Fail only after an outage: a snapshot taken during the call needs no validation."""
+        if (outage := reader.outage) is None:
+            return DURABLE
+        self._last_ticket -= 1
+        self._failures[self._last_ticket] = outage
+        return self._last_ticket
 
     async def wait_durable(self, ticket: int, /) -> None:
         if ticket == DURABLE:
             return
+        if ticket in self._failures:
+            raise self._failures.pop(ticket)
         self._in_flight[ticket] = trio.Event()
         try:
             await self.network.call(self._commits.pop(ticket), changes=True)

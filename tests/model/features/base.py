@@ -67,6 +67,8 @@ class Feature:
     """Whether its state is independent of the order of writes, as eventual replication needs."""
     causal = False
     """Whether it needs at least causal consistency."""
+    strong = False
+    """Whether the checker rejects it in a cell with weaker consistency."""
     reads_clock = False
     """Whether results depend on the exact time, so that its transactions must not sleep."""
     handlers = ()

@@ -72,6 +72,8 @@ class Seats(Feature):
 class Members(Feature):
     """Records under Int keys, with a `unique` field, an enum, a default and a Date."""
 
+    strong = True
+
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
         self.members = {}
