@@ -144,7 +144,7 @@ class IndexColumn:
 
 
 class Index:
-    """The function that a text declares. Use `index_of`, so that equal indexes are identical.
+    """A parsed index definition. Use `index_of`, so that equal indexes are identical.
 
     `machine` names the table of the states in its first column, if it has them, and `initial` is
     the state of an entity without a row there.
