@@ -62,6 +62,9 @@ class SomaError(Exception):
     """Whether the call took partial effect: it ran as several transactions and a later one failed.
     """
 
+    is_violation = False
+    """Whether an enforced rule rejected the transaction."""
+
     is_concealed = False
     """Whether the message may quote encrypted data, so that only the log may have it."""
 

@@ -186,6 +186,7 @@ def _program_module(
         storage=storage_facts(program),
         exposure=_exposure(program, manifest),
         unique_per_handler=program.since("2028"),
+        needs_start_hook=program.since("2028"),
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},

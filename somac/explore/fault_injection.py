@@ -179,7 +179,10 @@ class FaultInjector(ActionGenerator):
                     retained |= {world.number(world.clock, STARTED, TableEntry(world.now))}
                 world.load_state(retained)
                 if self.hook is not None:
-                    world.load_state(world.run(self.hook).state)
+                    started = world.run(self.hook)
+                    if started.error is not None and started.error.is_violation:
+                        return ActionResult(before, started.error)  # The node does not start.
+                    world.load_state(started.state)
                 return world.run(lambda: None, (), look)
             finally:
                 world.load_state(before)

@@ -10,7 +10,6 @@ from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
 from ..frontend.program import handlers_of, sections
 from ..resolve.bodies import Body, statement_bodies
-from ..resolve.effects import effects_of
 from ..resolve.jobs import JobCall, internal_handlers, is_outside
 from ..resolve.routes import ERROR_HANDLER, START_HOOKS, is_published, served_cell
 from . import assumptions
@@ -301,25 +300,9 @@ def _start(hook: Body | None, is_first: bool, code: Interpreter) -> list[Value]:
         except (Unmodelled, RecursionError) as error:
             run.now = Progress(before.state, assumed=before.assumed, origin=before.origin)
             run.write_anything(code.context.may_write([hook]), gap_of(error))
-        run.may_fail(t.boolean(_may_be_rejected(code.context, hook)))
-        run.end_attempt(before)
+        run.end_attempt(before)  # If a rule rejects the hook instead, the node does not start.
         run.assumptions[assumptions.START_HOOK.format(hook=hook.name)] = None
     return []
-
-
-def _may_be_rejected(context: Context, hook: Body) -> bool:
-    """Return whether an enforced rule reads anything that a start hook may write."""
-    rules = [
-        body
-        for body in context.graph.bodies
-        if any(one.enforced and one.value is body.root for one in sections(body.cell, n.DataRule))
-    ]
-    written = context.may_write([hook])
-    has_states = any(table.kind == "machine" for table in written)
-    return any(
-        context.tables.of("slot", one.slot[1]) in written if one.slot else has_states
-        for one in effects_of(context.program).in_bodies(context.graph.reachable(rules))
-    )
 
 
 def _expire(code: Interpreter) -> list[Value]:

@@ -103,6 +103,7 @@ class App:
         self.engine: Store = backend
         self.events = EventHub()
         self.loops = LoopHealth()
+        self.start_failure = ""
         self.call_metrics = CallMetrics(self.engine.clock, spec.source_map)
         self.operator_actions = OperatorActions(self)
         self.sessions = SessionRegistry(spec, self.engine)

@@ -911,6 +911,8 @@ class Site:
             outside = "" if self._node is None else self._node.outside()
             if outside:
                 raise SomaError(f"cluster: this node has not joined yet ({outside})", UNAVAILABLE)
+            if self.app.start_failure and not self._opened.is_set():
+                raise SomaError(self.app.start_failure, UNAVAILABLE)
 
     def _error_response(
         self, error: Exception, request: Request, local: bool
@@ -977,6 +979,7 @@ class Site:
     def unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""
         reason = ("" if self._node is None else self._node.unready()) or self.app.loops.unready()
+        reason = reason or self.app.start_failure
         return reason if reason or not self.ready else None
 
     def allow_origin(self, request: Request, response: Response) -> None:

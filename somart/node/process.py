@@ -273,10 +273,9 @@ class ServerNode:
                     clients.start_soon(server.serve, http_listeners)
                     work = BackgroundWork(app, self._log.line, self._log.error, clients)
                     stop_sockets = _noop_stop
-                    if await backend.start(site, servers) and await self._fits(
-                        app, serving, stopper
+                    if await backend.start(site, servers) and await self._start_unless_stopped(
+                        work, site, serving, stopper
                     ):
-                        await self._start_work(work, site, serving, stopper)
                         stop_sockets = await self._start_sockets(site, clients, socket_listeners)
                         site.open()
                         await stopper.wait(1)
@@ -289,8 +288,10 @@ class ServerNode:
                 await backend.stop()
             serving.cancel_scope.cancel()
 
-    async def _fits(self, app: App, nursery: trio.Nursery, stopper: ShutdownController) -> bool:
-        """Wait for the check of the stored schema. Return False if the node is to stop instead."""
+    async def _start_unless_stopped(
+        self, work: BackgroundWork, site: Site, nursery: trio.Nursery, stopper: ShutdownController
+    ) -> bool:
+        """Check the stored schema and start the program. Return False if the node is to stop."""
         async with trio.open_nursery() as waiting:
 
             async def give_up() -> None:
@@ -298,7 +299,8 @@ class ServerNode:
                 waiting.cancel_scope.cancel()
 
             waiting.start_soon(give_up)
-            await check_schema(app, self._log.line, nursery)
+            await check_schema(site.app, self._log.line, nursery)
+            await self._start_work(work, site, nursery, stopper)
             waiting.cancel_scope.cancel()
             return True
         return False

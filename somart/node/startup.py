@@ -11,7 +11,7 @@ import trio
 from ..base.build_certificate import mismatch
 from ..base.log_escaping import printable
 from ..context.call_context import SYSTEM
-from ..errors import SomaError
+from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ..executor.app import App
 from ..jobs.dispatcher import JobDispatcher, JobOwnership
 from ..jobs.maintenance import sweep
@@ -26,6 +26,10 @@ if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
 
 Log = Callable[[str], None]
+
+RETRY_SECONDS = 1.0
+_OUTAGES = frozenset({CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN})
+"""The errors of a start hook that may pass. A node that exited could not help to form a quorum."""
 
 
 def check_certificate(spec: ProgramSpec, unverified: bool, override: str, log: Log) -> None:
@@ -105,18 +109,42 @@ class BackgroundWork:
     async def _start_program(self, tasks: trio.Nursery) -> None:
         """Run the start hook, and then validate the constraints, which may need its writes."""
         validation = self._app.rules and Validation(self._app, self._log)
-        await self._run_start_hook()
+        await self._run_start_hook(tasks)
         if validation:
             tasks.start_soon(validation.run)
 
-    async def _run_start_hook(self) -> None:
-        """Call `on init()`, or else `on start()`. An error is logged and startup continues."""
-        cell = served_cell(self._app.spec)
-        if cell is None or (name := start_hook(cell.soma_handlers)) is None:
+    async def _run_start_hook(self, tasks: trio.Nursery) -> None:
+        """Call `on init()`, or else `on start()`. The node is not ready until that succeeds."""
+        if not await self._attempt_start_hook():
             return
-        try:
-            await self._app.invoke(cell.soma_name, name, [], caller=SYSTEM)
-        except SomaError as error:
-            self._log(f"error: init: {name} failed: {printable(str(error))}")
+        if self._app.spec.needs_start_hook:
+            await self._retry_start_hook()
         else:
-            self._log(f"init: {name} executed")
+            tasks.start_soon(self._retry_start_hook)
+
+    async def _retry_start_hook(self) -> None:
+        while True:
+            await trio.sleep(RETRY_SECONDS)
+            if not await self._attempt_start_hook():
+                return
+
+    async def _attempt_start_hook(self) -> bool:
+        """Call the start hook, and return whether to retry. Raises SomaError to stop the node."""
+        app, cell = self._app, served_cell(self._app.spec)
+        if cell is None or (name := start_hook(cell.soma_handlers)) is None:
+            return False
+        try:
+            await app.invoke(cell.soma_name, name, [], caller=SYSTEM)
+        except SomaError as error:
+            message = f"init: {name} failed: {printable(str(error))}"
+            is_outage = error.kind in _OUTAGES
+            # Proofs rely on the writes of a hook that ran to its end, so a rejection is fatal.
+            if error.is_violation or (app.spec.needs_start_hook and not is_outage):
+                raise SomaError(message) from None
+            if not (is_outage and app.start_failure):
+                self._log(f"error: {message}; {'retrying' if is_outage else 'not ready'}")
+            app.start_failure = f"`{name}` failed; see the log"
+            return is_outage
+        app.start_failure = ""
+        self._log(f"init: {name} executed")
+        return False

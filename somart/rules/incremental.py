@@ -29,6 +29,8 @@ Row = tuple[Key, TableEntry | None]
 class Violation(SomaError):
     """The rejection of a transaction by a rule."""
 
+    is_violation = True
+
     def __init__(self, title: str) -> None:
         super().__init__(require_failed(f"{title} violated").message, REQUIRE_FAILED)
         self.status = 409

@@ -57,6 +57,8 @@ class ProgramSpec:
     exposure: Exposure = field(default_factory=Exposure)
     unique_per_handler: bool = False
     """Whether the `unique` key of a job excludes only jobs of the same handler."""
+    needs_start_hook: bool = False
+    """Whether a node serves no call until its start hook has succeeded."""
 
     @cached_property
     def types(self) -> StoredTypes:

@@ -38,6 +38,10 @@ class Transition(NamedTuple):
     commits: bool = True
 
 
+class StartRejected(Exception):
+    """An enforced rule rejected the start hook, which stops a node."""
+
+
 class RealNode:
     """A node that does nothing by itself, so that each step can be observed."""
 
@@ -54,7 +58,11 @@ class RealNode:
         self._cell = self._app.cells[CELL]
         self._app.new_key = lambda: f"{next(self._keys):04}"  # Random keys would order the jobs.
         if "init" in self._cell.soma_handlers:
-            self.call("init", {})
+            try:
+                self._app.call(CELL, "init", [])
+            except SomaError as error:
+                if error.is_violation:
+                    raise StartRejected from None
         return Transition(name, {})
 
     def restart(self) -> Transition:

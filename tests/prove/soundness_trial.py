@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Collection, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import datetime
 from decimal import Decimal
 from fractions import Fraction
@@ -13,7 +13,7 @@ from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
-from real_node import RealNode, Rows, Transition
+from real_node import RealNode, Rows, StartRejected, Transition
 from rule_programs import KEYS, PARAMETERS, generate_program
 from typed_rule_programs import CHANGES, TYPED_PARAMETERS, generate_typed_program
 
@@ -71,7 +71,7 @@ def run_trial(seed: int) -> Trial:
     proved = {proof.name: proof.facts for proof in verdicts.proofs() if proof.proved}
     run = RandomRun(model, _solver(seed // 100), seed)
     errors = list(run.errors(dict.fromkeys(proved.values())))
-    if proved and generated.eventful:
+    if proved and generated.eventful and run.steps:
         explorer = ProgramExplorer(loaded.program, Manifest())
         with closing(explorer.world):
             run.broken |= explorer.search(SearchBudget(seconds=0.05, states=300)).broken.keys()
@@ -102,7 +102,7 @@ class RandomRun:
 
     def errors(self, assumed: Collection[str] = ()) -> Iterator[str]:
         steps = {step.name: step for step in self._model.steps}
-        with closing(self._node):
+        with closing(self._node), suppress(StartRejected):
             rows: Rows = {table.name: {} for table in self._real}
             for name, args, commits in self._transitions():
                 before, rows = rows, self._node.rows(self._real)

@@ -164,6 +164,12 @@ def test_the_cache_covers_what_a_start_hook_reads():
     assert [proof_of(body % value, cache).proved for value in ("1", "x")] == [True, False]
 
 
+@pytest.mark.parametrize("added", ["", 'rule "e" [enforced] for x in n { x < 9 }'])
+def test_an_enforced_rule_does_not_cost_a_proof_that_relies_on_the_start_hook(added):
+    body = 'rule "r" n.has("a") on init() { n.set("a", 1) } on f(x: Int) { n.set("b", x) } '
+    assert proof_of(body + added).proved
+
+
 def test_a_hint_has_the_write_its_rows_and_a_rule_that_completes_the_proof():
     body = f"""{POSITIVE} on put(id: String, x: Int) {{ r.set(id, {{ ...r[id], n: x }}) }}
         on copy(id: String) {{
