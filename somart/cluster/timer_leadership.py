@@ -17,6 +17,7 @@ from ..backends.strong.order_interface import Sequencer
 from ..jobs.leader_schedule import decide_every, recheck_delay
 from ..jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 from ..protocols.wire.clocks import Clock
+from .membership.member_table import JOINING
 from .replication.core import ClusterCore
 
 if TYPE_CHECKING:
@@ -46,6 +47,8 @@ class TimerLeadership:
         scale: ScaleSpec | None = type(timer.cell).soma_scale
         if scale is None:
             return RUN
+        if scale.consistency != "strong" and self._core.membership.me.ring == JOINING:
+            return LATER  # its writes would replace the rows that it has yet to fetch
         if timer.info.kind == "stay":
             return RUN if self._is_leader(scale) else LATER
         if scale.consistency == "strong":

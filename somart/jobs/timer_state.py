@@ -104,6 +104,14 @@ class TimerDueTimes:
 
     # --- Storage ----------------------------------------------------------------------------------
 
+    def is_unset(self, timer: Timer) -> bool:
+        """Return whether a replicated timer has no due time yet on this node.
+
+        Other replicas may have one, which a write from this node would replace.
+        """
+        is_merged = self._table is not None and self._table.merges_increments
+        return is_merged and self.keeps(timer) and self._seen.get(timer.key) == 0
+
     async def begin(self, timer: Timer) -> None:
         """Store the first due time of a new timer. Raises SomaError."""
         if self.keeps(timer) and not await hinted(self._app.engine, partial(self._stored, timer)):

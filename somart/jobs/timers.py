@@ -58,6 +58,8 @@ class TimerDecision(NamedTuple):
 RUN = TimerDecision(run=True)
 SKIP = TimerDecision(run=False)
 LATER = TimerDecision(run=False, then=limits.TIMER_RETRY_MS)
+BEGIN = TimerDecision(run=False, then=0)
+"""Store the first due time, unless one has arrived from another replica. Compared by identity."""
 
 
 class TimerGate(Protocol):
@@ -204,6 +206,8 @@ def decide_timer(
         return verdict._replace(run=False)
     if timer.info.kind != "every" or verdict.tick is not None or verdict.then is not None:
         return verdict
+    if timer.due_times.is_unset(timer):
+        return BEGIN
     if not verdict.run:
         return TimerDecision(run=False, then=timer.due_times.elsewhere(timer, hints))
     wait = timer.due_times.wait(timer, hints)
@@ -276,7 +280,10 @@ async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log
     try:
         await hinted(app.engine, start)
         for timer in schedule.timers:
-            await timer.due_times.begin(timer)
+            if timer.due_times.is_unset(timer):
+                timer.due = now()  # the gate says when to `BEGIN`
+            else:
+                await timer.due_times.begin(timer)
     except SomaError as error:  # the timers still run for the lifetime of this process
         log(f"[scheduler] error: cannot store the due times: {error}")
     for recovery in schedule.recoveries:
@@ -287,6 +294,13 @@ async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log
 async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Log) -> int | None:
     """Carry out a decision. Return the ms until the next check, or None for the default."""
     notify = partial(_log_error, app, timer, log)
+    if verdict is BEGIN:
+        try:
+            await timer.due_times.begin(timer)
+            return await hinted(app.engine, partial(timer.due_times.first, timer))
+        except SomaError as error:  # the timer still runs for the lifetime of this process
+            log(f"[scheduler] error: cannot store the due times: {error}")
+            return timer.due_times.again(timer)
     if not verdict.run:
         if verdict.tick is not None:
             await _skip_tick(app, timer, verdict.tick, notify)

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 
 from ..executor.app import App
 from ..jobs.timers import (
+    BEGIN,
     Timer,
     TimerDecision,
     TimerGate,
@@ -75,7 +76,7 @@ class SimulatedTimers:
     def _run_due(self) -> None:
         for timer in self._schedule.take_due(self._now()):
             verdict = decide_timer(self._app, self._gate, timer)
-            if verdict.run or verdict.tick is not None:
+            if verdict.run or verdict.tick is not None or verdict is BEGIN:
                 self._run(timer, verdict)
             else:
                 self._schedule.finished(timer, self._now(), verdict.then)

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from somart.backends.strong.order_interface import ScheduleFence
+from somart.cluster.membership.member_table import READY
 from somart.cluster.timer_leadership import TimerLeadership
 from somart.jobs.leader_schedule import CATCH_UP_MS, next_due
 from somart.jobs.timers import LATER, RUN, SKIP, Timer
@@ -50,6 +51,7 @@ class Node:
         context = SimpleNamespace(linked={}, send=None, wake=lambda: None)
         self.schedules = TimerOwnership("a", lambda: self.leader)
         core: Any = SimpleNamespace(schedules=self.schedules, context=context)
+        core.membership = SimpleNamespace(me=SimpleNamespace(ring=READY))
         order: Any = SimpleNamespace(fence=self.fence)
         self.gate = TimerLeadership(core, order, self.clock, None)
 

@@ -87,3 +87,40 @@ def test_a_state_timeout_fires_once_across_leader_changes(tmp_path: Path, consis
             assert seen == {"a": "expired", "b": "paid", "notes": 1}
 
     Stage(compiled(program)[0], 3, seed=7).direct(script)
+
+
+OVERDUE = """
+cell Boxes {{
+    memory {{ runs: Map<String, Int> [persistent] }}
+    state box {{ initial: new  new -> packed }}
+    scale {{ replicas: 2, consistency: {consistency} }}
+    after 3d in packed {{ runs.set("late", 1) }}
+    every month on 15 at 02:00 {{ runs.set("monthly", 1) }}
+    on pack() {{ transition("a", "packed") }}
+    on ran() {{ runs.keys }}
+}}
+"""
+
+
+@pytest.mark.parametrize("consistency", ["eventual", "causal"])
+def test_a_joining_node_does_not_postpone_overdue_timers(tmp_path: Path, consistency: str) -> None:
+    """As after a restore: one node has the rows, and an empty one has the lowest id."""
+    program = tmp_path / "boxes.cell"
+    program.write_text(OVERDUE.format(consistency=consistency), encoding="utf-8")
+    stage = Stage(compiled(program)[0], 2, seed=7)
+    empty, founder = stage.machines
+    empty.enlisted, empty.seeds, founder.seeds = False, (founder.address,), ()
+
+    async def script(stage: Stage) -> None:
+        await stage.wait(5_000)
+        await stage.ask(founder, "pack")
+        for machine in stage.machines:
+            machine.clock.jump(40 * 86_400_000)
+        empty.enlisted = True
+        empty.start()
+        await stage.wait(10_000)
+        soon = (await stage.ask(founder, "ran")).result
+        await stage.wait(60_000)
+        assert [soon, (await stage.ask(founder, "ran")).result] == [["late", "monthly"]] * 2
+
+    stage.direct(script)
