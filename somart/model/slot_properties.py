@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -88,6 +88,15 @@ def rules_of(props: Iterable[Prop]) -> SlotRules:
         max_value_bytes=_number(args.get("max_value_bytes")),
         max_element_bytes=_number(args.get("max_element_bytes")),
     )
+
+
+def lifetime_of(props: Collection[Prop]) -> tuple[int | None, bool]:
+    """Return the ms after which a slot's rows expire, and whether `expire_existing` confirms it."""
+    rules = rules_of(props)
+    if rules.ttl is None:
+        return None, False
+    lifetime = max(rules.ttl, rules.retain or 0)
+    return lifetime, Prop("expire_existing", lifetime) in props
 
 
 def _number(args: tuple[Any, ...] | None) -> int | None:

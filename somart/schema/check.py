@@ -186,8 +186,8 @@ class SchemaCheck:
             self._tell_other_versions(verdicts[0][0])
             is_marked = _ANNOUNCING in self._read(DIGEST)
             for table, before, record in zip(self._tables, stored, records, strict=True):
-                if before is not None:
-                    self._follow_constraints(table, decode_record(before).schemas[0])
+                if last := before or stored[0]:  # restored data may have only the shared record
+                    self._follow_constraints(table, decode_record(last).schemas[0])
                 if to_json(record) != before or is_marked:
                     self._write(table, record)
             for pair in (pair for _, verdict in verdicts for pair in verdict.overtaken):
@@ -242,7 +242,7 @@ class SchemaCheck:
         """Keep only the validations that both versions have, and note the changes of `ttl`."""
         for key in sorted({*(old.rules or ())} ^ {*(self._schema.rules or ())}):
             CURRENT.get().write(table, key, None)
-        Lifetimes(self._app, table).plan(old, self._schema, lambda x: self._log(f"warning: {x}"))
+        Lifetimes(self._app, table).plan(old, self._schema)
 
     def _tell_other_versions(self, before: SchemaRecord) -> None:
         if self._versions is not None and before.accepted:

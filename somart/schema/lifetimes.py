@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from ..base import limits
 from ..executor.schema_tables import is_shared
-from ..storage.interface import KeyRange, TableHandle
-from ..storage.rows import TableEntry
+from ..storage.interface import AnyStore, KeyRange, TableHandle
+from ..storage.lifetime import Lifetime
+from ..storage.rows import Item, TableEntry
 from ..txn.transaction import CURRENT
 from .model import Schema
 
@@ -20,9 +20,18 @@ PENDING = "lifetimes"
 """The key of the row with the tables that remain to be rewritten, and the position in each."""
 
 
-def outlives(entry: TableEntry, lifetime: int) -> bool:
-    """Return whether a row would expire earlier under a lifetime."""
-    return not entry.expires or entry.expires > entry.written + lifetime
+class ReplicaRows(Protocol):
+    """The part of `Replica` that is used here. Importing it would vendor the cluster's modules."""
+
+    def page(self, table: str, after: str | None) -> list[Item]: ...
+
+    def retime(self, table: str, page: list[Item], lifetime: Lifetime, time: int) -> bool: ...
+
+
+def replica_of(store: AnyStore) -> ReplicaRows:
+    """Return the replica of a store that has `eventual` or `causal` tables."""
+    replica: ReplicaRows = cast(Any, store).shared.replica
+    return replica
 
 
 class Lifetimes:
@@ -34,7 +43,7 @@ class Lifetimes:
         slots = (getattr(one, "local", one) for one in bound)
         self._slots = {one.name: one for slot in slots for one in (slot.table, slot.log)}
 
-    def plan(self, old: Schema, new: Schema, warn: Callable[[str], None]) -> None:
+    def plan(self, old: Schema, new: Schema) -> None:
         """Note the slots whose lifetime has changed, or was not recorded."""
         pending, is_known = self._pending(), old.rules is not None
         for name, table in self._slots.items():
@@ -43,13 +52,10 @@ class Lifetimes:
                 continue
             if is_known and was.ttl == now.ttl and was.expires_existing >= now.expires_existing:
                 continue
-            if not table.merges_increments:
-                work = {"ttl": now.ttl, "shortens": now.expires_existing, "known": is_known}
-                pending[name] = work | {"time": self._app.engine.clock(), "after": None}
-            elif is_known and not table.log:  # a rewrite could undo a concurrent write
-                warn(f"{now} is not `strong`, so its new `ttl` applies only to later writes")
+            work = {"ttl": now.ttl, "shortens": now.expires_existing, "known": is_known}
+            pending[name] = work | {"time": self._app.engine.clock(), "after": None}
         if pending:
-            CURRENT.get().write(self._table, PENDING, TableEntry(json.dumps(pending)))
+            self._store(pending)
 
     def _pending(self) -> dict[str, dict[str, Any]]:
         entry = CURRENT.get().get(self._table, PENDING)
@@ -63,27 +69,26 @@ class Lifetimes:
         if self._app.migrations is not None:
             self._app.migrations.unwrap(transaction)
         transaction.unchecked, table, work = True, self._slots[name], pending[name]
-        page = transaction.scan(table, KeyRange(work["after"], limit=limits.VALIDATION_ROWS))
-        for key, entry in page:
-            if (new := _retimed(entry, work)) is not entry:
-                transaction.write(table, key, new)
+        lifetime = Lifetime(work["ttl"], work["shortens"], work["known"])
+        if table.merges_increments:  # an ordinary write could undo a concurrent one
+            replica = replica_of(self._app.engine)
+            page = replica.page(name, work["after"])
+            if replica.retime(name, page, lifetime, work["time"]):
+                # That commit may be lost: wait for the disk, and then check the page again.
+                return self._store(pending)
+        else:
+            page = transaction.scan(table, KeyRange(work["after"], limit=limits.VALIDATION_ROWS))
+            for key, entry in page:
+                if (new := lifetime.applied(entry, work["time"])) is not entry:
+                    transaction.write(table, key, new)
         had_ttl = work["known"] or work["ttl"] or any(entry.expires for _, entry in page)
         if len(page) == limits.VALIDATION_ROWS and (had_ttl or work["after"]):
             work["after"] = page[-1][0]
         else:
             del pending[name]
-        transaction.write(
-            self._table, PENDING, TableEntry(json.dumps(pending)) if pending else None
-        )
+        return self._store(pending)
+
+    def _store(self, pending: dict[str, dict[str, Any]]) -> bool:
+        entry = TableEntry(json.dumps(pending)) if pending else None
+        CURRENT.get().write(self._table, PENDING, entry)
         return bool(pending)
-
-
-def _retimed(entry: TableEntry, work: dict[str, Any]) -> TableEntry | None:
-    lifetime, time = work["ttl"], work["time"]
-    if work["known"] and 0 < entry.expires <= time:
-        return None  # it had expired before the change
-    if lifetime is not None and outlives(entry, lifetime) and not work["shortens"]:
-        return entry
-    written = entry.written or time  # without `ttl`, a row has no write time
-    expires = 0 if lifetime is None else written + lifetime
-    return entry if expires == entry.expires else TableEntry(entry.value, written, expires)

@@ -13,8 +13,8 @@ from ..backends.placement import database_scale, outboxes_beside
 from ..base import limits
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
-from ..model.program_spec import IN_VALUES, Prop
-from ..model.slot_properties import rules_of
+from ..model.program_spec import IN_VALUES
+from ..model.slot_properties import lifetime_of, rules_of
 from ..model.stored_types import StoredTypes, without_constraints
 
 if TYPE_CHECKING:
@@ -198,11 +198,8 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
     for slot in cell.soma_slots.values():
         rules = rules_of(slot.props)
         table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent or slot.shared)
-        table = replace(table, constrained=slot.constrained)
-        if rules.ttl is not None:
-            lifetime = max(rules.ttl, rules.retain or 0)
-            is_confirmed = Prop("expire_existing", lifetime) in slot.props
-            table = replace(table, ttl=lifetime, expires_existing=is_confirmed)
+        ttl, is_confirmed = lifetime_of(slot.props)
+        table = replace(table, constrained=slot.constrained, ttl=ttl, expires_existing=is_confirmed)
         ids = "values" if slot.table + IN_VALUES in sources else "keys"
         counters = sources.get(slot.table) or sources.get(slot.table + IN_VALUES, {})
         yield slot.table, replace(table, counters=counters, ids=ids, encrypted=rules.encrypted)

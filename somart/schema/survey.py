@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..backends.placement import SCHEMA
 from ..backends.sqlite.closed_directory import closed_directory
 from ..errors import SomaError
-from ..storage.hints import hinted, pages
+from ..storage.hints import checkpoint, hinted, pages
 from ..storage.interface import Reader, TableHandle
+from ..storage.lifetime import outlives
 from ..storage.rows import Item
 from .comparison import CHANGES_STATES, Difference, differences
-from .lifetimes import outlives
+from .lifetimes import replica_of
 from .model import KEY, Schema, decode_record
 
 if TYPE_CHECKING:
@@ -76,9 +77,18 @@ class Survey:
             async for page in pages(self._store, table):
                 yield page
 
+    async def _own_pages(self, name: str) -> AsyncIterator[list[Item]]:
+        """Yield this node's rows only, because nodes with another `ttl` do not connect to it."""
+        for table in self.tables[name]:
+            after = None
+            while page := replica_of(self._store).page(table.name, after):
+                yield page
+                after = page[-1][0]
+                await checkpoint()
+
     async def _outliving(self, name: str, lifetime: int) -> int:
-        count, is_rewritten = 0, not self.tables[name][0].merges_increments
-        async for page in self._pages(name * is_rewritten):
+        count, is_merged = 0, self.tables[name][0].merges_increments
+        async for page in (self._own_pages if is_merged else self._pages)(name):
             count += sum(outlives(entry, lifetime) for _, entry in page)
         return count
 

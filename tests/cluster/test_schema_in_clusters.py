@@ -57,3 +57,34 @@ def test_a_rename_is_rejected_until_it_is_declared(level, tmp_path, capsys):
         until(lambda: second.get("/show/b") == ["b", "flagged"], "an old node reads the new row")
         assert second.request("POST", "/edit", {"id": "b", "row": {}}).status == 200
         until(lambda: last.get("/show/b") == ["edited", "reported"], "the edit arrives")
+
+
+CARTS = """
+cell Shop {
+    memory { carts: Map<String, Int> [persistent, TTL] }
+    scale { replicas: 3, consistency: LEVEL }
+    on put(id: String) { carts.set(id, 1) }
+    on show() { carts.keys }
+}
+"""
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("level", ["eventual", "causal"])
+def test_a_ttl_is_shortened_node_by_node(level, tmp_path):
+    old, new = (
+        build(CARTS.replace("LEVEL", level).replace("TTL", ttl), tmp_path / str(at))
+        for at, ttl in enumerate(("ttl(1h)", "ttl(1ms), expire_existing(1ms)"))
+    )
+    with Cluster(old, tmp_path) as cluster:
+        nodes = cluster.of(3)
+        for at, node in enumerate(nodes):
+            assert node.request("POST", "/put", {"id": str(at)}).status == 200
+            until(lambda at=at: len(nodes[-1].get("/show")) == at + 1, "the row arrives")
+            node.kill()
+            node.package = new
+            node.start()
+            node.wait_ready()
+            assert node.get("/show") == []
+        cluster.settle()
+        assert [node.get("/show") for node in nodes] == [[]] * 3

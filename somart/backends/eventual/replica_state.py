@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from sys import intern
 from typing import NamedTuple, Protocol
 
+from ...base import limits
 from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp, tick
 from ...protocols.replica.key_versions import (
     ABSENT,
@@ -19,14 +20,18 @@ from ...protocols.replica.key_versions import (
     Version,
     carry_counter_overflow,
     encode_version,
+    is_same_write,
     merge,
+    retimed,
+    write_stamp,
 )
 from ...protocols.replica.system_rows import SystemRows as SystemRows
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.messages import VersionWire, Write, size_of
 from ...protocols.wire.ring_hash import segment_of
 from ...storage.index_ranges import IndexRange, IndexUnusable
-from ...storage.rows import TableEntry
+from ...storage.lifetime import Lifetime
+from ...storage.rows import Item, TableEntry, is_reserved_key
 from ...storage.value_codec import decode, encode
 from ...values import Value
 from ..placement import Placement
@@ -124,6 +129,8 @@ class Replica:
         """Tombstones older than this have been or are about to be collected, so incoming ones are
         ignored.
         """
+        self.lifetimes: dict[str, Lifetime] = {}
+        """The lifetime of each slot's tables. Incoming rows may predate it."""
         self._store = store
         self._namer: OriginProvider | None = None
 
@@ -373,12 +380,15 @@ class Replica:
             result.stale.append(row_id)
         if entry is not None and merged.version.stamp != mine.version.stamp and held is not None:
             result.conflicts += merged.value is ABSENT or merged.value != entry.value
-        after = None
-        if merged.value is not ABSENT:
-            after = TableEntry(merged.value, write.written, write.expires)
-        changes[row_id] = KeyChange(
-            table, versions, write.key, after, merged.version, write.expires
-        )
+        written, expires = write.written, write.expires
+        if mine.stamp > theirs.stamp and (own := pending or versions.held(write.key)):
+            # Only its increments are new: this node has changed the expiry time since.
+            written, expires = 0 if entry is None else entry.written, own.expires
+        after = None if merged.value is ABSENT else TableEntry(merged.value, written, expires)
+        change = KeyChange(table, versions, write.key, after, merged.version, expires)
+        if (expires or table.timed) and write.table in self.lifetimes:
+            change = _with_lifetime(change, self.lifetimes[write.table], self.clock.wall())
+        changes[row_id] = change
 
     def _is_collected_tombstone(self, write: Write, held: Version | None, theirs: Version) -> bool:
         """Return whether a write is a tombstone that all members saw and that may be collected.
@@ -389,7 +399,7 @@ class Replica:
             write.kind is None
             and not write.expires
             and theirs.stamp < self.floor
-            and (held is None or held.stamp == BEGINNING)
+            and (held is None or write_stamp(held.stamp) == BEGINNING)
         )
 
     def hear(self, write: Write) -> None:
@@ -397,6 +407,26 @@ class Replica:
         found = self._tables(write.table)
         if found is not None and found[0].beside is not None:
             found[0].beside.hear(write.past)
+
+    # --- a changed `ttl` --------------------------------------------------------------------------
+
+    def page(self, table: str, after: str | None) -> list[Item]:
+        """Return the next rows of a table that this node holds, in key order."""
+        found = self._tables(table)
+        return [] if found is None else found[0].items(after, limits.VALIDATION_ROWS)
+
+    def retime(self, table: str, page: list[Item], lifetime: Lifetime, time: int) -> bool:
+        """Apply a lifetime to a page that was just read, and return whether any row changed.
+
+        Nothing is sent: every node does the same, and anti-entropy settles the differences.
+        """
+        found = self._tables(table)
+        assert found is not None
+        rows = (KeyChange(*found, key, row, found[1].get(key), row.expires) for key, row in page)
+        changes = [new for old in rows if (new := _with_lifetime(old, lifetime, time)) is not old]
+        if changes:
+            self._store.apply(changes, {})
+        return bool(changes)
 
     # --- garbage collection -----------------------------------------------------------------------
 
@@ -449,12 +479,27 @@ class Replica:
         gone: list[KeyChange] = []
         for name in self.tables:
             found = self._tables(name)
-            if found is not None and found[0].rules.ttl is not None:
+            if found is not None:
                 keys = list(found[1].take_expired(before))
+                if found[0].rules.ttl is None:  # removed, so the remaining rows stay
+                    keys = [key for key in keys if not found[0].has(key)]
                 gone += [KeyChange(*found, key, None, None, 0) for key in keys]
         if gone:
             self._store.apply(gone, {})
         return len(gone)
+
+
+def _with_lifetime(row: KeyChange, lifetime: Lifetime, time: int) -> KeyChange:
+    """Return a key's state after a change of `ttl` at `time`, or `row` if it is unaffected."""
+    if row.entry is None or row.version is None or is_reserved_key(row.key):
+        return row
+    entry = lifetime.applied(row.entry, time)
+    if entry is row.entry:
+        return row
+    if entry is None:
+        return row._replace(entry=None)
+    version = retimed(row.version, entry.expires)
+    return row._replace(entry=entry, version=version, expires=entry.expires)
 
 
 # --- versions and entries on the wire ------------------------------------------------------------
@@ -473,8 +518,10 @@ def from_wire(wire: VersionWire) -> Version:
 
 def covers(mine: Version, other: Version) -> bool:
     """Return whether `mine` includes every change in `other`."""
-    if mine.stamp != other.stamp:
-        return mine.stamp > other.stamp
+    if mine.stamp < other.stamp:
+        return False
+    if not (other.added and is_same_write(mine, other)):
+        return True
     known = mine.added or {}
     return all(
         known.get(node, (0, 0))[0] >= count for node, (count, _) in (other.added or {}).items()

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError, too_many_bytes
+from ...model.slot_properties import lifetime_of
 from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from ...protocols.replica.counter_deltas import TABLE as OWN_TABLE
 from ...protocols.replica.counter_deltas import LocalIncrements
@@ -33,6 +34,7 @@ from ...protocols.wire.clocks import Clock
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.messages import Write, size_of
 from ...storage.interface import DURABLE, Commit, Conflict
+from ...storage.lifetime import Lifetime
 from ...storage.rows import IncrementEntry, Key, TableEntry, TransitionEntry
 from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
@@ -134,6 +136,9 @@ class ReplicatedStore:
         self._counters: dict[Table, bool] = {}
         self._counter_names = frozenset(counters_of(spec))
         self.replica = Replica(self.placements, clock, self)
+        for slot in (slot for cell in spec.all_cells for slot in cell.soma_slots.values()):
+            for name in (slot.table, f"{slot.table}#log"):
+                self.replica.lifetimes[name] = Lifetime(*lifetime_of(slot.props))
         self.ids = IdAllocator(config, clock, self)
         """The id allocator. The core passes it messages, and tells it who founds the cluster."""
         self._core: Replicator | None = None

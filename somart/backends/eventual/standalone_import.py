@@ -19,8 +19,10 @@ from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from ...protocols.replica.key_versions import (
     Version,
     carry_counter_overflow,
+    decode_version,
     encode_version,
     record_key,
+    retimed,
 )
 from ...storage.rows import Key, TableEntry
 from ..tables.table import Table
@@ -76,6 +78,9 @@ def adopt(
                 continue  # its key is its version
             if found is None or found.written != check:
                 version = Version(stamp_for(row[3]))
+                changes[stamps.name, key] = version_row(key, version, check, row[4])
+            elif found.expires != row[4]:
+                version = retimed(decode_version(found.value), row[4])
                 changes[stamps.name, key] = version_row(key, version, check, row[4])
         for key, found in known.items():
             if key not in present and found.written != GONE and not 0 < found.expires <= now:

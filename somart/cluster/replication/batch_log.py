@@ -12,7 +12,7 @@ import msgspec
 
 from ...backends.eventual.replica_state import SystemRows
 from ...protocols.conflict_resolution import HlcTimestamp
-from ...protocols.replica.key_versions import Version, decode_version, encode_version
+from ...protocols.replica.key_versions import Version, decode_version, encode_version, write_stamp
 from ...protocols.wire.messages import Batch, VectorWire, Write
 from .context import ReplicationContext
 from .system_rows import SystemRowCache
@@ -156,7 +156,7 @@ class BatchJournal:
             return False
         version = write.version
         return any(self._is_own_origin(name) for name in version.added or ()) or (
-            self._is_own_origin(version.stamp[2]) and version.stamp >= since
+            self._is_own_origin(write_stamp(version.stamp).node) and version.stamp >= since
         )
 
     def _is_own_origin(self, origin: str) -> bool:

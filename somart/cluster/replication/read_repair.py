@@ -57,8 +57,10 @@ def newest(mine: Write | None, other: Write | None) -> Write | None:
     if known == (True, False):
         return other
     merged = key_versions.merge(_state(mine), _state(other))
-    kind, value = encode(merged.value)
-    return Write(mine.table, mine.key, to_wire(merged.version), kind, value)
+    kind, value = (None, "") if merged.value is key_versions.ABSENT else encode(merged.value)
+    last = other if other.version.stamp > mine.version.stamp else mine
+    version = to_wire(merged.version)
+    return Write(mine.table, mine.key, version, kind, value, last.written, last.expires)
 
 
 def keep_newest(found: dict[str, Write], writes: Iterable[Write], *, with_values: bool) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
+from ...backends.eventual.replica_state import covers, from_wire
 from ...protocols.wire.messages import VersionWire
 from .context import ReplicationContext
 
@@ -15,10 +16,7 @@ def lacks(mine: VersionWire | None, other: VersionWire) -> bool:
     """Return whether `other` has a later write than `mine`, or increments that it lacks."""
     if mine is None or other.stamp > mine.stamp:
         return True
-    if other.stamp < mine.stamp or not other.added:
-        return False
-    known = mine.added or {}
-    return any(count > known.get(node, (0, 0))[0] for node, (count, _) in other.added.items())
+    return bool(other.added) and not covers(from_wire(mine), from_wire(other))
 
 
 class SegmentDigests:

@@ -10,7 +10,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from .key_versions import ABSENT, NEVER, KeyState, Version, decode_version, encode_version, merge
+from .key_versions import (
+    ABSENT,
+    NEVER,
+    KeyState,
+    Version,
+    decode_version,
+    encode_version,
+    is_same_write,
+    merge,
+)
 
 TABLE = "own"
 """The system table, with one row per table and key."""
@@ -54,5 +63,5 @@ class LocalIncrements:
             return state
         if state.value is ABSENT and state.version == NEVER.version:
             return mine
-        same = mine.version.stamp == state.version.stamp and state.value.__class__ is int
+        same = is_same_write(mine.version, state.version) and state.value.__class__ is int
         return merge(state, mine) if same else state

@@ -55,13 +55,43 @@ NEVER = KeyState(Version(BEGINNING))
 """The state of a key that has never been written."""
 
 
+_RETIMED = "\t"
+"""Separates a timestamp's node from the suffix of `retimed`. It sorts before a longer name."""
+
+
+def retimed(version: Version, expires: int) -> Version:
+    """Return the version of the same write with another expiry time.
+
+    It sorts after `version` but before every later write, so it cannot undo one. Nodes that make
+    the same change get the same version; otherwise the later expiry time wins.
+    """
+    node, _, suffix = version.stamp.node.partition(_RETIMED)
+    changes = int(suffix[:4] or "0", 16) + 1
+    name = f"{node}{_RETIMED}{changes:04x}{expires:012x}"
+    return Version(version.stamp._replace(node=name), version.added)
+
+
+def write_stamp(stamp: tuple[int, int, str]) -> HlcTimestamp:
+    """Return the timestamp of the write itself, without the suffix of `retimed`."""
+    return HlcTimestamp(stamp[0], stamp[1], stamp[2].partition(_RETIMED)[0])
+
+
+def is_same_write(one: Version, other: Version) -> bool:
+    """Return whether two versions differ at most in their increments and expiry times."""
+    return one.stamp == other.stamp or write_stamp(one.stamp) == write_stamp(other.stamp)
+
+
 def merge(mine: KeyState, other: KeyState) -> KeyState:
     """Return the merge of two replicas' states of a key."""
-    if mine.version.stamp != other.version.stamp:
+    if not (mine.version.added or other.version.added):
+        is_missing = mine.value is ABSENT and mine.version.stamp == other.version.stamp
+        return other if is_missing else latest(mine, other)
+    if not is_same_write(mine.version, other.version):
         return latest(mine, other)
-    if not mine.version.added and not other.version.added:
-        return other if mine.value is ABSENT else mine
-    version = Version(mine.version.stamp, merge_increments(mine.version.added, other.version.added))
+    added = merge_increments(mine.version.added, other.version.added)
+    version = Version(max(mine.version.stamp, other.version.stamp), added)
+    if mine.value is ABSENT and other.value is ABSENT:  # a counter that has expired
+        return KeyState(version)
     return KeyState(version, _merge_base(_base(mine), _base(other)) + version.total)
 
 
@@ -79,7 +109,7 @@ def merge_increments(mine: Additions | None, other: Additions | None) -> Additio
 
 def _base(state: KeyState) -> Any:
     """Return the value without its increments. Only Ints are ever incremented."""
-    return state.value - state.version.total if state.version.added else state.value
+    return ABSENT if state.value is ABSENT else state.value - state.version.total
 
 
 def _merge_base(mine: Any, other: Any) -> int:
