@@ -143,7 +143,7 @@ def _print_drafts(found: Sequence[MigrationFinding]) -> None:
 
 
 def _print(found: Sequence[MigrationFinding], compatible: str) -> None:
-    from ..data.migration_check import DEPENDS_ON_DATA
+    from ..data.migration_check import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY
 
     for one in found:
         rows = "" if one.rows is None else f" ({one.rows} {'row' if one.rows == 1 else 'rows'})"
@@ -157,7 +157,11 @@ def _print(found: Sequence[MigrationFinding], compatible: str) -> None:
             f"not compatible: {number} {'change breaks' if number == 1 else 'changes break'} data"
         )
         return
-    if "stop" in weights:
+    if any(one.text.startswith(NOT_READY) for one in found):
+        compatible = f"the data fits, but {NOT_READY}"
+    elif "stop" in weights:
         compatible = "compatible, but no rolling upgrade: stop all nodes first"
+    elif any(one.hint.startswith(NO_OLD_FORM) for one in found):
+        compatible += ", as long as every written value has an exact old form"
     is_open = any(one.hint.startswith(DEPENDS_ON_DATA) for one in found)
     print_stdout(compatible + " (confirm with `soma migrate DATA NEW.cell`)" * is_open)

@@ -11,7 +11,7 @@ from ..frontend import nodes as n
 from ..frontend.migrations import next_conversion, steps_of, type_after
 from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, sections, slots_of
-from ..resolve.copied_fields import copied_fields, irreversible_slots
+from ..resolve.copied_fields import copied_fields, irreversible_slots, unwritable_slots
 from ..resolve.meaning import migration_digests
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import consistency_of
@@ -32,6 +32,7 @@ class Migration(NamedTuple):
     hold: bool
     digests: list[str]
     irreversible: list[str]
+    unwritable: list[str]
 
 
 def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
@@ -55,6 +56,7 @@ def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
             migration.hold,
             migration_digests(routines.program, cell, migration),
             irreversible_slots(routines.program, cell, migration),
+            unwritable_slots(routines.program, cell, migration),
         )
         for migration in declared
     ]

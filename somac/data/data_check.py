@@ -14,6 +14,7 @@ from somart.base import limits
 from somart.errors import SomaError
 from somart.executor.job_binding import missing_for
 from somart.jobs.transactions import transact
+from somart.migrations.history import held_back
 from somart.migrations.runner import run_pending
 from somart.model.stored_types import ANY, parse_type
 from somart.rules.constraint import Constraint
@@ -38,7 +39,7 @@ from somart.schema.type_changes import ORPHANS
 from somart.storage.hints import pages, yield_to_requests
 from somart.txn.job_outbox import decode_job
 
-from .migration_check import MigrationFinding, finding_of, scale_findings
+from .migration_check import MigrationFinding, finding_of, hold_findings, scale_findings
 
 if TYPE_CHECKING:
     from somart.executor.app import App
@@ -127,14 +128,19 @@ class DataCheck:
     async def _of_migrations(self) -> list[MigrationFinding]:
         """Run the pending migrations, and return the outcome of each."""
         lines: list[str] = []
+        found: list[MigrationFinding] = []
         try:
             if self._app.migrations is not None:
+                for one in self._app.migrations.cells:
+                    fence, _ = one.fence(self._app.engine.hints())
+                    held = held_back(one.migrations.values(), fence.started)
+                    found += hold_findings(one.cell.soma_name, held)
                 await run_pending(self._app, lines.append)
         except SomaError as error:
             hint = "correct the row, or let the conversion handle it"
             return [MigrationFinding("breaks", f"dry run: {error.message}", hint)]
         last = {line.partition(":")[0]: line for line in lines}
-        return [MigrationFinding("adds", f"dry run: {line}") for line in last.values()]
+        return found + [MigrationFinding("adds", f"dry run: {line}") for line in last.values()]
 
     # --- rules ------------------------------------------------------------------------------------
 

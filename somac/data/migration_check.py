@@ -9,14 +9,14 @@ enforces on the bus. This module does no I/O.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
-from somart.migrations.history import Fence, conflict
+from somart.migrations.history import Fence, conflict, held_back, readiness_obstacle
 from somart.model.migration_spec import MigrationSpec
 from somart.model.slot_properties import JUDGED_BY_SCHEMA
 from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
@@ -49,6 +49,10 @@ _STOP = "stop all nodes, then start them with the new version"
 
 DEPENDS_ON_DATA = "only a dry run can tell"
 """Begins the hint of a finding that may prevent the start although the sources are compatible."""
+NO_OLD_FORM = "a write that has no exact old form"
+"""Begins the hint of a migration whose way back may not cover every value."""
+NOT_READY = "new nodes will not be ready"
+"""Begins the text of a finding that stopping all nodes does not settle."""
 
 _VALIDATED = f"{DEPENDS_ON_DATA} whether stored rows violate it; old nodes do not enforce it"
 
@@ -119,6 +123,8 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
         if problem := conflict(cell.soma_name, after, Fence(done, done, done), applied):
             yield version_finding(problem)
             continue
+        held = held_back(after, done)
+        yield from hold_findings(cell.soma_name, held)
         for migration in (one for one in after if one.number > done):
             title = f"migration {migration.number} of '{cell.soma_name}'"
             if old.edition is None and cell.soma_scale is not None:
@@ -127,26 +133,27 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
                     "stop", f"{title} cannot fence nodes without an edition", advice
                 )
             else:
-                yield _rollout(title, migration)
+                yield _rollout(title, migration, migration in held)
 
 
-def _rollout(title: str, migration: MigrationSpec) -> MigrationFinding:
+def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[MigrationFinding]:
+    """Yield a finding if held migrations would keep the new nodes from becoming ready."""
+    if obstacle := readiness_obstacle(cell, held):
+        text, _, hint = obstacle.partition(": ")
+        yield MigrationFinding("stop", f"{NOT_READY}, because {text}", hint)
+
+
+def _rollout(title: str, migration: MigrationSpec, is_held: bool) -> MigrationFinding:
     if migration.rewrites:
         text = f"{title} fences the old nodes, and runs before the new ones serve"
         return MigrationFinding("stop", text, f"{DEPENDS_ON_DATA} whether every row converts")
     for slot in migration.irreversible:
-        effect = (
-            "changed fields cannot be written under [hold]"
-            if migration.hold
-            else "it fences the old nodes"
-        )
+        effect = "writes may fail under [hold]" if is_held else "it fences the old nodes"
         text = f"{title} has no way back for '{slot}', so {effect}"
         return MigrationFinding("stop", text, f"add `revert {slot}(row: …) {{ … }}`, or {_STOP}")
     is_partial = migration.reverts or any(one.source != one.target for one in migration.conversions)
-    effect = (
-        "fails under [hold]" if migration.hold else "starts it early, which fences the old nodes"
-    )
-    hint = f"a write that has no exact old form {effect}" if is_partial else ""
+    effect = "gets status 422" if is_held else "starts it early, which fences the old nodes"
+    hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
     return MigrationFinding("adds", f"{title} will run; after that, there is no rollback", hint)
 
 

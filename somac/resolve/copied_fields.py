@@ -84,6 +84,17 @@ def irreversible_slots(program: Program, cell: n.Cell, migration: n.Migration) -
     return [slot for slot in dict.fromkeys(s.source for s, _ in steps) if not is_reversible(slot)]
 
 
+def unwritable_slots(program: Program, cell: n.Cell, migration: n.Migration) -> list[str]:
+    """Return the irreversible slots in which no new row has an old form, unlike in a backfill."""
+
+    def can_rebuild(slot: str) -> bool:
+        own = {s.target: one for s, one in steps_of(cell, migration, "rows") if s.source == slot}
+        origins = [p for one in own.values() for p in copied_fields(program, cell, one).values()]
+        return slot not in own or _covers(program, own[slot].params[0].type, origins, True)
+
+    return [one for one in irreversible_slots(program, cell, migration) if not can_rebuild(one)]
+
+
 def _only_copy(program: Program, cell: n.Cell, steps: list[tuple[n.Conversion, n.Handler]]) -> bool:
     """Return whether each new field is a different old one, and no required one is left over."""
     old = steps[0][1].params[0].type

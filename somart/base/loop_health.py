@@ -26,8 +26,8 @@ class LoopHealth:
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._failures: dict[str, LoopFailure] = {}
-        self.obstacle = ""
-        """Why the node cannot serve although its loops work."""
+        self.obstacles: dict[object, str] = {}
+        """Why the node cannot serve although its loops work, by who says so. "" is none."""
         self.is_partial_outage: Callable[[], bool] = lambda: False
         """Whether a shard is down. That makes loops fail on all nodes, which still must serve."""
 
@@ -53,4 +53,5 @@ class LoopHealth:
     def unready(self) -> str:
         """Return why the node should receive no requests, without any error text, or ""."""
         failing = [] if self.is_partial_outage() else self.failing()
-        return self.obstacle or "; ".join(f"{one.loop} keeps failing" for one in failing)
+        obstacle = "; ".join(filter(None, self.obstacles.values()))
+        return obstacle or "; ".join(f"{one.loop} keeps failing" for one in failing)

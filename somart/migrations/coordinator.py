@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from ..errors import UNAVAILABLE, SomaError
+from ..errors import UNAVAILABLE, SomaError, invalid_value
 from ..model.migration_spec import FENCE, WrongVersion
 from ..storage.interface import NotFetched, Reader, RowKey, TableHandle, TransactionReader
 from ..storage.rows import Key, TableEntry
@@ -15,7 +15,7 @@ from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, fetched
 from .cell_migrations import CellMigrations, Entries, Write, values_of
 from .converter import RowFailure, Rows
-from .history import Fence
+from .history import Fence, held_back, readiness_obstacle
 from .old_form import old_form
 from .reader import MigratingReader
 from .row_types import RowTypes
@@ -154,13 +154,17 @@ def _stored_writes(
         if found is not None:
             writes += found
             continue
-        if held := [n for n, one in cell.migrations.items() if one.hold and n > fence.started]:
-            raise SomaError(
+        held = held_back(cell.migrations.values(), fence.started)
+        startable = held[0].number - 1 if held else cell.version
+        if held and startable == fence.started:
+            if obstacle := readiness_obstacle(cell.cell.soma_name, held):
+                raise SomaError(obstacle, UNAVAILABLE)
+            raise invalid_value(
                 f"slot '{next(iter(changed))}' cannot store this value until migration"
-                f" {held[0]} of {cell.cell.soma_name} starts, but it is marked [hold]",
-                UNAVAILABLE,
+                f" {held[0].number} of {cell.cell.soma_name} starts, but it is marked [hold]:"
+                " the value has no exact old form"
             )
-        reader.fences[cell] = fence._replace(started=cell.version), False
+        reader.fences[cell] = fence._replace(started=startable), False
         try:
             return _stored_writes(cell, reader, changes)
         finally:

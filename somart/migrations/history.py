@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from itertools import dropwhile
 from typing import NamedTuple
 
 from ..model.migration_spec import MigrationSpec
@@ -33,6 +34,21 @@ class Fence(NamedTuple):
     def for_key(self, key: Key) -> Fence:
         """Return the fence as it applies to a key. No scan finds a reserved key to convert it."""
         return Fence(started=self.started) if is_reserved_key(key) else self
+
+
+def held_back(migrations: Collection[MigrationSpec], started: int) -> list[MigrationSpec]:
+    """Return the migrations that may not start: the next one with `[hold]`, and those after it."""
+    return list(dropwhile(lambda one: not one.hold or one.number <= started, migrations))
+
+
+def readiness_obstacle(cell: str, held: Sequence[MigrationSpec]) -> str:
+    """Return why a node cannot accept ordinary writes while these migrations are held, or ""."""
+    for number, slot in ((one.number, slot) for one in held for slot in one.unwritable):
+        return (
+            f"slot '{slot}' of {cell} cannot be written: add `revert {slot}` to migration {number},"
+            f" or remove [hold] from migration {held[0].number}"
+        )
+    return ""
 
 
 def last_lacking(migrations: Collection[MigrationSpec]) -> int:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, Protocol
 import trio
 
 from ..base import limits
+from ..base.loop_health import LoopHealth
 from ..errors import UNAVAILABLE, SomaError
 from ..model.migration_spec import WrongVersion
 from ..storage.hints import hinted, yield_to_requests
@@ -21,7 +22,7 @@ from ..txn.transaction import CURRENT, Transaction
 from .cell_migrations import CellMigrations
 from .constraints import Constraints
 from .coordinator import Migrations
-from .history import Fence
+from .history import Fence, held_back, readiness_obstacle
 from .steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, tables_of
 
 Log = Callable[[str], None]
@@ -35,6 +36,7 @@ class MigrationHost(Host, Protocol):
     """An app with its migrations."""
 
     migrations: Migrations | None
+    loops: LoopHealth
 
 
 class RollCall(NamedTuple):
@@ -152,6 +154,7 @@ class CellRunner:
             (fence, is_stored), rows = await hinted(self._app.engine, self._read)
             if not is_stored:
                 fence = await self._transact(self._store_fence)
+            self._report_readiness(fence)
             progress = Progress(**rows[PROGRESS]) if PROGRESS in rows else None
             if self._fence is None or (cell.is_shared and not self._is_own(progress, fence)):
                 self._observe(fence, progress)
@@ -327,6 +330,14 @@ class CellRunner:
             self._constraints.forget()
             self._cell.new_keys.clear()
         self._fence, self.progress = fence, progress
+
+    def _report_readiness(self, fence: Fence) -> None:
+        cell, obstacles = self._cell, self._app.loops.obstacles
+        held = held_back(cell.migrations.values(), fence.started)
+        obstacle = readiness_obstacle(cell.cell.soma_name, held)
+        if obstacle and obstacle != obstacles.get(cell):
+            self._log(f"warning: the node is not ready, because {obstacle}")
+        obstacles[cell] = obstacle
 
     def _report(self) -> None:
         """Publish the state to the dashboard, and now and then to the log."""

@@ -59,7 +59,8 @@ class MigrationSpec(NamedTuple):
     """`migrate number [hold] { … }`.
 
     `rewrites` are the steps that cannot run beside requests. `digests` identify it, the current one
-    first. `irreversible` are the slots for which it has no way back.
+    first. `irreversible` are the slots for which it has no way back, and `unwritable` those of
+    them that accept no new row before it starts.
     """
 
     number: int
@@ -70,6 +71,7 @@ class MigrationSpec(NamedTuple):
     rewrites: tuple[ConversionSpec, ...] = ()
     digests: tuple[str, ...] = ()
     irreversible: tuple[str, ...] = ()
+    unwritable: tuple[str, ...] = ()
 
     @property
     def is_rolling(self) -> bool:

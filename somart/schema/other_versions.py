@@ -78,7 +78,7 @@ class OtherVersions(LoopExtension):
         found = between_versions(own, other)
         self._forbidden = [one for one in found if not (is_rollback and one.harm == ORPHANS)]
         self._closed = dict(self._gains(other))
-        self._app.loops.obstacle = "another version forbids its writes" * bool(self._closed)
+        self._app.loops.obstacles[self] = "another version forbids its writes" * bool(self._closed)
         misread = misread_rows(other, own)
         for cell in self._cells:
             cell.announced, cell.unreadable = entry.written, {}

@@ -109,8 +109,11 @@ def test_a_held_migration_allows_a_rollback(data):
         call(app, "register", "new", {"name": "ann", "zip": "7"}, "secret")
         call(app, "put", "u01", {"name": "bob", "zip": "8"})
         call(app, "rehash", "u02", "other")
-        with pytest.raises(SomaError, match=r"until migration 1 of Shop starts, but .* \[hold\]"):
+        with pytest.raises(
+            SomaError, match=r"until migration 1 of Shop starts, but .* \[hold\]"
+        ) as e:
             call(app, "put", "u03", {"name": "eve", "zip": "SW1"})
+        assert (e.value.status, e.value.definite) == (422, None)
     with opened(OLD, data) as app:
         assert call(app, "one", "new") == {"name": "ann", "zip": 7, "hash": "secret"}
         assert call(app, "one", "u01") == {"name": "bob", "zip": 8, "hash": "h1"}

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 import trio
 from migration_programs import one_quick, spec_of, strong
@@ -10,9 +12,11 @@ from test_migration_rewrites import host_of, serving
 from test_migration_runs import call, opened, started
 from test_migration_upgrades import Node, in_virtual_time, until
 
+from somac.cli import run_command
 from somac.data.migration_check import compare
 from somart import SomaError
 from somart.backends.sqlite.engine import wall_clock
+from somart.migrations.runner import CellRunner
 from somart.schema.check import SchemaCheck, SchemaMismatch, check_schema_blocking
 from somart.schema.survey import Survey
 
@@ -90,6 +94,42 @@ def test_a_field_is_copied_back_only_to_where_it_came_from(tmp_path):
         "h2",
     )
     assert started(shop(FIELDS), tmp_path, "one", "a") == ANN | {"hash": "h2"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fields", "result", "more", "row", "verdict"),
+    [
+        ("name: String", "{ name: u.name }", "", {"name": "Bo"}, "will not be ready"),
+        ("name: String", "{ name: u.name }", REVERT, {"name": "Bo"}, "has an exact old form"),
+        (f"{FIELDS}, n: Int", "{ ...u, n: len(u.name) }", "", ANN | {"n": 3}, "nodes first"),
+    ],
+)
+def test_a_held_node_is_ready_if_it_can_write(tmp_path, capsys, fields, result, more, row, verdict):
+    first, second = shop(FIELDS), converting(fields, result, more, "[hold]")
+    is_ready = "ready" not in verdict
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2027"\n')
+    (tmp_path / "old.cell").write_text(first)
+    (tmp_path / "new.cell").write_text(second)
+    started(first, tmp_path / "data", "put", "a", ANN)
+    for old, said in (("old.cell", verdict), ("data", "this program" if is_ready else verdict)):
+        run_command(["migrate", "--check", str(tmp_path / old), str(tmp_path / "new.cell")])
+        assert capsys.readouterr().out.endswith(f"{said}\n")
+    with opened(second, tmp_path / "data") as app:
+        trio.run(CellRunner(app, app.migrations, app.migrations.cells[0], print).poll)
+        assert bool(app.loops.unready()) != is_ready
+        with nullcontext() if is_ready else pytest.raises(SomaError, match="add `revert users`"):
+            call(app, "put", "b", row)
+    assert started(first, tmp_path / "data", "one", "a") == ANN
+
+
+def test_a_write_starts_only_the_migrations_before_a_held_one(tmp_path):
+    second = converting("name: String", "{ name: u.name }")
+    held = "} migrate 2 [hold] { convert users(u: User) { u }"
+    started(shop(FIELDS), tmp_path, "put", "a", ANN)
+    third = converting("name: String", "{ name: u.name }", held)
+    started(third, tmp_path, "put", "b", {"name": "Bo"})
+    assert started(second, tmp_path, "one", "b") == {"name": "Bo"}
 
 
 def test_a_rollback_keeps_new_fields_at_any_depth(tmp_path):

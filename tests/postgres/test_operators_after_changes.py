@@ -52,6 +52,7 @@ cell People [was Users] {
             require h.zip >= 0 else "no such zip code"
             { code: to_string(h.zip) }
         }
+        revert homes(h: Home, hashes: String) { { zip: to_int(h.code) ?? 0, hash: hashes } }
         drop likes
     }
     on size() { members.len }
