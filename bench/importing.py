@@ -1,7 +1,8 @@
 """Compares `soma import` with PostgreSQL's `COPY`: `importing.py [ROWS]`.
 
 Both load one CSV file into a table with a primary key and a unique column. CPU time is that of the
-client, the node and the database together.
+client, the node and the database together. The peak memory of the importer and the node is printed
+too; it must stop growing with ROWS once the node's cache of 32 MB is full.
 """
 
 from __future__ import annotations
@@ -41,15 +42,16 @@ def soma_import(folder: Path, url: str) -> None:
         client = os.posix_spawn(
             sys.executable, [sys.executable, "-m", "somac", "import", *words], os.environ
         )
-        report("client", client)
+        importer = usage_of(client)
         node.process.terminate()
-        report("node", node.process.pid)
+        server = usage_of(node.process.pid)
+    print(f"importer: {importer}\nnode: {server}")  # after the node's log
 
 
-def report(name: str, pid: int) -> None:
+def usage_of(pid: int) -> str:
     _, status, usage = os.wait4(pid, 0)
-    assert status == 0, name
-    print(f"{name}: {usage.ru_utime + usage.ru_stime:.1f} s, peak {usage.ru_maxrss // 1024} MiB")
+    assert status == 0, status
+    return f"{usage.ru_utime + usage.ru_stime:.1f} s, peak memory {usage.ru_maxrss // 1024} MiB"
 
 
 def cpu_seconds(load: Any, folder: Path) -> float:
