@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 from contextlib import redirect_stdout
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -16,14 +17,15 @@ from somart.cluster.data_preflight import DataPreflight
 from somart.cluster.restore import restore
 from somart.errors import SomaError
 from somart.node.options import key_file_of
+from somart.protocols.wire.messages import Status
 
 from .backup import back_up
+from .bus_client import NodeEndpoint
+from .cluster import query_node
 
 if TYPE_CHECKING:
     from somart.backends.postgres.url import DatabaseUrl
     from somart.txn.program import ProgramSpec
-
-    from .bus_client import NodeEndpoint
 
 KEY = "soma.key"
 
@@ -61,6 +63,20 @@ def copy_data(
     if key is not None:
         load_key(key, create=False)  # the engine would write a missing key there
     return DataCopy(data, key)
+
+
+def members_of(source: Path | NodeEndpoint | DatabaseUrl) -> int:
+    """Return the size of the embedded cluster that has the data, or 0. Raises SomaError."""
+    if isinstance(source, Path) and source.is_dir():
+        with closed_directory(source) as directory:
+            return directory.members
+    if not isinstance(source, NodeEndpoint):
+        return 0
+    responses: list[Status] = []
+    if query_node(source, None, Status, responses) or not responses:
+        raise SomaError("the node did not report its status")
+    status = json.loads(responses[0].json)
+    return len(status["members"]) if "not_own" in status else 0  # only a member has this key
 
 
 def _backup_of(source: NodeEndpoint | DatabaseUrl, work: Path, key: Path | None) -> Path:

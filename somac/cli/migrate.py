@@ -83,17 +83,19 @@ def _try_on_data(
     import trio
 
     from somart.backends.placement import SCHEMA
+    from somart.backends.postgres.url import DatabaseUrl
     from somart.backends.sqlite.closed_directory import closed_directory
     from somart.errors import SomaError
     from somart.executor.app import App
     from somart.model.migration_spec import WrongVersion
     from somart.model.slot_properties import SlotRules
+    from somart.node.database_checks import check_program
 
     from ..data.data_check import DataCheck
     from ..data.migration_check import version_finding
     from ..verify.data_rules import with_rules
     from .compile_pipeline import compile_in_memory
-    from .data_copy import copy_data
+    from .data_copy import copy_data, members_of
 
     program, errors = with_rules(unit.program, unit.manifest)
     if report_diagnostics(errors):
@@ -101,14 +103,18 @@ def _try_on_data(
     unit = replace(unit, program=program)
     spec = compile_in_memory(unit)
     try:
+        if isinstance(source, DatabaseUrl):
+            check_program(spec)
         with TemporaryDirectory(prefix="soma-migrate-") as work:
             copy = copy_data(source, spec, Path(work), key)
             with closed_directory(copy.directory) as directory:
                 tables = list(directory.names)
+            members = members_of(source) if spec.manifest.etcd is None else 0
             engine = copy.open()
             engine.table(SCHEMA, SlotRules(persistent=True))  # also if the program keeps nothing
             with progress("examining a copy"), (spec.app_class or App)(spec, engine) as app:
-                return trio.run(DataCheck(app, partial(_assumptions, unit), tables).findings)
+                check = DataCheck(app, partial(_assumptions, unit), tables, members)
+                return trio.run(check.findings)
     except WrongVersion as error:
         return [version_finding(error.message)]
     except (SomaError, OSError) as error:

@@ -52,15 +52,21 @@ EXAMPLES = 3
 class DataCheck:
     """The check of an app on its copy. `assumptions` gives those of the proof of each rule.
 
-    `stored_tables` are the names of all tables in the copy. Methods raise SomaError.
+    `stored_tables` are the names of all tables in the copy, and `members` is the size of the
+    embedded cluster that it comes from, or 0. Methods raise SomaError.
     """
 
     def __init__(
-        self, app: App, assumptions: Callable[[], Mapping[str, Any]], stored_tables: Iterable[str]
+        self,
+        app: App,
+        assumptions: Callable[[], Mapping[str, Any]],
+        stored_tables: Iterable[str],
+        members: int,
     ) -> None:
         self._app = app
         self._assumptions = assumptions
         self._stored_tables = set(stored_tables)
+        self._members = members
         self._schema = schema_of(app.spec)
         self._survey = Survey(app)
 
@@ -83,7 +89,7 @@ class DataCheck:
                 yield finding
         else:
             record = decode_record(entry.value).recognizing(self._schema)
-            for finding in scale_findings(record.schemas[0], self._schema):
+            for finding in scale_findings(record.schemas[0], self._schema, self._members):
                 yield finding
         judge = Judge(self._app, self._schema, await SchemaCheck(self._app, print).pending())
         verdict = await judge.verdict(record, digest_of(self._schema), None)

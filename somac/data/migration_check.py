@@ -1,7 +1,7 @@
 """Compares two compiled versions of a program for their effect on data (`soma migrate`).
 
 Each finding has a weight. "breaks" leaves stored data orphaned or misread: `somart.schema` decides
-that, except for `scale`. "stop" is safe as long as old and new nodes never run together. "adds"
+that. "stop" is safe as long as old and new nodes never run together. "adds"
 allows a rolling upgrade and rollback, which `somart.cluster.membership.program_fingerprint`
 enforces on the bus. This module does no I/O.
 """
@@ -9,9 +9,9 @@ enforces on the bus. This module does no I/O.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
@@ -30,7 +30,8 @@ from somart.schema.comparison import (
 )
 from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import PendingMigrations
-from somart.schema.model import JOBS, SLOT, Scale, Schema, schema_of
+from somart.schema.model import JOBS, SLOT, Schema, schema_of
+from somart.schema.scale_changes import SEVERAL, STOP, scale_changes
 from somart.schema.type_changes import WIDENS
 from somart.storage.value_codec import decode
 from somart.values import Variant
@@ -41,11 +42,6 @@ if TYPE_CHECKING:
     from somart.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
-
-_STRONG = "strong"
-_FRESH = "back up the old cluster, restore into a fresh one that runs the new version"
-_RESHARD = f"{_FRESH}; on PostgreSQL, deploy it to all nodes and run `soma reshard`"
-_STOP = "stop all nodes, then start them with the new version"
 
 DEPENDS_ON_DATA = "only a dry run can tell"
 """Begins the hint of a finding that may prevent the start although the sources are compatible."""
@@ -81,7 +77,7 @@ def finding_of(
 ) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
     if found.harm == WIDENS:
-        return MigrationFinding("stop", f"{found.text}, which old nodes cannot read", _STOP)
+        return MigrationFinding("stop", f"{found.text}, which old nodes cannot read", STOP)
     if rows is None and is_validated_later(old, found):
         return MigrationFinding("stop", found.text, _VALIDATED)
     draft = draft_of(old, new, found)
@@ -100,7 +96,7 @@ def version_finding(message: str) -> MigrationFinding:
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     """Return the differences that affect data, sorted by severity and then by cell order."""
     before, after = schema_of(old), schema_of(new)
-    found = [*_schema_findings(before, after, new), *scale_findings(before, after)]
+    found = [*_schema_findings(before, after, new), *scale_findings(before, after, SEVERAL)]
     found += _compare_migrations(old, new)
     found += _new_constraints(before, after)
     found += _compare_declarations(old, new, before, after)
@@ -150,7 +146,7 @@ def _rollout(title: str, migration: MigrationSpec, is_held: bool) -> MigrationFi
     for slot in migration.irreversible:
         effect = "writes may fail under [hold]" if is_held else "it fences the old nodes"
         text = f"{title} has no way back for '{slot}', so {effect}"
-        return MigrationFinding("stop", text, f"add `revert {slot}(row: …) {{ … }}`, or {_STOP}")
+        return MigrationFinding("stop", text, f"add `revert {slot}(row: …) {{ … }}`, or {STOP}")
     is_partial = migration.reverts or any(one.source != one.target for one in migration.conversions)
     effect = "gets status 422" if is_held else "starts it early, which fences the old nodes"
     hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
@@ -169,7 +165,7 @@ def _schema_findings(old: Schema, new: Schema, spec: ProgramSpec) -> Iterator[Mi
     reported = {one.table for one in found if not one.is_legacy}
     for name in sorted({one.table for one in misread_rows(new, old)} - reported):
         text = f"{new.tables[name]} admits rows that old nodes cannot read"
-        yield MigrationFinding("stop", text, _STOP)
+        yield MigrationFinding("stop", text, STOP)
 
 
 def _new_constraints(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
@@ -196,66 +192,10 @@ def _declarations(spec: ProgramSpec) -> dict[str, Any]:
     return {decl.table: decl for group in groups for decl in group.values()}
 
 
-# --- scale ---------------------------------------------------------------------------------------
-
-
-def scale_findings(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
-    """Yield the changes of `scale` for each cell, and for each table that has changed its cell."""
-    for path in (path for path in old.cells if path in new.cells):
-        yield from _compare_scale(path, old.scales.get(path), new.scales.get(path))
-    for name, was in old.tables.items():
-        now = new.tables.get(name)
-        if now is not None and now.cell != was.cell and was.kept:
-            stored = name.rpartition(".")[2]
-            scales = old.scales.get(was.cell), new.scales.get(now.cell)
-            own = (s and replace(s, shards=(stored,) * (stored in s.shards)) for s in scales)
-            yield from _compare_scale(name, *own)
-    yield from _first_log(old.scales, new.scales)
-
-
-def _compare_scale(
-    path: str, before: Scale | None, after: Scale | None
-) -> Iterator[MigrationFinding]:
-    if before is None or after is None:
-        if before is not None:
-            yield MigrationFinding(
-                "breaks", f"'{path}' is no longer scaled: the nodes' data would diverge", _FRESH
-            )
-        elif after is not None:
-            yield MigrationFinding(
-                "stop",
-                f"'{path}' is now scaled: its memory was previously local to each node",
-                "start the node whose data you want to keep, and join the others with"
-                " --discard-local",
-            )
-        return
-    if before.consistency != after.consistency:
-        strong = _STRONG in (before.consistency, after.consistency)
-        text = f"consistency of '{path}' changes from {before.consistency} to {after.consistency}"
-        yield MigrationFinding("breaks" if strong else "stop", text, _FRESH if strong else _STOP)
-    if before.shards != after.shards:
-        was, now = (", ".join(scale.shards) or "none" for scale in (before, after))
-        text = f"shard of '{path}' changes from {was} to {now}"
-        yield MigrationFinding(
-            "breaks", f"{text}: keys would be stored on the wrong nodes", _RESHARD
-        )
-    for name in ("replicas", "tolerance"):
-        one, other = getattr(before, name), getattr(after, name)
-        if one != other:
-            yield MigrationFinding(
-                "stop", f"{name} of '{path}' changes from {one} to {other}", _STOP
-            )
-
-
-def _first_log(old: Mapping[str, Scale], new: Mapping[str, Scale]) -> Iterator[MigrationFinding]:
-    """Report a first strong cell: the Raft log is only created with a cluster (decision 013)."""
-    if not old or any(scale.consistency == _STRONG for scale in old.values()):
-        return
-    for path, scale in new.items():
-        if scale.consistency == _STRONG and path not in old:
-            text = f"'{path}' is the first strong cell: the running cluster has no Raft log for it"
-            yield MigrationFinding("breaks", text, _FRESH)
-            return
+def scale_findings(old: Schema, new: Schema, members: int) -> Iterator[MigrationFinding]:
+    """Yield the changes of `scale`, for the data of an embedded cluster with so many members."""
+    for one in scale_changes(old, new):
+        yield MigrationFinding("breaks" if one.breaks(members) else "stop", one.text, one.remedy)
 
 
 # --- slots and state machines --------------------------------------------------------------------
@@ -265,7 +205,7 @@ def _changed_properties(where: str, old: Any, new: Any) -> Iterator[MigrationFin
     before, after = _properties(old), _properties(new)
     for prop in sorted(before ^ after):
         verb = "removed" if prop in before else "new"
-        yield MigrationFinding("stop", f"{where}: [{prop}] is {verb}", _STOP)
+        yield MigrationFinding("stop", f"{where}: [{prop}] is {verb}", STOP)
 
 
 def _properties(slot: Any) -> set[str]:
@@ -296,7 +236,7 @@ def _changed_machine(where: str, old: MachineDecl, new: MachineDecl) -> Iterator
         }:
             stuck = not any(one in (source, "*") for one, _ in after) and source != "*"
             hint = f"instances in '{source}' could never leave that state" if stuck else ""
-            yield MigrationFinding("stop", f"{where}: {transition} is removed", hint or _STOP)
+            yield MigrationFinding("stop", f"{where}: {transition} is removed", hint or STOP)
     for ends, transition in after.items():
         if ends not in before:
             yield MigrationFinding("adds", f"{where}: {transition} is new")

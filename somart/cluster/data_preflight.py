@@ -12,10 +12,12 @@ from typing import TYPE_CHECKING
 import apsw
 
 from ..backends.placement import ADDED_FIELDS, SCHEMA, placements_of, strong_tables_of
-from ..backends.sqlite.closed_directory import open_exclusively
-from ..backends.sqlite.member_directory import MEMBERS, catalogue, other_members
+from ..backends.sqlite.closed_directory import closed_directory, open_exclusively
+from ..backends.sqlite.member_directory import MEMBERS, RAFT_META, catalogue, other_members
 from ..base.timer_ticks import DUE, TICKS
 from ..protocols.wire.messages import MemberState
+from ..schema.model import KEY, decode_record, schema_of
+from ..schema.scale_changes import scale_changes
 from .membership.member_table import JOINING
 
 if TYPE_CHECKING:
@@ -77,6 +79,19 @@ class DataPreflight:
             raise OSError(f"cannot read '{self._file}': {error}") from error
         finally:
             connection.close()
+
+    def breaking_changes(self, spec: ProgramSpec) -> list[str]:
+        """Return the changes of `scale` that its cluster cannot make. Raises SomaError."""
+        if not self._file.exists():
+            return []
+        with closed_directory(self._file.parent) as directory:
+            stored, members = directory.string(SCHEMA, KEY), directory.members
+            # Restored data has the old schema until the first start of its new cluster completes.
+            log_fits = bool(directory.count(RAFT_META)) == bool(strong_tables_of(spec))
+        if not (stored and members) or (members == 1 and log_fits):
+            return []
+        changes = scale_changes(decode_record(stored).schemas[0], schema_of(spec))
+        return [f"{one.text}: {one.remedy}" for one in changes if one.breaks(members)]
 
     def forget_cluster(self) -> None:
         """Delete the cluster metadata and keep the data.

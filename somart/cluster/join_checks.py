@@ -6,9 +6,11 @@ The checks run before the directory is opened, so a rejected node leaves it unch
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ..backends.eventual.standalone_import import quarantine_database
+from ..errors import SomaError
 from .data_preflight import DataPreflight
 from .single_node import replicas_of
 
@@ -32,10 +34,21 @@ def prepare(spec: ProgramSpec, options: MemberOptions, log: Callable[[str], None
     """
     if options.cluster.join:
         _validate_data(spec, options, log)
-        return
     brought = DataPreflight(spec, options.data, counted=False)
     if brought.in_vain:  # never admitted, so it may found its own cluster
         brought.forget_cluster()
+    if options.etcd is None:
+        _validate_scale(spec, brought, log)
+
+
+def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str], None]) -> None:
+    """Check the part of the schema that cannot wait until replication has started."""
+    with suppress(SomaError):  # the engine reports a locked or damaged directory
+        for change in data.breaking_changes(spec):
+            message = f"the stored data is incompatible with this program: {change}"
+            if spec.edition is not None:
+                raise BootError(message)
+            log(f"warning: {message}")
 
 
 def validate_program(spec: ProgramSpec, options: MemberOptions) -> None:

@@ -136,10 +136,6 @@ BREAKS = [
         "consistency of 'Jobs' changes from eventual to strong",
     ),
     (
-        ("shard: jobs", "shard: notes"),
-        "shard of 'Jobs' changes from jobs to notes: keys would be stored on the wrong nodes",
-    ),
-    (
         ("scale { replicas: 3, consistency: strong }", ""),
         "'Bank' is no longer scaled: the nodes' data would diverge",
     ),
@@ -169,6 +165,7 @@ STOPS = [
         ("replicas: 3, consistency: strong", "replicas: 5, consistency: strong"),
         "of 'Bank' changes from 3 to 5",
     ),
+    (("shard: jobs", "shard: notes"), "shard of 'Jobs' changes from jobs to notes"),
     (("tolerance: 1", "tolerance: 2"), "tolerance of 'Jobs' changes from 1 to 2"),
     (("consistency: eventual", "consistency: causal"), "from eventual to causal"),
     (

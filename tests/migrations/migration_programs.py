@@ -85,8 +85,8 @@ def errors_of(source, edition=True):
 
 
 @cache
-def spec_of(source):
-    unit = loaded(source)
+def spec_of(source, edition=True):
+    unit = loaded(source, edition)
     return load_in_memory(generate(unit.program, unit.manifest, runtime="somart"))
 
 

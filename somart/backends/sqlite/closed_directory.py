@@ -10,7 +10,7 @@ import apsw
 
 from .database import DATABASE
 from .disk_health import storage_error
-from .member_directory import catalogue, other_members
+from .member_directory import MEMBERS, catalogue, other_members
 
 
 def open_exclusively(file: Path) -> apsw.Connection:
@@ -37,6 +37,11 @@ class ClosedDirectory:
     def is_member(self) -> bool:
         """Whether it belongs to a cluster that has other nodes."""
         return bool(other_members(self.connection, self.names))
+
+    @property
+    def members(self) -> int:
+        """The number of members that its cluster has had, or 0 if it belongs to none."""
+        return len(other_members(self.connection, self.names)) + 1 if self.count(MEMBERS) else 0
 
     def count(self, table: str) -> int:
         """Return the number of rows of a table, or 0 if it is missing."""
