@@ -4,14 +4,19 @@ VENV ?= .venv
 BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 
-# How long `make soak` takes: seconds for each fuzzer, kills of each server, times the examples,
-# seeds of simulated clusters, keys of real ones, minutes of their faults.
+# The sizes of the campaigns of `make soak`: see docs/contributing/soak.md.
 SECONDS ?= 600
 KILLS ?= 20
 FACTOR ?= 20
 SEEDS ?= 5000
 KEYS ?= 1000000
 MINUTES ?= 10
+PROGRAMS ?= 10000
+RUNS ?= 1000
+MODELS ?= 300
+ROWS ?= 100000
+# $(call part,N,COUNT) is one Nth of COUNT, rounded up.
+part = $(shell echo $$(( ($(2) + $(1) - 1) / $(1) )))
 # The seed of the property tests in `make soak`. Other targets always use the same inputs.
 SEED := $(shell date +%s)
 
@@ -61,39 +66,39 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/migration.py 100000
 	$(BIN)/python bench/importing.py 100000
 
-soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, faults (SECONDS, KILLS, FACTOR, SEEDS, KEYS, MINUTES)
+soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)
 	$(BIN)/python tests/soak/fuzz_compiler.py $(SECONDS)
-	$(BIN)/python tests/soak/fuzz_formatter.py
-	$(BIN)/python tests/soak/fuzz_editor.py
+	$(BIN)/python tests/soak/fuzz_formatter.py $(PROGRAMS)0
+	$(BIN)/python tests/soak/fuzz_editor.py $(PROGRAMS)
 	$(BIN)/python tests/soak/fuzz_http.py $(SECONDS)
 	$(BIN)/python tests/soak/fuzz_bus.py $(SECONDS)
-	$(BIN)/python tests/soak/rules_campaign.py 10000
-	$(BIN)/python tests/soak/proof_campaign.py 10000
+	$(BIN)/python tests/soak/rules_campaign.py $(PROGRAMS)
+	$(BIN)/python tests/soak/proof_campaign.py $(PROGRAMS)
 	$(BIN)/python tests/soak/kill_campaign.py $(KILLS)
 	$(BIN)/python tests/soak/simulate_campaign.py $(SEEDS)
-	$(BIN)/python tests/soak/simulate_campaign.py ring 1000
-	$(BIN)/python tests/soak/simulate_campaign.py strong 1000
-	$(BIN)/python tests/soak/simulate_campaign.py ticks 1000
-	$(BIN)/python tests/soak/simulate_campaign.py payments 1000
-	$(BIN)/python tests/soak/payment_campaign.py 1000
+	$(BIN)/python tests/soak/simulate_campaign.py ring $(RUNS)
+	$(BIN)/python tests/soak/simulate_campaign.py strong $(RUNS)
+	$(BIN)/python tests/soak/simulate_campaign.py ticks $(RUNS)
+	$(BIN)/python tests/soak/simulate_campaign.py payments $(RUNS)
+	$(BIN)/python tests/soak/payment_campaign.py $(RUNS)
 	$(BIN)/python tests/soak/many_jobs.py single $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py mutants
-	$(BIN)/python tests/soak/model_campaign.py all 300 $(SEED)
-	$(BIN)/python tests/soak/model_campaign.py raft-3 100 1000 --crowd 5
-	$(BIN)/python tests/soak/model_campaign.py postgres-timed 50
-	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed 50
+	$(BIN)/python tests/soak/model_campaign.py all $(MODELS) $(SEED)
+	$(BIN)/python tests/soak/model_campaign.py raft-3 $(call part,3,$(MODELS)) 1000 --crowd 5
+	$(BIN)/python tests/soak/model_campaign.py postgres-timed $(call part,6,$(MODELS))
+	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed $(call part,6,$(MODELS))
 	$(BIN)/python tests/soak/model_campaign.py reverted 300
-	$(BIN)/python tests/soak/raft_campaign.py 1000
-	$(BIN)/python tests/simulation/simulated_shards.py 2000
+	$(BIN)/python tests/soak/raft_campaign.py $(RUNS)
+	$(BIN)/python tests/simulation/simulated_shards.py $(SEEDS)
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)
 	$(BIN)/python tests/soak/many_versions.py $(KEYS)
-	$(BIN)/python tests/soak/simulate_campaign.py fifty
+	$(BIN)/python tests/soak/simulate_campaign.py fifty $(call part,50,$(RUNS))
 	$(BIN)/python tests/soak/process_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES)
-	$(BIN)/python tests/soak/migration_campaign.py 100000
+	$(BIN)/python tests/soak/migration_campaign.py $(ROWS)
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES) --sharded
-	TEST_SEED=$(SEED) $(BIN)/python -m pytest -m soak
+	TEST_SEED=$(SEED) $(BIN)/python -m pytest -n auto --dist worksteal -m soak
 	$(BIN)/python tests/soak/overload.py 30
 	$(BIN)/python tests/soak/overload.py 30 --postgres
 	$(BIN)/python tests/soak/members_at_scale.py
