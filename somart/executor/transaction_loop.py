@@ -376,6 +376,7 @@ class TransactionLoop:
                     ended = _NOT_ENDED  # its error would keep this frame, and the frame the error
         finally:
             turn.release()
+            plan.admission = None  # its reader refers to the plan, and would keep all that it read
         raise _too_many_conflicts(plan)
 
     async def _run_once(

@@ -1,0 +1,37 @@
+"""A finished call frees what it has read without waiting for the garbage collector."""
+
+import gc
+
+import pytest
+from engine_hosts import on_postgres, run
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.backends.postgres.reader import PostgresReader
+
+SOURCE = """cell Shop {
+    memory { rows: Map<String, Int> [persistent] }
+    scale { replicas: 1 }
+    on add(key: String) { rows.set(key, (rows.get(key) ?? 0) + 1) }
+}"""
+
+
+def readers():
+    return sum(type(one) is PostgresReader for one in gc.get_objects())
+
+
+@pytest.mark.slow
+def test_readers_do_not_accumulate(database_url):
+    async def scenario(calls):
+        before = readers()
+        for number in range(30):
+            await calls("add", f"k{number}")
+        assert readers() - before < 10
+
+    spec = load_in_memory(generate(load_text(SOURCE).program, Manifest(), runtime="somart"))
+    gc.disable()
+    try:
+        run(on_postgres(database_url, 1), spec, scenario)
+    finally:
+        gc.enable()
