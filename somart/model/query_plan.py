@@ -105,6 +105,7 @@ class Plan:
 
     * `goal` is "count", "exists", "page" (only the first rows are needed), "fold" or "rows".
     * `order` are the columns of its sorts, or None if an index cannot have them. `tie` follows.
+    * `key_order` are trailing columns of an index that has the selected rows in the order of `tie`.
     * `routes` are tried in turn while indexes are unusable. The last one is a scan.
     * `groups` is a range whose distinct keys give the result without reading rows.
     """
@@ -144,6 +145,11 @@ class Plan:
         self.order = None if "" in map(undirected, sorted_by) else sorted_by
         self.backwards = first[key] != key
         self.tie: Columns = () if first[key] == KEY else (first[key],)
+        if self.order == () and self.stops_early and len(self.clauses) == 1:
+            leading = _cursor_component(self.layout.key, self.clauses[0])
+            self.key_order = (*(opposite(leading) if self.backwards else leading), *self.tie)
+        else:
+            self.key_order = self.tie
 
     # --- routes -----------------------------------------------------------------------------------
 
@@ -153,6 +159,8 @@ class Plan:
             yield found._replace(sorts=True, races=_is_wider(found, narrowest))
             if _is_wider(found, narrowest) and narrowest:
                 yield narrowest
+        if self.key_order != self.tie and (found := self._route(self.key_order)):
+            yield found
         if not self.any_order and (found := self._route(self.tie)):
             races = _is_wider(found, narrowest)
             if not races or (self.order == () and self.stops_early):
@@ -259,6 +267,8 @@ class Plan:
         has_bounds = any(op in BOUNDS for _, op in clause)
         if self.order and self.stops_early:
             yield *self.order, *self.tie
+        elif self.key_order != self.tie:
+            yield self.key_order
         elif not self.any_order:
             if has_bounds:
                 is_wanted = self.stops_early and bool(self.tie)
@@ -311,6 +321,13 @@ def _range(columns: Columns, clause: Clause) -> tuple[Positions, Positions]:
             return tuple(equal), tuple(bounds)
         equal.append(fixed[column])
     return tuple(equal), ()
+
+
+def _cursor_component(key: Columns, clause: Clause) -> Columns:
+    """Return the bounded component that orders tuple keys of which a later one is fixed."""
+    equal, bounds = _range(key, clause)
+    is_ordered = bounds and all(clause[at][1] == EQUAL for at in equal)
+    return (key[len(equal)],) if is_ordered and _fixed(clause).keys() & key[len(equal) :] else ()
 
 
 def _fallible(clause: Clause, used: Positions) -> list[int]:

@@ -211,3 +211,27 @@ def test_a_scan_does_not_hold_the_slot_in_memory(tmp_path, monkeypatch):
             peaks[name] = tracemalloc.get_traced_memory()[1]
             tracemalloc.stop()
     assert peaks["folds"] < peaks["whole"] / 4
+
+
+@pytest.mark.parametrize("backwards", [False, True])
+@pytest.mark.parametrize(
+    ("condition", "holds"),
+    [
+        ("k[2] == 1 && k[0] > -2", lambda k: k[2] == 1 and k[0] > -2),
+        ("contains([0, 2], k[2]) && k[0] < 10", lambda k: k[2] != 1 and k[0] < 10),
+        ('k[0] == 9 && k[1] > "" && k[2] == 1', lambda k: k[0] == 9 and k[1] and k[2] == 1),
+    ],
+)
+def test_a_cursor_before_a_fixed_key_component_is_bounded(condition, holds, backwards):
+    handlers = f"""memory {{ m: Map<(Int, String, Int), Bool> [persistent, local] }}
+    on add(a: Int, b: String, c: Int) {{ m.set((a, b, c), true) }}
+    on f() [bounded] {{ m.keys |> filter(k => {condition})
+        {"|> reverse()" * backwards} |> take(5) }}"""
+    assert codes(handlers, "2028") == []
+    names = ("", "a", "a b", "a!", "b", "é", "z")
+    keys = [[a, b, c] for a in (-2, -1, 9, 10) for b in names for c in range(3)]
+    with started(handlers, "2028") as app:
+        for key in keys:
+            app.call("A", "add", tuple(key))
+        assert app.call("A", "f") == sorted(filter(holds, keys), reverse=backwards)[:5]
+        assert app.call_metrics.handlers["A", "f"].rows_read <= 10
