@@ -12,6 +12,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, python_of
 
+ATTEMPT_PARAMETER = "soma_attempt"
 _CACHE = "__pycache__"
 
 
@@ -58,6 +59,27 @@ def find_module(folder: Path, name: str) -> FoundModule | None:
     return FoundModule(Path(spec.origin) if spec is not None and spec.origin and readable else None)
 
 
+def takes_attempt(program: Program, call: n.Node) -> bool:
+    """Return whether a node calls a Python function that receives its job's idempotency key."""
+    if not isinstance(call, n.PythonCall) or not all(call.module.split(".")):
+        return False
+    found = find_module(folder_of(program), call.module)
+    return any(
+        isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        and node.name == call.function.rpartition(".")[2]
+        and any(one.arg == ATTEMPT_PARAMETER for one in node.args.kwonlyargs)
+        for node in (_nodes(found.file) if found and found.file else ())
+    )
+
+
+def _nodes(file: Path) -> list[ast.AST]:
+    """Return the nodes of a Python file, or none if it is invalid, which `check` reports."""
+    try:
+        return list(ast.walk(ast.parse(file.read_bytes())))
+    except (SyntaxError, ValueError, OSError):
+        return []
+
+
 def own_files(program: Program) -> tuple[Path, ...]:
     """Return the Python files to include in a generated package.
 
@@ -92,11 +114,7 @@ def _files(folder: Path, top: str) -> Iterator[Path]:
 
 def _imported(file: Path) -> Iterator[str]:
     """Yield the modules that a file imports by absolute name."""
-    try:
-        nodes = list(ast.walk(ast.parse(file.read_bytes())))
-    except (SyntaxError, ValueError):
-        return
-    for node in nodes:
+    for node in _nodes(file):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:

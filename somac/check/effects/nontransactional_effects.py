@@ -10,7 +10,8 @@ from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
 from ...resolve.callgraph import CallEdge
 from ...resolve.effects import Operation
-from ...resolve.jobs import is_outside, job_calls
+from ...resolve.jobs import internal_handlers, is_outside, job_calls
+from ...resolve.python_modules import ATTEMPT_PARAMETER, takes_attempt
 from ...resolve.scale_settings import consistency_of, is_replicated
 from ..context import CheckContext, advice
 from ..storage.slot_properties import implied_properties
@@ -23,18 +24,32 @@ def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
     jobs = {id(call.callee.root): call.callee for call in job_calls(context.program) if call.callee}
     for body in filter(is_outside, jobs.values()):
         yield from _without_key(body, context)
-    for body in context.bodies:
-        if body.is_entry and not is_outside(body) and context.effects.summary(body) & Effect.SEND:
+    for body in _transactions(context):
+        if context.effects.summary(body) & Effect.SEND:
             yield from _in_transaction(body, context)
+
+
+def _transactions(context: CheckContext) -> list[Body]:
+    """Return the handlers and timers, without `[outside]` ones and helpers that only those use."""
+    graph, entries = context.effects.graph, [body for body in context.bodies if body.is_entry]
+    jobs = (x for job in job_calls(context.program) for x in (job.callee, job.done, job.failed))
+    helpers = internal_handlers(context.program) | {id(x.root) for x in entries if x.name[0] == "_"}
+    helpers &= {id(x.root) for x in graph.reachable(filter(is_outside, entries))}
+    helpers -= {id(x.root) for x in jobs if x}
+    # A transaction that also uses such a helper is reported itself.
+    return [body for body in entries if not is_outside(body) and id(body.root) not in helpers]
 
 
 def _without_key(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
     effects = context.effects
     bodies = effects.graph.reachable([body], effects.graph.named_callees)
     sent = effects.in_bodies(bodies, Effect.SEND)
+    sent = [one for one in sent if not takes_attempt(context.program, one.node)]
     if sent and all(one.name != "call_key" for one in effects.in_bodies(bodies)):
         message = f"job '{body.name}' may run twice, and `{sent[0].name}` sends no idempotency key"
         fix = "send `call_key()` as the key: it is the same for every attempt"
+        if isinstance(sent[0].node, n.PythonCall):
+            fix = f"add the keyword-only parameter `{ATTEMPT_PARAMETER}`, and send its `key`"
         yield advice("A334", message, sent[0].node, fix)
 
 
@@ -57,8 +72,8 @@ def check_irrevocable(context: CheckContext) -> Iterator[Diagnostic]:
     strong = (body for body in context.bodies if _uses_strong_memory(body, context))
     retried = {id(body.root) for body in effects.graph.reaching(strong)}
     risk = "a retry after a conflict with another node repeats the call"
-    for body in context.bodies:
-        if body.is_entry and not is_outside(body) and id(body.root) in retried:
+    for body in _transactions(context):
+        if id(body.root) in retried:
             reported = set()
             for one, call in effects.reached(body, Effect.IRREVOCABLE):
                 if one.name not in reported:

@@ -10,7 +10,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.printer import params_text
 from ...frontend.spelling import nearest
-from ...resolve.python_modules import find_module, folder_of, python_calls
+from ...resolve.python_modules import ATTEMPT_PARAMETER, find_module, folder_of, python_calls
 from ..context import CheckContext, advice, error
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
@@ -130,7 +130,7 @@ def _names(tree: ast.Module) -> dict[str, Function | None] | None:
 def _takes(args: ast.arguments, count: int) -> bool:
     """Return whether a function accepts `count` arguments. The runtime adds `soma_attempt`."""
     keywords = zip(args.kwonlyargs, args.kw_defaults, strict=True)
-    if any(default is None and one.arg != "soma_attempt" for one, default in keywords):
+    if any(default is None and one.arg != ATTEMPT_PARAMETER for one, default in keywords):
         return False
     most = len(args.posonlyargs) + len(args.args)
     return most - len(args.defaults) <= count and (count <= most or args.vararg is not None)
