@@ -1,6 +1,6 @@
 """Runs the commands in the documentation and checks their output.
 
-In Markdown, a block ```soma NAME.cell``` or ```python NAME.py``` is written to a file. A
+In Markdown, a block ```soma NAME```, ```python NAME``` or ```toml NAME``` is written to a file. A
 ```console``` block contains commands after `$ ` and their full output, in which `…` matches
 anything. A command that ends in ` &` is a server; it runs until the end of the page, or until `kill
 [-9] %1` stops it by job number. `cd` and `export` apply to later commands. A ```terminal``` block
@@ -232,7 +232,7 @@ def type_pages(pages: list[Path], folder: Path) -> None:
     shell = Shell(folder)
     try:
         for page, block in ((one, fence) for one in pages for fence in fences(one)):
-            if block.kind in ("soma", "python") and block.title:
+            if block.kind in ("soma", "python", "toml") and block.title:
                 (folder / block.title).write_text(shell.ported(block.body), "utf-8")
             if block.kind in SHELLS:
                 for command, expected in steps(block.body):
