@@ -22,7 +22,7 @@ from ..plan.program_plans import plans_of
 from ..resolve.access_control import enforced_access
 from ..resolve.jobs import is_outside, is_unique
 from ..resolve.progress_streams import stream_calls
-from ..resolve.routes import EMBED, ERROR_HANDLER, route_of, status_of
+from ..resolve.routes import EMBED, ERROR_HANDLER, FORM, route_of, status_of, tag_of
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import is_shared, scale_of, shards_of
 from ..resolve.stored_names import stored_name, stored_names
@@ -439,6 +439,8 @@ class CellLowering:
             "http_route": route and f"{route.method} {route.path}",
             "status": status_of(handler),
             "embed": route and EMBED in handler.annotations,
+            "form": route and FORM in handler.annotations,
+            "tag": route and tag_of(self._cell, handler),
             "error_handler": ERROR_HANDLER in handler.annotations,
             "returns": None if returns is None else runtime_type(returns),
             "shape": self._module.responses.shape(routine),

@@ -17,6 +17,7 @@ from ..frontend.program import Program, sections
 from ..frontend.source import Source
 from ..resolve.claims import claims_record
 from ..resolve.event_offers import restricting_offers, socket_events
+from .api_comments import api_comments
 from .cell_classes import CellLowering
 from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
@@ -181,6 +182,7 @@ def _program_module(
             name: [(field.name, type_text(field.type)) for field in record.fields]
             for name, record in program.records.items()
         },
+        comments=api_comments(program) if manifest.serve.docs else {},
         decimals=has_decimals(program),
         edition=program.edition,
         storage=storage_facts(program),

@@ -69,6 +69,9 @@ class ConstantScope:
                     constants.report("E025", message, const, "rename one of them")
             self.declared[const.name] = const
 
+    def has(self, name: str) -> bool:
+        return self._owner(name) is not None
+
     def _owner(self, name: str) -> ConstantScope | None:
         if name in self.declared:
             return self

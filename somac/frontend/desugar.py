@@ -24,6 +24,7 @@ from .foreign_keys import with_foreign_key_rules
 from .migrations import with_conversion_handlers
 from .policies import with_policy_handlers
 from .program import Program, handlers_of, sections, slots_of
+from .route_paths import with_full_paths
 from .row_rules import with_row_rules
 from .source import Span
 from .variant_names import VariantNames
@@ -33,6 +34,7 @@ _READS_STATE = builtins_with(Effect.READ_STATE)
 _VALUE_TYPES = frozenset(("Int", "Float", "Decimal", "String", "Bool", "Bytes", "List", "Map"))
 _SUGAR = re.compile(
     r'\bconst\b|\btest\s*"|\S\[|\bregex_|\.\.\.|\bfail\b|\b(?:let|for)\s*[(\[{/]|\beach\b|>\??\s*[,)]'
+    r"|\bprefix\s*:"
     rf"|\b(?:{'|'.join((*_READS_TYPE, *_READS_STATE, *HIGHER_ORDER))})\b"
 )
 """Matches every source that has sugar. Others skip the traversal."""
@@ -94,7 +96,7 @@ def _cell(program: Program, constants: Constants, cell: n.Cell) -> n.Cell:
             found.append(replace(section, cells=inner))
         elif not isinstance(section, n.Const):
             found.append(rewriter.section(section))
-    return replace(cell, sections=tuple(found))
+    return with_full_paths(replace(cell, sections=tuple(found)), rewriter.constants)
 
 
 class _CellRewriter:

@@ -9,6 +9,7 @@ from ..frontend.program import Program, handlers_of
 from .access_control import PUBLIC, access_of, names_of
 
 STATUS, EMBED, ERROR_HANDLER = "status", "embed", "error_handler"
+FORM, TAG = "form", "tag"
 
 START_HOOKS = ("init", "start")
 """The names of the startup handler, as in the runtime, which `soma check` does not import."""
@@ -27,12 +28,16 @@ def status_of(handler: n.Handler) -> int | None:
     return int(names[0]) if len(names) == 1 and len(names[0]) == 3 and names[0].isdigit() else None
 
 
+def tag_of(cell: n.Cell, handler: n.Handler) -> str:
+    """Return the OpenAPI tag that a route or its cell declares, or ""."""
+    return next(iter(names_of(handler, TAG)), dict(cell.agent_options).get(TAG, ""))
+
+
 def is_route_annotation(note: str, handler: n.Handler) -> bool:
     """Return whether one of `handler.annotations` is a route or belongs to one."""
     word = note.partition("(")[0]
-    return (
-        '"' in word or note == ERROR_HANDLER or (word in (STATUS, EMBED) and bool(handler.routes))
-    )
+    is_option = word in (STATUS, EMBED, FORM, TAG) and bool(handler.routes)
+    return '"' in word or note == ERROR_HANDLER or is_option
 
 
 def routed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:

@@ -49,6 +49,7 @@ from .event_access import AccessCheck, EventAccess, EventFilter
 from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
+from .oauth import is_token_endpoint
 from .prometheus import MetricFamily, metrics, metrics_response, queue_metrics
 from .request_head_cache import FastPath
 from .response_builder import (
@@ -208,12 +209,7 @@ class Site:
         self._contracts = dispatcher.contracts
         self._bound: dict[tuple[str, str], BoundHandler] = {}
         self.disclosure = Disclosure(app.spec, log)
-        endpoints = [
-            Endpoint(info.route, cell, self._contracts.of(info))
-            for (cell, _), info in self._handlers.items()
-            if info.route is not None
-        ]
-        self._routes = RouteTable(endpoints) if endpoints else None
+        self._routes = self._make_route_table()
         self._router = self._make_router(dispatcher.handlers)
         shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
         self._error_handler = next(shaping, None)
@@ -249,6 +245,15 @@ class Site:
             self.log,
             self._options.page_everywhere,
         )
+
+    def _make_route_table(self) -> RouteTable | None:
+        endpoints, token_paths = [], set()
+        for (cell, _), info in self._handlers.items():
+            if info.route is not None:
+                endpoints.append(Endpoint(info.route, cell, self._contracts.of(info)))
+                if is_token_endpoint(info, self._contracts):
+                    token_paths.add(info.route.path)
+        return RouteTable(endpoints, token_paths) if endpoints else None
 
     def _make_router(self, infos: dict[tuple[str, str], HandlerInfo]) -> Router:
         guarded = {
@@ -362,7 +367,7 @@ class Site:
         if request.is_forwarded:  # the client's node does both
             return response
         if self._routes is not None and (route := self.route_of(request)) is not None:
-            self._routes.count(route, response.status)
+            self._routes.finish(route, response)
         self.allow_origin(request, response)
         return response
 
@@ -812,21 +817,20 @@ class Site:
         if not self.app.spec.manifest.serve.docs:
             return self._router.not_found(request)
         from .api_docs_page import docs_reply  # lazy: rarely requested
-        from .openapi import document
+        from .openapi import document, mounted_at
 
         if self._document is None:
-            public = {path: self._handlers[at] for path, at in self._router.paths.items()}
+            public = {path: (at[0], self._handlers[at]) for path, at in self._router.paths.items()}
             public |= {
-                f"/{name}" if cell == self.cell else f"/{cell}/{name}": info
+                f"/{name}" if cell == self.cell else f"/{cell}/{name}": (cell, info)
                 for (cell, name), info in self._handlers.items()
                 if info.route is not None
             }
             self._document = document(
-                self.app.spec.manifest, public, self._contracts, self._error_handler is not None
+                self.app.spec, public, self._contracts, self._error_handler is not None
             )
         if name == DOCUMENT:
-            servers = {"servers": [{"url": request.root}]} if request.root else {}
-            return Response(200, to_json({**self._document, **servers}).encode())
+            return Response(200, to_json(mounted_at(self._document, request.root)).encode())
         top = request.path == f"/{DOCS}"
         return docs_reply(self._document, "./" if top else "../", DOCUMENT)
 

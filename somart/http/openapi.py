@@ -2,8 +2,9 @@
 
 It describes the input that validation accepts and the responses that `response_builder` produces.
 Each public handler is one operation: a GET with a query if it writes nothing and its parameters fit
-in a URL, otherwise a POST with a JSON body. The server also accepts path segments and forms, which
-the document omits as redundant. A handler with a route has that method and path instead.
+in a URL, otherwise a POST with a JSON body. A handler with a route has that method and path
+instead. The server accepts forms everywhere, but the document lists them only for uploads, token
+endpoints and `form` routes.
 """
 
 from __future__ import annotations
@@ -11,12 +12,14 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 from http import HTTPStatus
 from itertools import product
 from typing import Any
 
 from ..model.program_spec import HandlerInfo, HttpRoute, ManifestSpec
 from ..model.stored_types import without_constraints
+from ..txn.program import ProgramSpec
 from ..validation.codecs import Codecs
 from ..validation.declared_types import (
     BytesType,
@@ -31,7 +34,9 @@ from ..validation.declared_types import StringType as String
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, HandlerContract, takes_maps
 from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import to_json
+from .body_parsing import FORM, MULTIPART
 from .message import JSON_TYPE
+from .oauth import is_token_endpoint
 from .result_encoding import wraps_strings
 
 Json = dict[str, Any]
@@ -43,38 +48,35 @@ _SOMETHING: Json = {"anyOf": [_ANY_MAP, _ANY_LIST]}
 """Generators take a bare "object" for an empty one, and skip an array without `items`."""
 _BYTES: Json = {"type": "string", "format": "binary"}
 _ANY_STATUS = "default"
-_TOKEN = "token"
+_TOKEN, _PASSWORD = "token", "password"
+_OAUTH_FIELDS: Json = {
+    "grant_type": {"type": "string", "enum": [_PASSWORD], "default": _PASSWORD},
+    **{name: {"type": "string"} for name in ("scope", "client_id", "client_secret")},
+}
 _VARIABLE = re.compile(r"\{(\w+)\}")
 _ELSEWHERE = "All other paths are handled by `on request`."
 
 
 def document(
-    manifest: ManifestSpec,
-    handlers: Mapping[str, HandlerInfo],
+    spec: ProgramSpec,
+    handlers: Mapping[str, tuple[str, HandlerInfo]],
     contracts: ContractRegistry,
     shapes_errors: bool = False,
 ) -> Json:
-    """Return the OpenAPI document. `handlers` maps the paths by name to the public handlers.
+    """Return the OpenAPI document. `handlers` has each public handler and its cell, by path.
 
     With `shapes_errors`, the program's error handler decides on the bodies of errors.
     """
+    manifest, infos = spec.manifest, [info for _, info in handlers.values()]
     about = [manifest.description, _ELSEWHERE if f"/{CATCH_ALL}" in handlers else ""]
-    schemes = _schemes(manifest)
-    paths: Json = {}
-    templates: dict[str, str] = {}
-    for path, handler in handlers.items():
-        route = handler.route
-        if route is not None:
-            # OpenAPI forbids two paths that differ only in the names of their variables.
-            template = templates.setdefault(_VARIABLE.sub("{}", route.path), route.path)
-            operation = _route_operation(path, template, route, handler, contracts)
-            paths.setdefault(template, {})[route.method.lower()] = operation | _access(
-                handler, schemes
-            )
-        elif handler.name != CATCH_ALL:
-            paths[path] = _path(path, handler, contracts, _access(handler, schemes))
+    logins = (one.route.path for one in infos if one.route and is_token_endpoint(one, contracts))
+    schemes = _schemes(manifest, next(logins, None))
+    paths, tags = _paths(handlers, contracts, schemes, spec.comments)
     errors = dict.fromkeys(_SCHEMAS, _SOMETHING) if shapes_errors else _SCHEMAS
-    records = {name: one.definition() for name, one in contracts.codecs.declared.items()}
+    records = {
+        name: _commented(name, one.definition(), spec.comments)
+        for name, one in contracts.codecs.declared.items()
+    }
     names = {name: _unused(name, records) for name in errors}
     info = {"title": manifest.name, "version": manifest.version}
     if text := " ".join(filter(None, about)):
@@ -82,6 +84,7 @@ def document(
     found = {
         "openapi": VERSION,
         "info": info,
+        **({"tags": tags} if tags else {}),
         "paths": paths,
         "components": {
             "schemas": {**{names[name]: errors[name] for name in errors}, **records},
@@ -91,12 +94,65 @@ def document(
             },
             **(
                 {"securitySchemes": schemes}
-                if _TOKEN in schemes or any(map(_requires_user, handlers.values()))
+                if _TOKEN in schemes or any(map(_requires_user, infos))
                 else {}
             ),
         },
     }
     return dict(json.loads(to_json(contracts.codecs.to_wire(found))))  # defaults are Soma values
+
+
+def mounted_at(found: Json, root: str) -> Json:
+    """Return the document for a server under the path `root`."""
+    if root:
+        found = deepcopy(found) | {"servers": [{"url": root}]}
+        if scheme := found["components"].get("securitySchemes", {}).get(_PASSWORD):
+            scheme["flows"][_PASSWORD]["tokenUrl"] = root + scheme["flows"][_PASSWORD]["tokenUrl"]
+    return found
+
+
+def _paths(
+    handlers: Mapping[str, tuple[str, HandlerInfo]],
+    contracts: ContractRegistry,
+    schemes: Json,
+    comments: Mapping[str, str],
+) -> tuple[Json, list[Json]]:
+    """Return the operations by path and method, and their tags."""
+    paths: Json = {}
+    tags: Json = {}
+    templates: dict[str, str] = {}
+    has_groups = len({cell for cell, _ in handlers.values()}) > 1
+    for path, (cell, handler) in handlers.items():
+        if (route := handler.route) is not None:
+            # OpenAPI forbids two paths that differ only in the names of their variables.
+            template = templates.setdefault(_VARIABLE.sub("{}", route.path), route.path)
+            operation = _route_operation(path, template, route, handler, contracts)
+            path, method = template, route.method.lower()
+        elif handler.name != CATCH_ALL:
+            method, operation = _named_operation(path, handler, contracts)
+        else:
+            continue
+        operation |= _access(handler, schemes)
+        texts = comments.get(f"{cell}.{handler.name}"), operation.get("description")
+        operation |= _description("\n\n".join(filter(None, texts)))
+        if tag := (route and route.tag) or (has_groups and cell):
+            operation["tags"] = [tag]
+            tags.setdefault(tag, {"name": tag, **_description(comments.get(cell))})
+        paths.setdefault(path, {})[method] = operation
+    return paths, list(tags.values())
+
+
+def _description(text: str | None) -> Json:
+    return {"description": text} if text else {}
+
+
+def _commented(name: str, schema: Json, comments: Mapping[str, str]) -> Json:
+    """Return the schema of a type with its doc comment and those of its fields."""
+    fields = {
+        field: one | _description(comments.get(f"{name}.{field}"))
+        for field, one in schema.get("properties", {}).items()
+    }
+    return schema | _description(comments.get(name)) | ({"properties": fields} if fields else {})
 
 
 def _unused(name: str, records: Json) -> str:
@@ -112,7 +168,7 @@ def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
     return not info.changes and all(kind.plain for kind in contract.types)
 
 
-def _path(path: str, info: HandlerInfo, contracts: ContractRegistry, access: Json) -> Json:
+def _named_operation(path: str, info: HandlerInfo, contracts: ContractRegistry) -> tuple[str, Json]:
     info, contract = info.given, contracts.of(info)
     name = path[1:].replace("/", ".")
     operation: Json = {"operationId": name, "summary": signature(info)}
@@ -122,9 +178,8 @@ def _path(path: str, info: HandlerInfo, contracts: ContractRegistry, access: Jso
     elif info.params:
         whole = _is_sent_whole(contract, bool(info.access and info.access.signed))
         operation["requestBody"] = _body(contract, contract.params, whole)
-    operation |= access
     operation["responses"] = _responses(info, contracts, reading)
-    return {"get" if reading else "post": operation}
+    return "get" if reading else "post", operation
 
 
 def _route_operation(
@@ -136,6 +191,8 @@ def _route_operation(
     in_body = contract.body_params(variables)
     if route.method in ("GET", "DELETE"):
         in_body = [param for param in in_body if not types[param].plain]
+    elif route.form:
+        in_body = [param for param in contract.params if param not in variables]
     operation: Json = {"operationId": name[1:].replace("/", "."), "summary": signature(info.given)}
     parameters = [
         _field(contract, at)
@@ -147,7 +204,11 @@ def _route_operation(
         operation["parameters"] = parameters
     if in_body:
         whole = len(in_body) == 1 and not route.embed and not types[in_body[0]].plain
-        operation["requestBody"] = _body(contract, in_body, whole)
+        is_login = is_token_endpoint(info, contracts)
+        body = operation["requestBody"] = _body(contract, in_body, whole, route.form or is_login)
+        if is_login and FORM in body["content"]:
+            fields = body["content"][FORM]["schema"]["properties"]
+            fields |= {name: one for name, one in _OAUTH_FIELDS.items() if name not in fields}
     operation["responses"] = _responses(info, contracts, route.method == "GET")
     return operation
 
@@ -156,12 +217,14 @@ def _requires_user(info: HandlerInfo) -> bool:
     return info.access is not None and (info.access.user or bool(info.access.roles))
 
 
-def _schemes(manifest: ManifestSpec) -> Json:
+def _schemes(manifest: ManifestSpec, token_url: str | None) -> Json:
     """Return the security schemes. Next to tokens, API keys are listed only if configured."""
     if not manifest.bearer_tokens:
         return _SCHEMES
     token = {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}
-    return {_TOKEN: token, **(_SCHEMES if manifest.auth.get("keys") else {})}
+    flows = {_PASSWORD: {"tokenUrl": token_url, "scopes": {}}}
+    login = {_PASSWORD: {"type": "oauth2", "flows": flows}} if token_url else {}
+    return {_TOKEN: token, **login, **(_SCHEMES if manifest.auth.get("keys") else {})}
 
 
 def _access(info: HandlerInfo, schemes: Json) -> Json:
@@ -172,7 +235,11 @@ def _access(info: HandlerInfo, schemes: Json) -> Json:
         found["description"] = f"Signed by {signers}."
     if info.access is not None and _requires_user(info):
         choices = product(*info.access.role_groups)
-        found["security"] = [{scheme: list(roles)} for roles in choices for scheme in schemes]
+        found["security"] = [
+            {one: list(roles)} for roles in choices for one in schemes if one != _PASSWORD
+        ]
+        if _PASSWORD in schemes:  # its list would name scopes, which roles are not
+            found["security"].append({_PASSWORD: []})
     elif info.identifies_caller and _TOKEN in schemes:
         found["security"] = [{}, *({scheme: []} for scheme in schemes)]  # optional authentication
     return found
@@ -223,7 +290,7 @@ def _is_sent_whole(contract: HandlerContract, signed: bool) -> bool:
     return signed or (isinstance(kind, RecordType) and contract.params[0] not in kind.fields)
 
 
-def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
+def _body(contract: HandlerContract, names: Sequence[str], whole: bool, form: bool = False) -> Json:
     """Describe a body that holds the parameters `names`, or with `whole` is the only one."""
     locations = {name: contract.params.index(name) for name in names}
     needed = [name for name, at in locations.items() if _is_required(contract, at)]
@@ -239,7 +306,28 @@ def _body(contract: HandlerContract, names: Sequence[str], whole: bool) -> Json:
     content: Json = {JSON_TYPE: {"schema": schema}}
     if len(names) == 1 and contract.takes_bytes:
         content[BINARY] = {"schema": _BYTES}
-    return {"required": bool(needed), "content": content}
+    fields = {name: contract.types[at] for name, at in locations.items()}
+    forms = _form(fields, needed, form)
+    if whole and isinstance(record := fields[names[0]].base, RecordType):
+        forms = _form(record.fields, list(filter(record.needs, record.fields)), form)
+    return {"required": bool(needed), "content": forms | content}
+
+
+def _form(fields: Mapping[str, Type], needed: list[str], declared: bool) -> Json:
+    """Describe a body as a form, if it is `declared` as one or has files, and its fields fit."""
+    properties, media = {}, FORM
+    for name, kind in fields.items():
+        kind = kind.inner if isinstance(kind, OptionalType) else kind  # a form has no null
+        item = kind.base.item if isinstance(kind.base, ListType) else kind
+        if isinstance(item.base, BytesType) or (declared and item.base.name == "Map"):
+            properties[name] = _BYTES if item is kind else {"type": "array", "items": _BYTES}
+            media = MULTIPART
+        elif kind.plain or declared:
+            properties[name] = kind.schema()
+        else:
+            return {}
+    schema = {"type": "object", "properties": properties, "required": needed}
+    return {media: {"schema": schema}} if declared or media == MULTIPART else {}
 
 
 # --- responses ------------------------------------------------------------------------------------

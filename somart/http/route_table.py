@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
 from ..model.program_spec import HttpRoute
@@ -54,7 +54,8 @@ class _Node:
 class RouteTable:
     """Finds the route of a request, and counts the responses of each route."""
 
-    def __init__(self, endpoints: Iterable[Endpoint]) -> None:
+    def __init__(self, endpoints: Iterable[Endpoint], token_paths: Container[str] = ()) -> None:
+        self._token_paths = token_paths
         self._root = _Node()
         self._responses: Counter[tuple[str, str, int]] = Counter()
         for endpoint in endpoints:
@@ -101,9 +102,13 @@ class RouteTable:
         location = f"{target}?{request.query}" if request.query else target
         return Response(307, content_type="", headers=(("Location", location),))
 
-    def count(self, route: HttpRoute, status: int) -> None:
-        """Count a response, whether or not the handler has run."""
-        self._responses[route.method, route.path, status] += 1
+    def finish(self, route: HttpRoute, response: Response) -> None:
+        """Count a response, whether or not the handler has run, and keep tokens out of caches."""
+        self._responses[route.method, route.path, response.status] += 1
+        if route.path in self._token_paths and not any(
+            name.lower() == "cache-control" for name, _ in response.headers
+        ):
+            response.headers += (("Cache-Control", "no-store"), ("Pragma", "no-cache"))
 
     def metrics(self) -> MetricFamily:
         """Return the number of responses by route and status."""

@@ -35,6 +35,7 @@ from .body_parsing import (
     text_of,
 )
 from .message import METHODS, TEXT_TYPE, Headers, Request, RequestRejected, Response
+from .oauth import token_form
 from .request_value import body_text
 from .route_table import RouteMatch, RouteTable
 
@@ -420,6 +421,8 @@ def _content(
         return Form() if handler.has_checkboxes and media_type(request) == FORM else None
     raw = _raw_argument(handler, left, request) if left else None
     content = content_of(request) if raw is None else raw
+    if type(content) is Form and "grant_type" in content:
+        return token_form(content, handler, request)
     if handler.exact_json and not isinstance(content, dict | list):
         return ScalarBody(content, is_json(media_type(request)))
     return content

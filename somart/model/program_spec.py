@@ -174,13 +174,16 @@ class AccessPolicy:
 class HttpRoute:
     """A handler's route, with its success `status`.
 
-    With `embed`, the body holds the arguments by name even if there is only one.
+    With `embed`, the body holds the arguments by name even if there is only one. OpenAPI lists the
+    route under `tag`, and with `form` describes its body as a form.
     """
 
     method: str
     path: str
     status: int = 200
     embed: bool = False
+    form: bool = False
+    tag: str = ""
 
 
 @dataclass(frozen=True, slots=True)

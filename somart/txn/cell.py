@@ -84,6 +84,8 @@ def handler(
     http_route: str = "",
     status: int = 200,
     embed: bool = False,
+    form: bool = False,
+    tag: str = "",
     error_handler: bool = False,
     was: str = "",
     inferred: bool = False,
@@ -97,8 +99,8 @@ def handler(
     default as JSON. `memory_only` marks a coroutine that awaits only memory, and so never blocks on
     a node that holds all the data. `steps` means that the handler may stop at an `each` and return
     a plan of the remaining work. See `AccessPolicy` for `user`, `roles`, `signed` and `also`,
-    `HttpRoute` for `http_route` (`GET /items/{id}`), `status` and `embed`, and `HandlerInfo` for
-    the rest.
+    `HttpRoute` for `http_route` (`GET /items/{id}`), `status`, `embed`, `form` and `tag`, and
+    `HandlerInfo` for the rest.
     """
     names, types, defaults = _parse_params(params)
     method, _, path = http_route.partition(" ")
@@ -120,7 +122,7 @@ def handler(
         outside=outside,
         inner=inner,
         python=python,
-        route=HttpRoute(method, path, status, embed) if http_route else None,
+        route=HttpRoute(method, path, status, embed, form, tag) if http_route else None,
         error_handler=error_handler,
         was=was,
         inferred=inferred,

@@ -55,6 +55,8 @@ class ProgramSpec:
     edition: str | None = None
     storage: StorageFacts = field(default_factory=StorageFacts)
     exposure: Exposure = field(default_factory=Exposure)
+    comments: Mapping[str, str] = field(default_factory=dict)
+    """The doc comments for OpenAPI, by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
     unique_per_handler: bool = False
     """Whether the `unique` key of a job excludes only jobs of the same handler."""
     needs_start_hook: bool = False

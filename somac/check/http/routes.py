@@ -11,13 +11,22 @@ from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.printer import type_text
 from ...frontend.program import Program, handlers_of, sections
+from ...frontend.route_paths import PREFIX
 from ...frontend.spelling import nearest
 from ...manifest import Manifest
 from ...resolve.access_control import PUBLIC, SIGNED, enforced_access, uses_authentication
 from ...resolve.call_syntax import calls
 from ...resolve.jobs import internal_handlers
 from ...resolve.name_resolution import BuiltinCall
-from ...resolve.routes import EMBED, ERROR_HANDLER, START_HOOKS, STATUS, routed_handlers, status_of
+from ...resolve.routes import (
+    EMBED,
+    ERROR_HANDLER,
+    START_HOOKS,
+    STATUS,
+    TAG,
+    routed_handlers,
+    status_of,
+)
 from ..context import CheckContext, advice, error
 
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
@@ -60,6 +69,8 @@ def check_routes(context: CheckContext) -> Iterator[Diagnostic]:
     yield from _unserved(program, {*map(id, routed), *map(id, shaping)})
     if not (routed or shaping):
         return
+    if program.since("2028"):
+        yield from _unknown_options(program)
     writing = writing_bodies(context)
     valid = []
     for handler in routed:
@@ -90,6 +101,16 @@ def _unserved(program: Program, served: set[int]) -> Iterator[Diagnostic]:
                 message = f"requests cannot reach handler '{handler.name}' of cell '{cell.name}'"
                 fix = "put it in a top-level cell, under a name that no other handler there has"
                 yield error("E400", _KIND, message, (*handler.routes, handler)[0], fix)
+
+
+def _unknown_options(program: Program) -> Iterator[Diagnostic]:
+    """Report options such as a misspelt `prefix`, with which routes would be served elsewhere."""
+    for cell in {cell.name: cell for cell, _ in routed_handlers(program)}.values():
+        for name, _ in cell.agent_options if cell.kind == "cell" else ():
+            if name not in (PREFIX, TAG):
+                message = f"unknown option '{name}' of cell '{cell.name}'"
+                fix = f"the options are `{PREFIX}` and `{TAG}`"
+                yield error("E400", _KIND, message, n.Unit(span=cell.name_span), fix)
 
 
 def _malformed(handler: n.Handler) -> Diagnostic | None:

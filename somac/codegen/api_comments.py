@@ -1,0 +1,34 @@
+"""Collects the doc comments that the OpenAPI document shows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.comments import comment_above
+from ..frontend.program import Program, handlers_of
+from ..resolve.routes import unrouted_handlers
+
+
+def api_comments(program: Program) -> dict[str, str]:
+    """Return the comments by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
+    # Older programs were written when no client could read their `//` comments.
+    marker = "//" if program.since("2028") else "///"
+    found = {}
+    for name, node in _declarations(program):
+        source, start = node.span.source, node.span.start
+        begins_line = not source.text[source.text.rfind("\n", 0, start) + 1 : start].strip()
+        if begins_line and (text := comment_above(source, start, marker)):
+            found[name] = text.replace("  \n", "\n")
+    return found
+
+
+def _declarations(program: Program) -> Iterator[tuple[str, n.Node]]:
+    helpers = set(map(id, unrouted_handlers(program)))
+    for cell in program.cells:
+        yield cell.name, cell
+        for name, handler in handlers_of(cell).items():
+            if id(handler) not in helpers and not name.startswith("_"):
+                yield f"{cell.name}.{name}", handler
+    for name, record in program.records.items():
+        yield from ((f"{name}.{field.name}", field) for field in record.fields)
