@@ -1,15 +1,17 @@
-"""Test support: an isolated app with a manually controlled clock.
+"""Test support: an isolated app with test doubles and a manually controlled clock.
 
 A built package provides the fixture in its `testing` module; decision 019 explains why.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from .embedded import EmbeddedApp
-from .node.manual_clock import TestClock
+from .node.manual_clock import TestClock, doubles_of
+from .values import Value
 
 if TYPE_CHECKING:
     from .txn.program import ProgramSpec
@@ -25,3 +27,19 @@ class TestApp(EmbeddedApp):
     def __init__(self, spec: ProgramSpec, data: str | Path | None) -> None:
         self.clock = TestClock(self)
         super().__init__(spec, self.clock.running(spec, data))
+
+    def stub(self, target: str, *results: object) -> None:
+        """Supply the results of a handler or of "METHOD URL", in turn. An exception fails."""
+        doubles_of(self.portal.value).stub(target, *results)
+
+    def passthrough(self, target: str) -> None:
+        """Let calls of `target` take place. "*" allows all that have no stub."""
+        doubles_of(self.portal.value).passthrough(target)
+
+    def calls(self, target: str) -> list[Value]:
+        """Return the arguments of each call of `target` so far, by name."""
+        self.clock.start()
+        return doubles_of(self.portal.value).calls(target)
+
+    async def _invoke(self, cell: str, handler: str, values: Sequence[Value]) -> Value:
+        return await self.clock.step(super()._invoke, cell, handler, values)

@@ -16,6 +16,7 @@ from ..frontend.printer import type_text
 from ..frontend.program import Program, sections
 from ..frontend.source import Source
 from ..resolve.claims import claims_record
+from ..resolve.effects import has_external_calls
 from ..resolve.event_offers import restricting_offers, socket_events
 from .api_comments import api_comments
 from .cell_classes import CellLowering
@@ -187,6 +188,9 @@ def _program_module(
         edition=program.edition,
         storage=storage_facts(program),
         exposure=_exposure(program, manifest),
+        has_external_calls=has_external_calls(program),
+        isolates_tests=program.since("2028"),
+        strict_job_status=program.since("2028"),
         unique_per_handler=program.since("2028"),
         needs_start_hook=program.since("2028"),
         manifest=manifest,

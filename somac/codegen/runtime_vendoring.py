@@ -315,6 +315,16 @@ FEATURES = (
         error="this package cannot run timers because its program declares none",
     ),
     Feature(
+        markers=("has_external_calls",),
+        boundary={"node.doubles": ("Doubles",)},
+        error="this package has no test doubles because its program makes no external call",
+    ),
+    Feature(
+        markers=("std.http_get", "std.http_post", "std.http_request"),
+        boundary={"node.http_doubles": ("describe_request", "mock_client", "response_of")},
+        error="this package cannot stub requests because its program sends none",
+    ),
+    Feature(
         markers=("evict",),
         boundary={
             "backends.tables.eviction": ("EvictionOrder", "Victims"),

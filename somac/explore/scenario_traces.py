@@ -78,7 +78,10 @@ class _Recorder:
     def check(self, *_: object) -> None:
         """Ignore an assertion. The states of a failing test are as reachable as any other."""
 
-    compare = check
+    compare = stub = passthrough = failure = check  # the search chooses external results itself
+
+    def calls(self, *_: object) -> list[object]:
+        return []
 
     def as_user(self, user: object, *_: object) -> None:
         self._user = user

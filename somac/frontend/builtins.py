@@ -300,6 +300,10 @@ TEST_REQUEST = "test request"  # no program can write this name
 IN_TESTS: dict[str, Builtin] = {
     name: Builtin(name, least, Effect.ENVIRONMENT, result, "tests", max_args=most)
     for name, least, most, result in (
+        ("stub", 1, None, "Unit"),
+        ("passthrough", 1, 1, "Unit"),
+        ("calls", 1, 1, "List"),
+        ("failure", 1, 1, None),
         ("as_user", 1, 3, "Unit"),
         ("advance_clock", 1, 1, "Unit"),
         (TEST_REQUEST, 0, 0, None),

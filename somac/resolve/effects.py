@@ -18,6 +18,7 @@ from ..frontend.slot_operations import OPERATIONS, WRITES
 from .bodies import Body, handler_body
 from .call_syntax import calls, literal_string
 from .callgraph import CallEdge, call_graph
+from .jobs import is_outside
 from .name_resolution import BuiltinCall, FoundSlot, LocalCall, may_hold_lambda
 
 _SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
@@ -50,6 +51,12 @@ def effects_of(program: Program) -> ProgramEffects:
     if not isinstance(found, ProgramEffects):
         found = program.analyses[ProgramEffects] = ProgramEffects(program)
     return found
+
+
+def has_external_calls(program: Program) -> bool:
+    """Return whether the program has anything that a test double can replace."""
+    effects, external = effects_of(program), Effect.NETWORK | Effect.SEND | Effect.PYTHON
+    return any(is_outside(one) or effects.own(one, external) for one in effects.resolution.bodies())
 
 
 def call_effects(builtin: Builtin, args: tuple[n.Expr, ...]) -> Effect:

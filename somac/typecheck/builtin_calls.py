@@ -17,6 +17,7 @@ from . import model as t
 from .context import BodyContext
 from .conversions import Action, action_for, is_widened
 from .declarations import conversion
+from .doubles import DOUBLES, double_call
 from .findings import ERASING_SPREAD, UNORDERED
 from .model import Absence, Type
 from .orders import DIRECTIONS, KEYED, is_ordered, sort_keys, typed_fields
@@ -609,6 +610,7 @@ def _joined(call: Call) -> Type:
 
 
 _RULES: dict[str, Callable[[Call], Type]] = {
+    **dict.fromkeys(DOUBLES, lambda call: double_call(call.context, call.name, call.args)),
     "map": _map,
     "with": _with,
     "without": _without,

@@ -52,7 +52,8 @@ class ProgramTypes:
         self._contexts: dict[int, BodyContext] = {}
         self._found: list[Mismatch] = []
         self._untested: set[int] = set()
-        for group in self.signatures.graph.components():
+        # Tests come last, because a stub needs the result of a handler that its test never calls.
+        for group in sorted(self.signatures.graph.components(), key=lambda one: one[0].is_test):
             self._check_group([body for body in group if not body.native])
         for body in self.signatures.graph.bodies:
             if (context := self._contexts.pop(id(body.root), None)) is not None:

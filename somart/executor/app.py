@@ -108,6 +108,8 @@ class App:
         self.operator_actions = OperatorActions(self)
         self.sessions = SessionRegistry(spec, self.engine)
         self.calls = ReentrantCalls()
+        self.doubles: Any = None
+        """The `Doubles` of an app under test."""
         self.links: Any = None
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)

@@ -6,6 +6,7 @@ import secrets
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import cached_property
 from hashlib import shake_256
 from itertools import cycle, islice
 from time import perf_counter
@@ -15,13 +16,15 @@ from typing import TYPE_CHECKING, Any, TextIO
 from .. import ops
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
-from ..context.call_context import UNDER_TEST
+from ..context.call_context import SYSTEM, UNDER_TEST
 from ..errors import FAILURES, SomaError, as_soma_error, type_error
 from ..executor.app import App
 from ..model.program_spec import TestAssert, TestBlock, TestProperty
 from ..std.randomness import generator
-from ..txn.program import ProgramSpec
+from ..txn.program import ProgramSpec, served_cell
+from ..validation.handler_signature import start_hook
 from ..values import Value, text
+from .doubles import Doubles
 from .scenario import AssertionFailed, Scenario, compares
 
 if TYPE_CHECKING:
@@ -89,6 +92,8 @@ def run_tests(
     generator.seed(seed)
     with App(program, StandaloneEngine(None)) as app, ExitStack() as stack:
         stack.callback(UNDER_TEST.reset, UNDER_TEST.set(True))
+        if program.has_external_calls:
+            app.doubles = Doubles(app)
         runner = _TestRunner(app, out, err, seed)
         for cell in app.tests:
             if cell.soma_name in wanted:
@@ -143,8 +148,25 @@ class _TestRunner:
             self.outcomes.append(CheckOutcome(cell.soma_name, source or label, file, line, *found))
 
     def _call(self, cell: Cell, method: str, *args: Value) -> Any:
-        body = getattr(cell, method)
-        return self._app.run_sync(body, args)
+        try:
+            if self._start_failure:
+                raise SomaError(self._start_failure)
+            return self._app.run_sync(getattr(cell, method), args)
+        finally:
+            if (doubles := self._app.doubles) is not None and doubles.failure:
+                failure, doubles.failure = doubles.failure, ""
+                raise SomaError(failure.replace("\nin the test", '; in a `test "…" { … }` block'))
+
+    @cached_property
+    def _start_failure(self) -> str:
+        """Run the start hook, if a node serves no call without it, and return its error."""
+        cell = served_cell(self._app.spec)
+        if self._app.spec.needs_start_hook and cell and (name := start_hook(cell.soma_handlers)):
+            try:
+                self._app.call(cell.soma_name, name, caller=SYSTEM)
+            except SomaError as error:
+                return f"init: {name} failed: {error}"
+        return ""
 
     def _report(self, line: str, failure: str = "") -> None:
         self._failure = failure
@@ -191,6 +213,12 @@ class _TestRunner:
                 self._detail_position(failure, method.__code__.co_filename)
                 for line in failure.args:
                     self._detail(line)
+            except AssertionError as error:  # from a double, or from `init`
+                reason, _, fix = str(error).partition("\n")
+                self._report(label, f"ERROR: {reason}")
+                self._detail_position(error, method.__code__.co_filename)
+                if fix:
+                    self._detail(fix)
             except FAILURES as error:
                 self._report(label, f"ERROR: {as_soma_error(error)}")
                 self._detail_position(error, method.__code__.co_filename)

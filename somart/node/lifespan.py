@@ -75,21 +75,30 @@ async def app_lifespan(
 
     Raises SomaError if the data cannot be used.
     """
+    policy = None if isinstance(storage, StandaloneEngine) else storage.policy
+    async with loaded_app(spec, storage, timers) as (app, work):
+        if timers:
+            await work.start(limits_of(spec.manifest.serve).grace_seconds, policy, LOG.error)
+        else:
+            await work.start_passive()
+        yield app
+
+
+@asynccontextmanager
+async def loaded_app(
+    spec: ProgramSpec, storage: StandaloneEngine | DatabaseNode, timers: bool
+) -> AsyncIterator[tuple[App, BackgroundWork]]:
+    """Load an app's data, and leave it to the caller to start its work."""
     if spec.folder is not None:
         unverified = os.environ.get("SOMA_UNVERIFIED") == "1"
         check_certificate(spec, unverified, "set SOMA_UNVERIFIED=1", log_line)
-    policy = None if isinstance(storage, StandaloneEngine) else storage.policy
     async with _open_app(spec, storage, timers) as app:
         await check_schema_once(app, log_line)
         if timers and app.outboxes:
             _apply_job_switch(app)
         async with trio.open_nursery() as nursery:
             work = BackgroundWork(app, log_line, LOG.error, nursery)
-            if timers:
-                await work.start(limits_of(spec.manifest.serve).grace_seconds, policy, LOG.error)
-            else:
-                await work.start_passive()
-            yield app
+            yield app, work
             work.stop()
 
 

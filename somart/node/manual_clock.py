@@ -3,25 +3,44 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
+from ..context.call_context import UNDER_TEST
 from ..errors import SomaError
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
 from ..std.clock import ClockOverride
+from .doubles import Doubles
 
 if TYPE_CHECKING:
     from ..executor.app import App
     from ..txn.program import ProgramSpec
     from .event_loop_thread import LoopPortal
+    from .startup import BackgroundWork
 
 
 class _HasPortal(Protocol):
     portal: LoopPortal[App]
+
+
+def doubles_of(app: App) -> Doubles:
+    """Return the doubles of an app under test."""
+    doubles: Doubles | None = app.doubles
+    if doubles is None:
+        raise AssertionError("the program has no request, [outside] or Python handler to stub")
+    return doubles
+
+
+def take_failure(app: App) -> str:
+    """Return and forget the message about a call that had no stub, if there was one."""
+    if app.doubles is None:
+        return ""
+    failure, app.doubles.failure = app.doubles.failure, ""
+    return str(failure)
 
 
 class TestClock:
@@ -33,13 +52,16 @@ class TestClock:
 
     __test__ = False
 
-    def __init__(self, app: _HasPortal) -> None:
+    def __init__(self, app: _HasPortal, has_secrets: bool = True) -> None:
+        self._has_secrets = has_secrets
         self._app = app
         # whole seconds are more readable
         self._milliseconds = time.time_ns() // 1_000_000_000 * 1000
         self._schedule: TimerSchedule | None = None
         self._calls: JobDispatcher | None = None
         self._complaints: list[str] = []
+        self._work: BackgroundWork | None = None  # until it is started
+        self._start_failure = ""
 
     @property
     def now(self) -> datetime:
@@ -59,7 +81,7 @@ class TestClock:
             raise ValueError("the duration must not be negative: use `set` to move the clock back")
         errors: list[str] = []
         end = self._milliseconds + round(span / timedelta(milliseconds=1))
-        self._app.portal.call(self._pass, end, errors)
+        self._app.portal.call(self.step, self._pass, end, errors)
         if errors:
             raise SomaError("\n".join(errors))
 
@@ -70,26 +92,62 @@ class TestClock:
         """
         if instant.tzinfo is None:
             raise ValueError("an instant needs a time zone: datetime(2030, 1, 31, tzinfo=UTC)")
-        self._app.portal.call(self._jump, round(instant.timestamp() * 1000))
+        self._app.portal.call(self.step, self._jump, round(instant.timestamp() * 1000))
+
+    def start(self) -> None:
+        """Run `init`, unless a call into the app has done so."""
+        self.set(self.now)
 
     # --- methods that run in the program's event loop ---------------------------------------------
 
     @asynccontextmanager
     async def running(self, spec: ProgramSpec, data: str | Path | None) -> AsyncIterator[App]:
         """Run the program with this clock for the duration of the context."""
-        from ..backends.sqlite.engine import StandaloneEngine
-        from .lifespan import LOG, app_lifespan
+        import trio
 
+        from ..backends.sqlite.engine import StandaloneEngine
+        from .lifespan import loaded_app
+
+        UNDER_TEST.set(not self._has_secrets)  # the event loop has a context of its own
         engine = StandaloneEngine(data, clock=self._wall)
         with ClockOverride(self._wall).running():
-            async with app_lifespan(spec, engine, timers=False) as app:
-                if app.has_timers:
-                    self._schedule = schedule_of(app, LOG.error)
-                    await begin(app, self._schedule, self._seconds, LOG.error)
-                if app.outboxes:
-                    self._calls = JobDispatcher(app, self._complaints.append)
-                    self._calls.watch()
+            async with loaded_app(spec, engine, timers=False) as (app, self._work):
+                self._starting = trio.Lock()
+                if spec.has_external_calls:
+                    app.doubles = Doubles(app)
+                if not spec.isolates_tests:  # otherwise `init` waits for the test's stubs
+                    await self._start(app)
                 yield app
+
+    async def step(self, body: Callable[..., Awaitable[Any]], *args: Any) -> Any:
+        """Run one step of a test. Raises AssertionError if `init` fails or a call has no stub."""
+        app = self._app.portal.value
+        try:
+            async with self._starting:
+                await self._start(app)
+        except SomaError as error:
+            self._start_failure = take_failure(app) or str(error)
+        if self._start_failure:
+            raise AssertionError(self._start_failure)
+        try:
+            return await body(*args)
+        finally:
+            if failure := take_failure(app):
+                raise AssertionError(failure) from None
+
+    async def _start(self, app: App) -> None:
+        from .lifespan import LOG
+
+        work, self._work = self._work, None
+        if work is None:
+            return
+        await work.start_passive()
+        if app.has_timers:
+            self._schedule = schedule_of(app, LOG.error)
+            await begin(app, self._schedule, self._seconds, LOG.error)
+        if app.outboxes:
+            self._calls = JobDispatcher(app, self._complaints.append)
+            self._calls.watch()
 
     def _wall(self) -> int:
         return self._milliseconds
@@ -103,13 +161,15 @@ class TestClock:
         The schedule uses floating-point seconds, so its times are rounded to the nearest
         millisecond.
         """
-        calls = self._calls
+        calls, doubles = self._calls, self._app.portal.value.doubles
         while (due := await self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
             if self._schedule is not None:
                 await self._run_timers(self._schedule, errors)
             if calls is not None:
                 await calls.run_due_jobs()
+            if doubles is not None and doubles.failure:
+                return
         self._milliseconds = end
         errors += [line for line in self._complaints if not line.startswith("[later] warning: ")]
         self._complaints.clear()

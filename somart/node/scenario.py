@@ -7,7 +7,7 @@ from inspect import iscoroutinefunction
 from typing import Any
 
 from .. import ops
-from ..context.call_context import PYTHON, SYSTEM, UNDER_TEST, Identity, call_scope
+from ..context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from ..errors import SomaError, type_error
 from ..executor.app import App
 from ..txn.cell import Cell
@@ -45,18 +45,20 @@ class Scenario:
     def __init__(self, spec: ProgramSpec, cell: type[Cell]) -> None:
         """Start the program with empty memory. The caller must close `portal`."""
         from .event_loop_thread import LoopPortal  # these load trio
-        from .manual_clock import TestClock
+        from .manual_clock import TestClock, doubles_of
 
-        self._clock = TestClock(self)
+        self._clock = TestClock(self, has_secrets=False)
         self.portal: LoopPortal[App] = LoopPortal(self._clock.running(spec, None), spec.name, 0)
         self.cell: Cell = getattr(self.portal.value, cell.__name__)
         self._request = request_value(COMMAND_LINE)
+        self._doubles = lambda: doubles_of(self.portal.value)
 
     def run_block(self, method: Callable[[Scenario], object]) -> None:
         """Run the method of a test block."""
         token = TESTED_CODECS.set(self.portal.value.codecs)
         try:
             method(self)
+            self._clock.start()
         finally:
             TESTED_CODECS.reset(token)
 
@@ -80,6 +82,20 @@ class Scenario:
         if type(milliseconds) is not int or milliseconds < 0:
             raise type_error("advance_clock(duration) takes a duration that is not negative")
         self._clock.move(seconds=milliseconds / 1000)
+
+    def stub(self, target: Value, *results: Value) -> None:
+        self._doubles().stub(target, *results)
+
+    def passthrough(self, target: Value, *_: Value) -> None:
+        self._doubles().passthrough(target)
+
+    def calls(self, target: Value, *_: Value) -> list[Value]:
+        self._clock.start()
+        return self._doubles().calls(target)
+
+    def failure(self, message: Value, *_: Value) -> Value:
+        """Return the result with which a stubbed call fails."""
+        return SomaError(text(message))
 
     def test_request(self) -> Value:
         """Return the value of a `Request` parameter."""
@@ -116,11 +132,10 @@ class Scenario:
         caller: Identity,
     ) -> Any:
         async def in_loop() -> Value:
-            UNDER_TEST.set(True)  # each call has a context of its own
             with call_scope(cell.soma_path, name, PYTHON, caller):
                 return await self.portal.value.run(cell, iscoroutinefunction(body), body, args)
 
-        return self.portal.call(in_loop)
+        return self.portal.call(self._clock.step, in_loop)
 
 
 class _Remote:

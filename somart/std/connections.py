@@ -8,7 +8,9 @@ own transaction. Subscriptions reconnect when they break, as links do
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable
+from functools import wraps
+from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 from ..base.log_escaping import printable
@@ -16,7 +18,7 @@ from ..base.url_credentials import redacted
 from ..context.call_context import BUS
 from ..errors import SomaError, type_error
 from ..executor.app import current_app
-from ..txn.transaction import check_final
+from ..txn.transaction import CURRENT, check_final
 from ..values.json_codec import parse_if_json
 from ..values.string_format import text
 from ..values.value_types import Value
@@ -33,6 +35,17 @@ _sockets: WeakKeyDictionary[App, WebSocket] = WeakKeyDictionary()
 """The WebSocket that each app's `ws_send` writes to: the most recently opened one."""
 
 
+def _stubbable(builtin: Callable[..., Awaitable[Value]]) -> Callable[..., Awaitable[Value]]:
+    @wraps(builtin)
+    async def call(*args: Value) -> Value:
+        transaction: Any = CURRENT.get(None)
+        doubles = transaction and transaction.app.doubles
+        return await (doubles.connection(builtin, args) if doubles else builtin(*args))
+
+    return call
+
+
+@_stubbable
 async def link(*args: Value) -> dict[str, Value]:
     """Link to a peer's bus: its events call handlers here, and signals emitted here go to it.
 
@@ -89,6 +102,7 @@ def _note(line: str) -> None:
     sys.stderr.write(f"{line}\n")
 
 
+@_stubbable
 async def subscribe(*args: Value) -> dict[str, Value]:
     """Subscribe to a WebSocket: `{"event": n, "data": d}` calls n(d); other text calls ws(text)."""
     check_final("subscribe")
@@ -150,6 +164,7 @@ def _visibility_hint(app: App, name: str) -> str:
     return "; mark the handler `[public]` to let the feed call it" if exists else ""
 
 
+@_stubbable
 async def ws_connect(*args: Value) -> dict[str, Value]:
     """Open the WebSocket that `ws_send` writes to."""
     import trio
@@ -182,6 +197,7 @@ async def _drain(socket: WebSocket) -> None:
             continue
 
 
+@_stubbable
 async def ws_send(*args: Value) -> None:
     """Send a value as text (`{}` without an argument) to the WebSocket of `ws_connect`."""
     check_final("ws_send")

@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..base.url_credentials import redacted, without_userinfo
-from ..txn.transaction import waiting
+from ..txn.transaction import CURRENT, waiting
 from .client_sockets import reason
 from .http_attempts import default_timeout_ms, note_status
 from .http_connection_limits import connection_limits
@@ -153,10 +153,10 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
     for hops in range(request.redirects + 1):
         url = outgoing.url
         _check_target(url)
-        proxy = proxy_for(url.scheme, url.host, port_of(url), os.environ)
+        sender = _client_for(outgoing)
         with client_span(outgoing, request.headers, hops) as note_response:
             async with connection_limits().admit((url.host, port_of(url)), timer):
-                response = await client(proxy).send(outgoing, stream=True, follow_redirects=False)
+                response = await sender.send(outgoing, stream=True, follow_redirects=False)
                 try:
                     note_response(response.status_code)
                     if response.next_request is None or not request.redirects:
@@ -168,6 +168,13 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
             for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
                 del outgoing.headers[name]
     raise HTTPFailure(Cause.REDIRECTS, f"more than {request.redirects} redirects")
+
+
+def _client_for(request: httpx.Request) -> httpx.AsyncClient:
+    transaction: Any = CURRENT.get(None)
+    doubles, url = transaction and transaction.app.doubles, request.url
+    stubbed = doubles and doubles.http_client(request)
+    return stubbed or client(proxy_for(url.scheme, url.host, port_of(url), os.environ))
 
 
 def _parse_url(url: str) -> httpx.URL:

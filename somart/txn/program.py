@@ -59,6 +59,12 @@ class ProgramSpec:
     """The doc comments for OpenAPI, by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
     unique_per_handler: bool = False
     """Whether the `unique` key of a job excludes only jobs of the same handler."""
+    has_external_calls: bool = False
+    """Whether it has anything that a test double can replace."""
+    isolates_tests: bool = False
+    """Whether an external call without a stub fails a test."""
+    strict_job_status: bool = False
+    """Whether every returned HTTP status of 400 or above fails a job."""
     needs_start_hook: bool = False
     """Whether a node serves no call until its start hook has succeeded."""
 

@@ -56,11 +56,14 @@ async def call_python(
     if an argument or the result does not have its declared type, or if the function raises or times
     out.
     """
-    border = _bridge_of(cast("App", cell.app))
+    app = cast("App", cell.app)
+    border = _bridge_of(app)
     info = cell.soma_handlers[handler]
     given = border.arguments(info, args)
     if not pure:
         check_final(handler)
+        if app.doubles is not None:
+            app.doubles.before_send(f"{cell.soma_name}.{handler}")
 
     stream = dict(zip(info.params, given, strict=False)).get(_STREAM)
     stream = from_python(stream)

@@ -1,0 +1,50 @@
+"""The typing rules of `stub`, `calls` and `passthrough`. The runtime checks computed targets."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..frontend import nodes as n
+from ..frontend.builtins import Effect, builtins_with
+from ..frontend.program import python_of
+from ..frontend.spelling import nearest
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
+from ..resolve.jobs import is_outside
+from . import model as t
+from .context import BodyContext
+from .model import Type
+
+DOUBLES = ("stub", "calls", "passthrough")
+_CONNECTIONS = {name for name in builtins_with(Effect.NETWORK) if not name.startswith("http_")}
+
+
+def double_call(context: BodyContext, name: str, args: Sequence[n.Expr]) -> Type:
+    """Check the target and the results of a double, and return the type of the call."""
+    callee = _handler(context, args[0])
+    if callee is not None and name == "stub":
+        wanted = context.declarations.result(callee)
+        if wanted.dynamic and context.signatures.result(callee).kind in (*t.SCALARS, "Record"):
+            wanted = context.signatures.result(callee)
+        for result in args[1:]:
+            found = context.type(result)
+            if not (is_outside(callee) and (found.is_error or found.is_response)):
+                context.expect(result, wanted, f"result of '{callee.name}'", converts=False)
+    return t.LIST if name == "calls" else t.UNIT
+
+
+def _handler(context: BodyContext, target: n.Expr) -> Body | None:
+    name = literal_string(target)
+    if name is None or " " in name or name == "*" or name in _CONNECTIONS:
+        return None
+    known = {
+        written: body
+        for body in context.resolution.bodies()
+        if is_outside(body) or (body.handler and python_of(body.handler))
+        for written in (body.name, f"{body.cell.name}.{body.name}")
+    }
+    if name not in known:
+        near = nearest(name, known)
+        fix = f'write "{near}"' if near else 'name one, or a request such as "POST https://…"'
+        context.reject(target, f"'{name}' is not an [outside] or Python handler", fix)
+    return known.get(name)
