@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from typing import Any, TextIO, TypeVar, cast
 
 from somart import std
+from somart.executor.app import current_app
 from somart.executor.python import handler_call
 from somart.executor.python.function_loader import call_function
 from somart.http.auth import passwords
@@ -139,11 +140,13 @@ class StubEnvironment(ClockOverride):
         outcomes = self._responses.get((whole, url, repr(sent)))
         if outcomes is None:
             outcomes, failure = list(self.bodies(sent)), {"error": f"{url}: {LOST}"}
+            statuses = dict.fromkeys((*STATUSES, *(s for s in self.numbers if 200 < s < 600)))
             if whole:
-                statuses = dict.fromkeys((*STATUSES, *(s for s in self.numbers if 200 < s < 600)))
                 others = [{"status": status, "body": outcomes[0]} for status in statuses]
                 first, *rest = ({"status": 200, "body": body} for body in outcomes)
                 outcomes = [first, *others[: len(STATUSES)], *rest, *others[len(STATUSES) :]]
+            elif current_app().spec.strict_job_status:
+                outcomes += ({"error": f"{url}: status code {s}"} for s in statuses if s >= 400)
             outcomes.insert(FAILURE, {"status": 0, **failure} if whole else failure)
             self._responses[whole, url, repr(sent)] = outcomes
         return self.draw(HTTP, url, outcomes)

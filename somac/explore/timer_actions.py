@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 from somart.context.call_context import CAUSE, call_scope
 from somart.executor.job_binding import arguments_for, find_handler
+from somart.jobs.failures import RequestFailed, check_result, error_of
 from somart.jobs.state_timeouts import StateTimeout
 from somart.model.program_spec import TimerInfo
 from somart.model.retry_policy import DONE, FAILED
 from somart.storage.interface import TableHandle
 from somart.storage.rows import Key, TableEntry
 from somart.txn.arrivals import arrival_key
-from somart.txn.job_outbox import CALL, Job, decode_job, error_of, job_id_of
+from somart.txn.job_outbox import CALL, Job, decode_job, job_id_of
 from somart.txn.job_status import record_end
 from somart.txn.transaction import CURRENT
 
@@ -289,6 +290,12 @@ class TimeActions:
             if call.due <= now or not self.counts:
                 yield self._job_action(table, key, call)
 
+    def _end_job(self, table: TableHandle, key: Key, call: Job, result: Any) -> None:
+        if call.stage == CALL:
+            if self._world.app.spec.strict_job_status:
+                check_result(result)
+            record_end(self._world.app, (table, key), call, result)
+
     def _job_action(self, table: TableHandle, key: Key, call: Job) -> Action:
         world = self._world
         find = partial(find_handler, world.app, call)
@@ -303,15 +310,14 @@ class TimeActions:
             if found is None or call.is_cancelled:
                 return None
             result = found[1](*arguments_for(world.app, call, found[0]))
-            if call.stage != CALL:
-                return result
-            return _then(result, partial(record_end, world.app, (table, key), call))
+            return _then(result, partial(self._end_job, table, key, call))
 
         def invoke() -> Any:
             found = find(call.runs)
             return None if found is None else found[1](*call.args)
 
         def failed(why: object) -> Callable[[], None]:
+            why = why.why if isinstance(why, RequestFailed) else why
             error = why if isinstance(why, dict) else {"error": str(why)}
             received = find(call.handler + FAILED) is not None
             last = replace(call, tried=max(call.policy.tries - 1, 0))
@@ -322,7 +328,7 @@ class TimeActions:
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
                 results: list[Any] = []
                 attempted = world.run(lambda: _then(invoke(), results.append))
-                why = attempted.error or error_of(results[0])
+                why = attempted.error or error_of(results[0], world.app.spec.strict_job_status)
                 if not (why or any(draw.index for draw in world.stubs.draws)):
                     why = world.stubs.draw(JOB, "the job", (None, "no response"))
                 if why:

@@ -19,10 +19,11 @@ from ..context.job_context import Attempt
 from ..errors import SomaError
 from ..executor.job_binding import arguments_for, find_handler
 from ..model.retry_policy import DEFAULT, FAILED
-from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, error_of, job_id_of
+from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, job_id_of
 from ..txn.job_status import record_end, status_row
 from ..txn.transaction import CURRENT, fetched, prefetch
 from ..values import Value
+from .failures import RequestFailed, check_result, error_of
 from .transactions import commit, resolved
 
 if TYPE_CHECKING:
@@ -108,6 +109,8 @@ class RunningJob:
                 return await (self._remove if job.cancelled and job.stopped else self._store)(job)
         try:
             await self._run_stage_handler(job)
+        except RequestFailed as error:
+            await self._store(self._after_failure(job, error.why, self._transaction.retry_after))
         except SomaError as error:
             await self._store(self._after_failure(job, self._failure(job, error)))
 
@@ -125,7 +128,7 @@ class RunningJob:
                 outcome = await self._app.run(owner, info.is_async, method, args)
             except SomaError as error:
                 outcome = self._failure(job, error)
-            why = error_of(outcome, attempt.is_error)
+            why = error_of(outcome, self._app.spec.strict_job_status, attempt.is_error)
             if why is None:
                 return job.with_result(outcome)
         if self._is_interrupted:
@@ -175,6 +178,8 @@ class RunningJob:
             if not await fetched(remove):
                 return None
             result = await resolved(method(*args))
+            if job.stage == CALL and self._app.spec.strict_job_status:
+                check_result(result, self._transaction.is_error)
             if job.unique and job.stage == CALL:
                 await fetched(record_end, self._app, self.ref, job, result)
             return result

@@ -7,13 +7,13 @@ the result, or updates it for the next attempt.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
-from ..base.url_credentials import redacted, without_url_paths
+from ..base.url_credentials import without_url_paths
 from ..context.call_context import SYSTEM, Identity
 from ..errors import CONCEALED, SomaError, without_database
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
@@ -42,10 +42,6 @@ CALL, ANSWER, FAILURE = "call", "answer", "failure"
 
 CANCELLED, CANCELLED_LATE = 1, 2
 """How a job was cancelled: before it was known to have started, or while it was running."""
-
-_RESULT = frozenset({"status", "headers", "url", "body"})
-_LATER = (408, 425, 429)
-"""Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
 
 _FORMAT = 1
 _OPTIONAL = frozenset(
@@ -300,27 +296,6 @@ def public_error(why: Mapping[str, Value]) -> str:
     """Return the message of a failure for job listings and `job_status`, which clients may see."""
     message = CONCEALED if why.get("concealed") is True else without_database(text(why["error"]))
     return without_url_paths(message)[: limits.STORED_ERROR]
-
-
-def _reports_error(outcome: Mapping[str, Value]) -> bool:
-    return outcome.get("error") is not None
-
-
-def error_of(
-    outcome: Value, is_error: Callable[[dict[str, Value]], bool] = _reports_error
-) -> Mapping[str, Value] | None:
-    """Return the failure that an `[outside]` handler's result represents, or None.
-
-    A failure is a Map that `is_error`, or an `http_request` response with a retryable status.
-    """
-    if type(outcome) is not dict:
-        return None
-    if is_error(outcome):
-        return outcome
-    status = outcome.get("status")
-    if type(status) is int and outcome.keys() >= _RESULT and (status in _LATER or status >= 500):
-        return {**outcome, "error": f"{redacted(text(outcome['url']))}: status code {status}"}
-    return None
 
 
 def decode_job(row: Mapping[str, Any]) -> Job:

@@ -18,6 +18,7 @@ from ...typecheck.conversions import Action
 from ...typecheck.model import JSON_STRING, Type
 from ..context import CheckContext
 from ..types.type_errors import dynamic_traps
+from .external_calls import changes_to_tests, check_job_responses
 from .findings import BuiltinUse, builtin_uses, insert, quiet, trap
 
 _REVIEW = "check that clients and stored data allow this"
@@ -28,6 +29,7 @@ def check_changes(context: CheckContext) -> Iterator[Diagnostic]:
     if context.program.since("2028"):
         return
     yield from _declarations(context)
+    yield from check_job_responses(context)
     for body in (one for one in context.bodies if "from_json" in one.root.span.text):
         for use in builtin_uses(context, body):
             if use.name == "from_json" and len(use.args) == 1 and LENIENT not in use.node.span.text:
@@ -37,6 +39,7 @@ def check_changes(context: CheckContext) -> Iterator[Diagnostic]:
 def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the changes to code that is correct as it is, which only an upgrade must consider."""
     yield from (replace(one, code="A439") for one in dynamic_traps(context))
+    yield from changes_to_tests(context)
     conversions = infer(replace(context.program, edition="2028", analyses={})).facts.conversions
     for body in (one for one in context.bodies if not one.native):
         yield from _propagations(context, body)

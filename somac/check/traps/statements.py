@@ -77,7 +77,7 @@ def _declaration(
 # --- Results --------------------------------------------------------------------------------------
 
 
-def _tails(root: n.Node) -> Iterator[n.Node]:
+def tails(root: n.Node) -> Iterator[n.Node]:
     """Yield `root` and the nodes in it whose value becomes its value."""
     pending = [root]
     while pending:
@@ -95,7 +95,7 @@ def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
     """Report the `return`s that the parser made values, unless returning would do the same."""
     results = [body.root, *(one.value for one in nodes if isinstance(one, n.Return))]
     results += (one.body for one in nodes if isinstance(one, n.Lambda))
-    returned = {id(tail) for result in results for tail in _tails(result)}
+    returned = {id(tail) for result in results for tail in tails(result)}
     for node in nodes:
         is_kept = isinstance(node, n.ExprStmt) and node.span.start < node.value.span.start
         if is_kept and node.span.text.startswith("return") and id(node) not in returned:
@@ -110,7 +110,7 @@ def _discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
             roots += node.statements[:-1]
         elif isinstance(node, n.For | n.While):
             roots.append(node.body)
-    for tail in (tail for root in roots for tail in _tails(root)):
+    for tail in (tail for root in roots for tail in tails(root)):
         if isinstance(tail, n.Expr) and not isinstance(tail, n.IfExpr | n.Match | n.Unit):
             yield tail
 

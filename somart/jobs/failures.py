@@ -1,0 +1,69 @@
+"""Decides whether the result of a job's handler is a failure, and whether to retry it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from ..base.url_credentials import redacted
+from ..errors import SomaError
+from ..values import Value, text
+from ..values.response_marker import STATUS, has_marker
+
+Failure = dict[str, Value]
+
+_RESPONSE = frozenset({"status", "headers", "url", "body"})
+_RETRYABLE = (408, 425, 429)
+"""Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
+_CLIENT_ERROR = re.compile(r"(?i)https?://.*?: (?:status code (\d{3})$)?")
+"""The `error` of a request. `http_get` and `http_post` give the status nowhere else."""
+
+
+class RequestFailed(SomaError):
+    """Rolls back a transactional job that has returned a failed request."""
+
+    def __init__(self, why: Failure) -> None:
+        super().__init__(text(why["error"]))
+        self.why = why
+
+
+def _has_error(outcome: Failure) -> bool:
+    return outcome.get("error") is not None
+
+
+def error_of(
+    outcome: Value, strict: bool, is_error: Callable[[Failure], bool] = _has_error
+) -> Failure | None:
+    """Return the failure that an `[outside]` handler's result represents, or None.
+
+    A failure is a Map that `is_error`, or a response with a retryable status. If `strict`, any
+    other status of 400 or above is a permanent failure, whichever builtin has reported it.
+    """
+    if type(outcome) is not dict:
+        return None
+    if is_error(outcome):
+        found = _CLIENT_ERROR.match(text(outcome["error"]))
+        if not (strict and found and found[1]):
+            return outcome
+        status, why = int(found[1]), outcome
+    elif outcome.keys() >= _RESPONSE:
+        status = outcome["status"]
+        why = {**outcome, "error": f"{redacted(text(outcome['url']))}: status code {status}"}
+    elif strict and has_marker(outcome, STATUS):
+        status = outcome[STATUS]
+        why = {"error": f"status code {status}", "body": outcome.get("_body")}
+    else:
+        return None
+    if type(status) is not int or status < 400:
+        return why if why is outcome else None
+    is_retryable = status in _RETRYABLE or status >= 500
+    if not strict:
+        return why if is_retryable else None
+    return {"status": status, "retry": is_retryable or "retry_in" in why, **why}
+
+
+def check_result(result: Value, is_error: Callable[[Failure], bool] = _has_error) -> None:
+    """Raise RequestFailed if a transactional job has returned a failed request or response."""
+    why = error_of(result, True, is_error)
+    if why is not None and (why is not result or _CLIENT_ERROR.match(text(why["error"]))):
+        raise RequestFailed(why)
