@@ -113,12 +113,17 @@ class EntryPoint:
         given = tuple(
             arg for name, arg in zip(info.params, args, strict=True) if name not in info.requests
         )
-        users = [a["user"] for a in args if isinstance(a, dict) and a.get("via") == VIA]
-        user = str(users[0]) if users else ""
-        path, to_wire = self.cell.soma_path, world.app.codecs.to_wire
-        return Action(
-            TraceEvent("", path, info.name, given, user=user, to_wire=to_wire), do, memory
+        request = next((a for a in args if isinstance(a, dict) and a.get("via") == VIA), {})
+        event = TraceEvent(
+            cell=self.cell.soma_path,
+            handler=info.name,
+            args=given,
+            user=str(request.get("user") or ""),
+            roles=tuple(request.get("roles", ())),
+            claims=request.get("claims"),
+            to_wire=world.app.codecs.to_wire,
         )
+        return Action(event, do, memory)
 
 
 def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:

@@ -171,9 +171,9 @@ class FindingFormatter:
     def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
         """Yield one shell line per step. A step that has no command becomes a comment."""
         for step in steps:
-            made = [arg for arg in step.sent if isinstance(arg, str) and with_names(arg) != arg]
+            texts = dict.fromkeys(one for one in (step.user, *step.sent) if isinstance(one, str))
+            made = [one for one in texts if with_names(one) != one]
             remarks = [
-                f"as {step.user}" * bool(step.user),
                 f"on {step.node}" * bool(step.node and not step.description.startswith(step.node)),
                 *(f"replace {name} with the value that `uuid` returned" for name in made),
                 _STOPPED[step.stopped],
@@ -183,13 +183,24 @@ class FindingFormatter:
             yield with_names(f"{self._line(step)}  # {remark}" if remark else self._line(step))
 
     def _line(self, step: TraceEvent) -> str:
+        user = f" as {step.user}" * bool(step.user)
         if not step.handler:
-            return f"# {step.description}"
+            return f"# {step.description}{user}"
         if self._owners.get(step.handler) != step.cell:
-            return f"# {step.short} of {step.cell}"  # `run` would pick another cell's handler.
+            return f"# {step.short} of {step.cell}{user}"  # `run` would pick another cell.
         words = [step.handler, *map(_format_value, step.sent)]
         dashes = ["--"] if any(word.startswith("-") for word in words) else []
-        return shlex.join(["soma", "run", self._path, *dashes, *words])
+        return shlex.join(["soma", "run", *_caller_options(step), self._path, *dashes, *words])
+
+
+def _caller_options(step: TraceEvent) -> Iterator[str]:
+    if not step.user:
+        return
+    yield from ("--user", step.user)
+    for role in step.roles:
+        yield from ("--role", role)
+    if step.claims and step.to_wire:
+        yield from ("--claims", json.dumps(step.to_wire(step.claims), default=str))
 
 
 def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:

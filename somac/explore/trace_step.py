@@ -65,8 +65,8 @@ class TraceEvent(Frozen):
 
     For an internal event `handler` is empty and `description` describes it. `wait` is the time that
     passes, in milliseconds. `node` is the replica, if there are several, and `user` the
-    authenticated caller. `draws` are the outcomes of its requests. `forgets` marks a
-    restart that loses data. `stopped` is the number of
+    authenticated caller, with `roles` and `claims`. `draws` are the outcomes of its requests.
+    `forgets` marks a restart that loses data. `stopped` is the number of
     transactions after which a handler with an `each` is interrupted, or 0 if it completes.
     """
 
@@ -80,6 +80,8 @@ class TraceEvent(Frozen):
     draws: tuple[Draw, ...] = ()
     stopped: int = 0
     forgets: bool = False
+    roles: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    claims: object = field(default=None, compare=False, repr=False)
     to_wire: Callable[[object], object] | None = field(default=None, compare=False, repr=False)
 
     @property

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
@@ -105,19 +103,11 @@ def _violated(program: Program, finding: Finding, examples: Sequence[Counterexam
 
 def _command(program: Program, call: Call) -> str:
     """Return the shell line of a step, with the options that state its caller."""
-    [line] = FindingFormatter(program, SourceMap(), lambda _: []).lines([call.event])
     user, roles, claims = call.caller
-    if user is None:
-        is_anonymous = call.entry and call.entry.info.runs_as == "caller"
-        return f"{line}  # `run` is the system: send this without a login" if is_anonymous else line
-    if not line.startswith("soma run "):
-        return f"{line} as {with_names(user)}"
-    options = ["--user", with_names(user), *(word for role in roles for word in ("--role", role))]
-    if claims and call.event.to_wire:
-        options += "--claims", json.dumps(call.event.to_wire(claims), default=str)
-    if with_names(user) != user:
-        line += f"  # replace {with_names(user)} with the value that `uuid` returned"
-    return line.replace("soma run", f"soma run {shlex.join(options)}", 1)
+    event = replace(call.event, user=user or "", roles=tuple(roles), claims=claims)
+    [line] = FindingFormatter(program, SourceMap(), lambda _: []).lines([event])
+    is_anonymous = user is None and call.entry and call.entry.info.runs_as == "caller"
+    return f"{line}  # `run` is the system: send this without a login" if is_anonymous else line
 
 
 def _notes(program: Program) -> Iterator[str]:

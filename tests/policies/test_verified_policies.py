@@ -285,6 +285,15 @@ def test_the_reported_calls_replay_and_the_limits_are_stated(verify, capsys):
     assert any("do not cover" in one for one in report["notes"])
 
 
+def test_the_counterexample_of_a_rule_replays_with_its_user_and_roles(verify):
+    reset = "on reset(req: Request) [role(admin)] { totals.set(req.user, 0) }"
+    _, report = verify('totals.set("n", 1)', f"{RULE} {reset}")
+    [[call]] = (one["calls"] for one in report["rules"] if one.get("demand") == "positive")
+    assert "--user a --role admin" in call
+    assert invoke(shlex.split(call)[1:]) == 0
+    assert "_policy_" not in str(report)
+
+
 def test_a_rule_that_a_hidden_row_breaks_is_violated(verify):
     _, report = verify('totals.set("n", if exists(id) == notes.has(id) { 1 } else { 0 })', RULE)
     assert verdicts(report)["positive"] == "violated"

@@ -180,8 +180,8 @@ def test_the_signed_in_user_is_reported(tmp_path: Path) -> None:
     path.write_text(text)
     [found] = explored(path, SearchBudget(seconds=2, query_share=0)).findings
     assert found.calls == (
-        f"soma run {path} write a  # as a",
-        f"soma run {path} read a  # as b",
+        f"soma run --user a {path} write a",
+        f"soma run --user b {path} read a",
     )
 
 

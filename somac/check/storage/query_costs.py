@@ -17,6 +17,7 @@ from ...plan.verdicts import Verdict
 from ...resolve.bodies import Body
 from ...resolve.callgraph import call_graph
 from ...resolve.jobs import internal_handlers
+from ...resolve.policies import policies_of
 from ...resolve.routes import START_HOOKS, is_published
 from ...resolve.scale_settings import BOUNDED, SCAN
 from ...typecheck.orders import KEYED
@@ -41,10 +42,11 @@ def costs_of(program: Program) -> ProgramCosts:
 def cost_verdicts(program: Program) -> list[Verdict]:
     """Return the verdicts of the timers and handlers, except the helpers that are inlined."""
     costs = costs_of(program)
+    policies = {id(one.body.root) for one in policies_of(program)}  # counted where they apply
     return [
         Verdict(body.cell.name, body.name, (body.handler or body.root).span, costs.of(body))
         for body in costs.plans.bodies
-        if body.is_entry and program.slots
+        if body.is_entry and program.slots and id(body.root) not in policies
     ]
 
 
