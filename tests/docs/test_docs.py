@@ -1,6 +1,6 @@
 """Runs the commands in the documentation and checks their output.
 
-In Markdown, a block ```soma NAME```, ```python NAME``` or ```toml NAME``` is written to a file. A
+In Markdown, a block ```soma NAME```, ```python NAME``` or ```toml NAME``` is saved as a file. A
 ```console``` block contains commands after `$ ` and their full output, in which `…` matches
 anything. A command that ends in ` &` is a server; it runs until the end of the page, or until `kill
 [-9] %1` stops it by job number. `cd` and `export` apply to later commands. A ```terminal``` block
@@ -218,12 +218,16 @@ def test_commands_print_the_documented_output(page: Path, tmp_path: Path) -> Non
 @pytest.mark.slow
 @pytest.mark.usefixtures("without_unix")
 def test_the_tutorial_needs_nothing_that_windows_lacks(tmp_path: Path) -> None:
-    type_pages([TUTORIAL], tmp_path)
+    """Except for the step with worker processes."""
+    text = re.sub(r"(?s)## Move to PostgreSQL.*?(?=\n## )", "", TUTORIAL.read_text("utf-8"))
+    (page := tmp_path / TUTORIAL.name).write_text(text, "utf-8")
+    type_pages([page], tmp_path)
 
 
 @pytest.mark.slow
-def test_the_tutorial_works_after_the_readme(tmp_path: Path) -> None:
+def test_the_tutorial_works_after_the_readme(tmp_path, database_url, monkeypatch) -> None:
     """Typed in one shell and directory, they share no folder, data, port or job number."""
+    monkeypatch.setenv("DATABASE_URL", database_url)
     type_pages([ROOT / "README.md", TUTORIAL], tmp_path)
 
 

@@ -60,7 +60,9 @@ def main(out: Path) -> None:
                 while pictures and pictures[0][0] < block.line:
                     _, about, name, address = pictures.pop(0)
                     picture(browser, shell, about, address, out / Path(name).name)
-                if block.kind == "soma" and block.title:
+                if not pictures:
+                    break
+                if block.kind in ("soma", "toml") and block.title:
                     (Path(folder) / block.title).write_text(shell.ported(block.body), "utf-8")
                 for command, expected in steps(block.body) if block.kind in SHELLS else ():
                     printed = shell.run(command, block.kind == "terminal")
